@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 import sim.bugs
 import sim.levels
-from sim.job import Ask, Job
+from sim.job import Job, SeedOptions
 from sim.runner import Campaign, Worker, run_once
 
 if TYPE_CHECKING:
@@ -112,7 +112,7 @@ def seeds_to_catch(
         seed = found[0].seed
         if sound is None:
             sound = Worker(good)
-        outcome, sound = run_once(sound, seed, Ask())
+        outcome, sound = run_once(sound, seed, SeedOptions())
         if outcome.is_clean:
             sound.close()
             return seed - start + 1, found[0].violations[0] if found[0].violations else ""

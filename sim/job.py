@@ -7,7 +7,7 @@ from typing import Any
 
 
 @dataclass(frozen=True, slots=True)
-class Ask:
+class SeedOptions:
     """The options of one seed. The shrinker can reduce each of them when the seed fails."""
 
     without: tuple[str, ...] = ()
@@ -43,11 +43,11 @@ class Job:
 
     level: str
     bug: str | None = None
-    ask: Ask = Ask()
+    ask: SeedOptions = SeedOptions()
     seed_s_max: float = 60.0
     """A seed that takes longer hangs."""
 
-    def command(self, seeds: range, ask: Ask | None = None) -> str:
+    def command(self, seeds: range, ask: SeedOptions | None = None) -> str:
         """Return the command that runs these seeds again."""
         parts = [f"python -m sim.swarm --seeds {seeds.start}:{seeds.stop} --level {self.level}"]
         if self.bug is not None:

@@ -9,11 +9,11 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, TextIO
 
-from fusee.testing.world.outcome import Verdict
+from fusee.testing.world.outcome import SeedVerdict
 
 if TYPE_CHECKING:
     from fusee.testing.world.outcome import SeedOutcome
-    from sim.job import Ask, Job
+    from sim.job import Job, SeedOptions
     from sim.tally import Tally
 
 _TERMINAL_S, _PIPE_S = 0.2, 10.0
@@ -31,7 +31,7 @@ def commit() -> str:
     return found.stdout.strip() or "unknown"
 
 
-class Living:
+class ProgressLine:
     """Shows progress: one updating line on a terminal, occasional lines in a pipe."""
 
     def __init__(self, out: TextIO, tally: Tally, workers: int) -> None:
@@ -86,8 +86,8 @@ class Living:
         faults = " ".join(f"{name} {count:,}" for name, count in tally.faults().items()) or "none"
         verdicts = " ".join(
             f"{verdict} {tally.verdicts[verdict]:,}"
-            for verdict in Verdict
-            if tally.verdicts[verdict] or verdict is Verdict.CLEAN
+            for verdict in SeedVerdict
+            if tally.verdicts[verdict] or verdict is SeedVerdict.CLEAN
         )
         hour_rate = tally.seeds * 3600 / max(self.elapsed_s, 0.001) / self._workers
         return (
@@ -97,7 +97,7 @@ class Living:
         )
 
 
-def failure_text(outcome: SeedOutcome, job: Job, ask: Ask) -> str:
+def failure_text(outcome: SeedOutcome, job: Job, ask: SeedOptions) -> str:
     """Return a failing seed as text: what broke, how it came to that, how to see it again."""
     lines = [f"seed {outcome.seed}: {outcome.verdict}"]
     lines += [f"  {text}" for text in outcome.violations]

@@ -19,12 +19,12 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from fusee.testing.world.outcome import SeedOutcome, Verdict
+from fusee.testing.world.outcome import SeedOutcome, SeedVerdict
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from sim.job import Ask, Job
+    from sim.job import Job, SeedOptions
 
 HASH_SEED, OTHER_HASH_SEED = "1", "2"
 CHUNK_SEEDS = 8
@@ -68,7 +68,7 @@ class Worker:
         assert self.process.stdout is not None
         return self.process.stdout.fileno()
 
-    def hand(self, seeds: range, ask: Ask) -> None:
+    def hand(self, seeds: range, ask: SeedOptions) -> None:
         """Let it run some seeds."""
         if not self.expected:
             self.heard_at = time.monotonic()
@@ -140,9 +140,9 @@ class Worker:
             text = f"the process of this seed died by signal {-code}"
             if code >= 0:
                 text = f"the process of this seed ended with code {code}"
-            return SeedOutcome(seed, Verdict.CRASHED, (text,), trace=tuple(lines[-60:]))
+            return SeedOutcome(seed, SeedVerdict.CRASHED, (text,), trace=tuple(lines[-60:]))
         text = f"this seed hangs: no outcome after {self.job.seed_s_max:g} s"
-        return SeedOutcome(seed, Verdict.STUCK, (text,), trace=tuple(lines[-60:]))
+        return SeedOutcome(seed, SeedVerdict.STUCK, (text,), trace=tuple(lines[-60:]))
 
 
 class Campaign:
@@ -269,11 +269,11 @@ def differing(outcome: SeedOutcome, first: int) -> SeedOutcome:
         f" {outcome.trace_hash:#010x} with PYTHONHASHSEED={OTHER_HASH_SEED}"
     )
     return SeedOutcome(
-        outcome.seed, Verdict.VIOLATION, (text, *outcome.violations), trace=outcome.trace
+        outcome.seed, SeedVerdict.VIOLATION, (text, *outcome.violations), trace=outcome.trace
     )
 
 
-def run_once(worker: Worker, seed: int, ask: Ask) -> tuple[SeedOutcome, Any]:
+def run_once(worker: Worker, seed: int, ask: SeedOptions) -> tuple[SeedOutcome, Any]:
     """Run one seed on a worker; return its outcome and the worker to use next."""
     worker.hand(range(seed, seed + 1), ask)
     while True:

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from fusee.testing.world.outcome import SeedOutcome
-    from sim.job import Ask
+    from sim.job import SeedOptions
 
 TRIES_MAX = 80
 _FIRST_EVENTS_MAX = 1 << 20
@@ -25,8 +25,8 @@ class Shrinker:
     def __init__(
         self,
         found: SeedOutcome,
-        ask: Ask,
-        run: Callable[[Ask], SeedOutcome],
+        ask: SeedOptions,
+        run: Callable[[SeedOptions], SeedOutcome],
         *,
         tries_max: int = TRIES_MAX,
         may_go_on: Callable[[], bool] = lambda: True,
@@ -52,7 +52,7 @@ class Shrinker:
             if self.ask == before:
                 break
 
-    def _fails(self, ask: Ask) -> bool:
+    def _fails(self, ask: SeedOptions) -> bool:
         if self.tries >= self._tries_max or not self._may_go_on():
             return False
         self.tries += 1

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from sim.store_faults import StoreWorld
 
 
-class PassesPoints:
+class CrashPointMixin:
     """A mixin that adds the crash points. List it before the `Stores` base class."""
 
     _machine: StoreWorld

@@ -24,13 +24,13 @@ from typing import TYPE_CHECKING, Any
 import sim.bug_injection
 import sim.bugs
 from sim.command_exit import INTERRUPTED, ended
-from sim.job import Ask, Job
+from sim.job import Job, SeedOptions
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.testing.world.outcome import SeedOutcome
-    from sim.report import Living
+    from sim.report import ProgressLine
     from sim.tally import Tally
 
 CLEAN, FAILED, USAGE = 0, 1, 2
@@ -109,7 +109,7 @@ def make_job(given: argparse.Namespace, level: Any) -> Job:
     from sim.levels import option_names
 
     without = tuple(family for text in given.without for family in text.split(","))
-    ask = Ask(without, given.events, given.clients, given.workload)
+    ask = SeedOptions(without, given.events, given.clients, given.workload)
     words = {"without": "--without", "events_max": "--events", "clients_max": "--clients"}
     unknown = sorted(set(ask.values()) - option_names(level))
     if unknown:
@@ -154,7 +154,7 @@ def load_level(name: str) -> Any:
         raise BadUsage(f"--level {name}: there is {', '.join(names())}") from None
 
 
-def run_campaign(given: argparse.Namespace, job: Job, seeds: range, living: Living) -> Tally:
+def run_campaign(given: argparse.Namespace, job: Job, seeds: range, living: ProgressLine) -> Tally:
     """Run the seeds, reporting the first failing ones as they come."""
     from sim.runner import Campaign
 
@@ -193,7 +193,9 @@ def run_campaign(given: argparse.Namespace, job: Job, seeds: range, living: Livi
     return tally
 
 
-def tell_failures(tally: Tally, job: Job, level: Any, living: Living, *, shrinks: bool) -> None:
+def tell_failures(
+    tally: Tally, job: Job, level: Any, living: ProgressLine, *, shrinks: bool
+) -> None:
     """Print every failing seed, and the smallest way to see it again."""
     from sim.report import failure_text
 
@@ -213,7 +215,7 @@ def shrunk_text(outcome: SeedOutcome, job: Job, level: Any) -> str:
     deadline_s = time.monotonic() + SHRINK_S
     worker = Worker(replace(job, seed_s_max=min(job.seed_s_max, SHRINK_S / 10)))
 
-    def run(ask: Ask) -> SeedOutcome:
+    def run(ask: SeedOptions) -> SeedOutcome:
         nonlocal worker
         again, worker = run_once(worker, outcome.seed, ask)
         return again
@@ -265,11 +267,11 @@ def run(given: argparse.Namespace) -> int:
         raise BadUsage("--seeds fresh has no end: say for how many --minutes")
     level = load_level(given.level)
     job = make_job(given, level)
-    from sim.report import Living
+    from sim.report import ProgressLine
     from sim.runner import WorkerFailed
     from sim.tally import Tally as NewTally
 
-    living = Living(sys.stdout, NewTally(), given.jobs)
+    living = ProgressLine(sys.stdout, NewTally(), given.jobs)
     if given.seeds == "fresh":
         living.say(f"seeds from {seeds.start} on")
     try:

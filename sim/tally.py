@@ -6,7 +6,7 @@ import statistics
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from fusee.testing.world.outcome import SeedOutcome, Verdict
+from fusee.testing.world.outcome import SeedOutcome, SeedVerdict
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -22,7 +22,7 @@ class Tally:
 
     def __init__(self) -> None:
         self.seeds = 0
-        self.verdicts: Counter[Verdict] = Counter()
+        self.verdicts: Counter[SeedVerdict] = Counter()
         self.counters: Counter[str] = Counter()
         self.marks: Counter[str] = Counter()
         self.failures: list[SeedOutcome] = []
@@ -71,7 +71,7 @@ class Tally:
         }
 
     def _clean(self) -> int:
-        return self.verdicts[Verdict.CLEAN]
+        return self.verdicts[SeedVerdict.CLEAN]
 
     def _values(self, counter: str) -> list[int]:
         """Return the counter of every clean seed; one that does not name it did nothing."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from traceback import format_exception
 from typing import TYPE_CHECKING
 
-from fusee.testing.world.outcome import Endless, Stuck, Verdict
+from fusee.testing.world.outcome import Endless, SeedVerdict, Stuck
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -13,18 +13,18 @@ if TYPE_CHECKING:
 
 def judge(
     run: Callable[[], None], broken: type[Exception] | tuple[type[Exception], ...]
-) -> tuple[Verdict, tuple[str, ...]]:
+) -> tuple[SeedVerdict, tuple[str, ...]]:
     """Run a seed; return its verdict and violations. `broken` is what its checkers raise."""
     try:
         run()
     except broken as error:
-        return Verdict.VIOLATION, (str(error),)
+        return SeedVerdict.VIOLATION, (str(error),)
     except Stuck as error:
-        return Verdict.STUCK, (str(error),)
+        return SeedVerdict.STUCK, (str(error),)
     except Exception as error:
         text = f"{type(error).__name__}: {error}"
-        return Verdict.CRASHED, (text, "".join(format_exception(error)[-6:]))
-    return Verdict.CLEAN, ()
+        return SeedVerdict.CRASHED, (text, "".join(format_exception(error)[-6:]))
+    return SeedVerdict.CLEAN, ()
 
 
 def is_cut_short(stuck: Stuck, asked_events: int, usual_events: int) -> bool:

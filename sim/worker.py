@@ -36,7 +36,7 @@ HANDED_OVER = 3
 
 def run_seed(level: Any, seed: int, options: Any) -> Any:
     """Run one seed; what it raises is an outcome too."""
-    from fusee.testing.world.outcome import SeedOutcome, Verdict
+    from fusee.testing.world.outcome import SeedOutcome, SeedVerdict
 
     try:
         outcome = level.run_seed(seed, options)
@@ -45,7 +45,7 @@ def run_seed(level: Any, seed: int, options: Any) -> Any:
     except BaseException as error:
         lines = "".join(format_exception(error)).splitlines()
         text = f"{type(error).__name__}: {error}".rstrip(": ")
-        return SeedOutcome(seed, Verdict.CRASHED, (text,), trace=tuple(lines[-60:]))
+        return SeedOutcome(seed, SeedVerdict.CRASHED, (text,), trace=tuple(lines[-60:]))
     assert outcome.seed == seed, "a level must return the outcome of the requested seed"
     return outcome
 

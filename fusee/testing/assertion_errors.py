@@ -19,22 +19,22 @@ if TYPE_CHECKING:
 
     from fusee.testing.cold_process import Call
 
-_OF_STEPS: Final = (Exception, asyncio.CancelledError, GeneratorExit, SystemExit, PowerLost)
+_STEP_ERRORS: Final = (Exception, asyncio.CancelledError, GeneratorExit, SystemExit, PowerLost)
 """The exceptions that a step can end with.
 
 The exception of `pytest.fail` is not among them, so it is recognized without importing pytest.
 """
 
 
-def is_verdict(error: BaseException) -> bool:
+def is_test_failure(error: BaseException) -> bool:
     """Whether a stub's exception is a test failure rather than a simulated service error."""
     if isinstance(error, BaseExceptionGroup):
         group = cast("BaseExceptionGroup[BaseException]", cast("object", error))
-        return any(map(is_verdict, group.exceptions))
-    return isinstance(error, AssertionError) or not isinstance(error, _OF_STEPS)
+        return any(map(is_test_failure, group.exceptions))
+    return isinstance(error, AssertionError) or not isinstance(error, _STEP_ERRORS)
 
 
-def takes(function: Callable[..., Any], given: Call) -> bool:
+def accepts(function: Callable[..., Any], given: Call) -> bool:
     """Whether the function's signature accepts these arguments; True if it has no signature."""
     try:
         signature_of(function).bind(*given[0], **given[1])
@@ -45,7 +45,7 @@ def takes(function: Callable[..., Any], given: Call) -> bool:
     return True
 
 
-def with_unheard(
+def with_unawaited_errors(
     error: BaseException | None, tasks: Iterable[asyncio.Future[Any]]
 ) -> BaseException | None:
     """Return the scenario's error, taking into account its failed tasks that were not awaited."""

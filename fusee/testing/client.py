@@ -23,7 +23,7 @@ from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
 from fusee.sdk.workflow import Workflow
-from fusee.testing.cold_process import ColdRegistry, as_here
+from fusee.testing.cold_process import ColdRegistry, as_current_class
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -93,15 +93,15 @@ class SimEngine(EngineCalls):
         try:
             run = await self._world.call(make)
         except (AlreadyRunning, AlreadyFinished) as error:
-            error.run = _carried_by(client, error.run, workflow)
+            error.run = _handle_for(client, error.run, workflow)
             raise
-        return _carried_by(client, run, workflow)
+        return _handle_for(client, run, workflow)
 
     def _client(self) -> SimClient:
         return SimClient(self._world)
 
 
-def _carried_by(client: SimClient, run: Run[Any], workflow: Workflow[Any, R]) -> Run[R]:
+def _handle_for(client: SimClient, run: Run[Any], workflow: Workflow[Any, R]) -> Run[R]:
     """Return a run handle that keeps working after the process that created it has crashed."""
     return Run(
         client,
@@ -144,7 +144,7 @@ class SimClient:
         except QueryFailed as error:
             if error.__cause__ is not None:
                 # A cold process raised its own copy of the class.
-                error.__cause__ = as_here(error.__cause__)
+                error.__cause__ = as_current_class(error.__cause__)
             raise
 
     async def _result_within(self, request: Result, timeout_s: float) -> tuple[int, Closed]:

@@ -39,7 +39,7 @@ Call = tuple[tuple[Any, ...], dict[str, Any]]
 _MISSING: Any = object()
 
 
-class Cold:
+class ColdImporter:
     """Imports fresh copies of the modules that define the given workflows."""
 
     def __init__(self, workflows: Iterable[Workflow[Any, Any]]) -> None:
@@ -51,7 +51,7 @@ class Cold:
 
     def life(self) -> ColdRegistry:
         """Import the modules for a new process, and return its workflows."""
-        modules = Modules(self._originals)
+        modules = ModuleCopies(self._originals)
         modules.enter()
         try:
             for name, original in self._originals.items():
@@ -64,23 +64,23 @@ class Cold:
         return ColdRegistry(copies, modules)
 
 
-class _Place(NamedTuple):
+class _ModuleBinding(NamedTuple):
     """What a module's name refers to, in `sys.modules` and in the parent package."""
 
     module: ModuleType | None
     in_package: Any
 
 
-class Modules:
+class ModuleCopies:
     """The module copies of one process. They are in `sys.modules` between `enter` and `leave`."""
 
     def __init__(self, originals: dict[str, ModuleType]) -> None:
         self._names = tuple(originals)
-        self._others: dict[str, _Place] = {}
+        self._others: dict[str, _ModuleBinding] = {}
         for name, original in originals.items():
             # The package may bind the name to something else, such as the module's workflow.
             held = _package_of(name).get(name.rpartition(".")[2], _MISSING)
-            self._others[name] = _Place(None, _MISSING if held is original else held)
+            self._others[name] = _ModuleBinding(None, _MISSING if held is original else held)
         self._depth = 0
 
     def enter(self) -> None:
@@ -130,7 +130,7 @@ class Modules:
     def _swap(self) -> None:
         for name, other in self._others.items():
             package, child = _package_of(name), name.rpartition(".")[2]
-            present = _Place(sys.modules.pop(name, None), package.pop(child, _MISSING))
+            present = _ModuleBinding(sys.modules.pop(name, None), package.pop(child, _MISSING))
             if other.module is not None:
                 sys.modules[name] = other.module
             if other.in_package is not _MISSING:
@@ -141,7 +141,7 @@ class Modules:
 class ColdRegistry(Registry):
     """The workflows of one process, defined by its own module copies."""
 
-    def __init__(self, workflows: Iterable[Workflow[Any, Any]], modules: Modules) -> None:
+    def __init__(self, workflows: Iterable[Workflow[Any, Any]], modules: ModuleCopies) -> None:
         super().__init__(workflows)
         self.modules = modules
 
@@ -156,7 +156,7 @@ class ColdRegistry(Registry):
 class ColdLoop(HostLoop):
     """The event loop of a process that has its own module copies."""
 
-    def __init__(self, modules: Modules, *args: Any) -> None:
+    def __init__(self, modules: ModuleCopies, *args: Any) -> None:
         super().__init__(*args)
         self.modules = modules
 
@@ -169,7 +169,7 @@ class ColdLoop(HostLoop):
 class ColdThreads(SimThreads):
     """The thread pool of a process that has its own module copies."""
 
-    def __init__(self, modules: Modules, *args: Any) -> None:
+    def __init__(self, modules: ModuleCopies, *args: Any) -> None:
         super().__init__(*args)
         self.modules = modules
 
@@ -198,12 +198,12 @@ def make_threads(registry: Registry, *args: Any) -> SimThreads:
     return SimThreads(*args)
 
 
-def among(registry: Registry) -> AbstractContextManager[None]:
+def modules_of(registry: Registry) -> AbstractContextManager[None]:
     """Return a context manager that puts the registry's module copies, if any, in place."""
     return registry.modules.here() if isinstance(registry, ColdRegistry) else nullcontext()
 
 
-def as_here(error: BaseException) -> BaseException:
+def as_current_class(error: BaseException) -> BaseException:
     """Convert an exception to the class that has its name in the current modules."""
     cls = type(error)
     here = find_class(name_of_class(cls))

@@ -15,24 +15,24 @@ if TYPE_CHECKING:
     from fusee.testing.world.process import Process
     from fusee.testing.world.world import World
 
-LOOK_S: Final = 0.001
+POLL_S: Final = 0.001
 
 
 async def replay_all(world: World) -> None:
     """Replay every open run. Start over if the process ends before the parked runs are back."""
     while True:
         process = await world.serving()
-        if _works(process):
+        if _is_serving(process):
             process.evict()
             parked = _recall_parked(process)
-            while _works(process):
+            while _is_serving(process):
                 if not any(map(is_loading, parked)):
                     return
-                await world.sleep(LOOK_S)
-        await world.sleep(LOOK_S)
+                await world.sleep(POLL_S)
+        await world.sleep(POLL_S)
 
 
-def _works(process: Process) -> bool:
+def _is_serving(process: Process) -> bool:
     return process.is_open and process.engine.stopped is None
 
 

@@ -44,7 +44,7 @@ def how_to_repeat(world: World) -> str:
     return "\n".join(lines)
 
 
-def why_given_up(world: World, stuck: Stuck, waits: str) -> str:
+def explain_stuck(world: World, stuck: Stuck, waits: str) -> str:
     """Explain why the simulator stopped waiting for a scenario, and what to do."""
     if not isinstance(stuck, Endless):
         return f"the simulation is stuck: {stuck}; {waits}"
@@ -55,7 +55,7 @@ def why_given_up(world: World, stuck: Stuck, waits: str) -> str:
     )
 
 
-def who_waits(world: World) -> str:
+def describe_open_runs(world: World) -> str:
     """Return which runs are open and what each of them waits for."""
     process = world.process
     if process is None:

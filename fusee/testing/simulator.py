@@ -20,19 +20,19 @@ from fusee.sdk.retry import Duration
 from fusee.sdk.step import spec_of
 from fusee.sdk.workflow import Workflow
 from fusee.testing import report
-from fusee.testing.assertion_errors import with_unheard
+from fusee.testing.assertion_errors import with_unawaited_errors
 from fusee.testing.client import SimEngine, check_outside
-from fusee.testing.cold_process import Cold
+from fusee.testing.cold_process import ColdImporter
 from fusee.testing.eviction import replay_all
 from fusee.testing.faults import Faults
 from fusee.testing.guard import Guard
-from fusee.testing.step_calls import Calls
+from fusee.testing.step_calls import CallRecorder
 from fusee.testing.step_references import check_known
 from fusee.testing.stubs import Stub, StubCall, place_of
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.scheduler import START_US
 from fusee.testing.world.seeds import stream
-from fusee.testing.world.world import SMALL, Settings, Watcher, World
+from fusee.testing.world.world import SMALL, Settings, World, WorldWatcher
 
 if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
@@ -90,10 +90,10 @@ class Simulator:
         self.faults = _check_faults(faults)
         workflows = _check_workflows(workflows)
         self._registry = Registry(workflows)
-        self._cold = Cold(workflows) if self.faults.cold_process else None
+        self._cold = ColdImporter(workflows) if self.faults.cold_process else None
         self._guard = Guard(lambda: self.world.is_unwinding)
-        self._idle = _Idle(self.faults.evict, seed)
-        self._calls = Calls()
+        self._idle = _IdleWatcher(self.faults.evict, seed)
+        self._calls = CallRecorder()
         self._was_run = False
         self.world = World(
             seed,
@@ -245,14 +245,14 @@ class Simulator:
                 forget_codecs()  # The codec cache would keep every process's classes alive.
         self._check(end.held, end.repeat)
         if isinstance(end.error, Stuck):
-            why = report.why_given_up(self.world, end.error, end.waits)
+            why = report.explain_stuck(self.world, end.error, end.waits)
             raise AssertionError(f"{why}\n\n{end.repeat}") from None
         if end.error is not None:
             add_note(end.error, end.repeat)
             raise end.error
         return cast("R", result)
 
-    def _lived(self, scenario: Scenario[R]) -> tuple[R | None, _End]:
+    def _lived(self, scenario: Scenario[R]) -> tuple[R | None, _ScenarioEnd]:
         """Run a scenario and tear the simulation down. The guard stays on while code unwinds."""
         world = self.world
         result: R | None = None
@@ -274,11 +274,11 @@ class Simulator:
         held, waits = self._idle.held or report.held_runs(world.process), ""
         repeat = report.how_to_repeat(world)
         if error is not None:
-            waits = report.who_waits(world)
+            waits = report.describe_open_runs(world)
             world.abandon()
             if not isinstance(error, Stuck):
                 held = []  # The scenario's own error comes first: it may be about the held runs.
-        return result, _End(with_unheard(error, tasks), held, waits, repeat)
+        return result, _ScenarioEnd(with_unawaited_errors(error, tasks), held, waits, repeat)
 
     async def _rest(self) -> None:
         """Wait until a process has no work left. One that stays busy is closed while it works."""
@@ -306,7 +306,7 @@ class Simulator:
 
 
 @dataclass(frozen=True, slots=True)
-class _End:
+class _ScenarioEnd:
     """How a scenario ended, and the state of the simulation at that moment."""
 
     error: BaseException | None
@@ -316,7 +316,7 @@ class _End:
     repeat: str
 
 
-class _Idle(Watcher):
+class _IdleWatcher(WorldWatcher):
     """Evicts runs when a process is idle, and wakes callers that wait for it to be idle.
 
     When a process ends, this class records its held runs, because the next process may happen to

@@ -22,8 +22,8 @@ from fusee.base.exceptions import add_note
 from fusee.engine.describe import text_of
 from fusee.sdk.current import current_step
 from fusee.sdk.step import spec_of
-from fusee.testing.cold_process import ColdRegistry, as_here
-from fusee.testing.stubs import StubCall, as_now, place_of
+from fusee.testing.cold_process import ColdRegistry, as_current_class
+from fusee.testing.stubs import StubCall, place_of, snapshot_of
 from fusee.testing.world.device import PowerLost
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from fusee.executor.attempt import Attempt
     from fusee.sdk.step import StepSpec
-    from fusee.testing.cold_process import Modules
+    from fusee.testing.cold_process import ModuleCopies
     from fusee.testing.stubs import Stub
     from fusee.testing.world.process import Process
 
@@ -59,7 +59,7 @@ class KeyInputs:
             self.broken.append(f"key {key} was called with two inputs: {was} and {now}\n{HINT}")
 
 
-class Calls:
+class CallRecorder:
     """Records the step calls of all processes, and routes them to stubs."""
 
     def __init__(self) -> None:
@@ -88,14 +88,18 @@ class Calls:
     def _pass(self, process: Process, spec: StepSpec, /, *args: Any, **kwargs: Any) -> Any:
         arrived = self._arrive(process, spec, args, kwargs)
         answer = arrived.ask()
-        return _Rest(arrived, answer) if inspect.isawaitable(answer) else arrived.answered(answer)
+        return (
+            _DeferredResult(arrived, answer)
+            if inspect.isawaitable(answer)
+            else arrived.answered(answer)
+        )
 
     def _arrive(
         self, process: Process, spec: StepSpec, args: tuple[Any, ...], kwargs: dict[str, Any]
-    ) -> _Arrived:
+    ) -> _StepCall:
         process.point("before-call")
         stub = self.stubs.get(place_of(spec))
-        arrived = _Arrived(process, stub, args, kwargs)
+        arrived = _StepCall(process, stub, args, kwargs)
         step, call, world = arrived.step, arrived.call, process.world
         if not step.task.call.read_only:  # A read-only step may be called again with another input.
             given = step.task.call.given
@@ -107,7 +111,7 @@ class Calls:
         return arrived
 
 
-class _Arrived:
+class _StepCall:
     """One step call in progress, with its input in the test's and in the process's classes."""
 
     def __init__(
@@ -127,7 +131,7 @@ class _Arrived:
             layout = theirs.signature.layout(args, kwargs)
             args, kwargs = self._ours.signature.decode_step_call(self.payload, layout)
         self._given = args, kwargs
-        args, kwargs = tuple(map(as_now, args)), {k: as_now(v) for k, v in kwargs.items()}
+        args, kwargs = tuple(map(snapshot_of, args)), {k: snapshot_of(v) for k, v in kwargs.items()}
         step = self.step
         self.call = StubCall(step.key, theirs.name, args, kwargs, step.attempt, process.number)
 
@@ -154,9 +158,9 @@ class _Arrived:
     def answered(self, answer: Any) -> Any:
         """Record a result, and return it converted to the process's classes."""
         if self._stub is None:
-            self._log(as_now(self._as_here(answer)))
+            self._log(snapshot_of(self._as_here(answer)))
         else:
-            self._log(as_now(answer))
+            self._log(snapshot_of(answer))
             self._stub.remember(self.call, self.call.answer)
         self.process.point("after-call")
         if self._stub is None or not self._is_foreign:
@@ -173,10 +177,10 @@ class _Arrived:
         if not isinstance(error, Exception):
             return
         own = stub is None
-        there = self._modules.outside(as_here, error) if own and self._modules else error
+        there = self._modules.outside(as_current_class, error) if own and self._modules else error
         self._log(there)
         self.process.point("after-call")
-        here = error if own else as_here(error)
+        here = error if own else as_current_class(error)
         if here is not error:
             raise here from None
 
@@ -193,10 +197,10 @@ class _Arrived:
             return answer  # The engine will report this error.
 
 
-class _Rest:
+class _DeferredResult:
     """Wraps an awaitable that a synchronous function returned, to record its result."""
 
-    def __init__(self, arrived: _Arrived, answer: Awaitable[Any]) -> None:
+    def __init__(self, arrived: _StepCall, answer: Awaitable[Any]) -> None:
         self._arrived = arrived
         self._answer = answer
         # The process may crash before its loop awaits the result.
@@ -211,7 +215,7 @@ class _Rest:
         try:
             return await self._arrived.rest(self._answer)
         except PowerLost:
-            return await loop.create_future()  # As in `Calls`.
+            return await loop.create_future()  # As in `CallRecorder`.
 
     def close(self) -> None:
         """Close the awaitable, which will never be awaited."""
@@ -221,7 +225,7 @@ class _Rest:
             close()
 
 
-def _ours(theirs: StepSpec, modules: Modules | None) -> StepSpec:
+def _ours(theirs: StepSpec, modules: ModuleCopies | None) -> StepSpec:
     """Return the test's version of a step. The process may have its own copy."""
     found = None if modules is None else modules.outside(_same_here, theirs.fn)
     return theirs if found is None else spec_of(found)

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
     from fusee.sdk.step import StepSpec
 
-LOOKED_AT_MAX: Final = 20_000
+VISITED_MAX: Final = 20_000
 NAMED_MAX: Final = 10
 DYNAMIC: Final = frozenset(
     {
@@ -49,7 +49,7 @@ _INSTALLED: Final = ("/site-packages/", "/dist-packages/", "\\site-packages\\")
 
 def check_known(spec: StepSpec, workflows: Iterable[Workflow[Any, Any]]) -> None:
     """Raise ValueError unless the code of a workflow refers to a step."""
-    looked = _Look(spec)
+    looked = _StepSearch(spec)
     if looked.finds([workflow.fn for workflow in workflows]):
         return
     found = {_last(name): name for name in (*sorted(looked.functions), *sorted(looked.namesakes))}
@@ -62,7 +62,7 @@ def check_known(spec: StepSpec, workflows: Iterable[Workflow[Any, Any]]) -> None
     )
 
 
-class _Look:
+class _StepSearch:
     """Searches the objects that workflows refer to for one step."""
 
     def __init__(self, spec: StepSpec) -> None:
@@ -86,7 +86,7 @@ class _Look:
             if id(thing) in seen or self._is_foreign(thing):
                 continue
             seen[id(thing)] = thing  # Keep it alive, or another object could reuse its id.
-            if self._is_it(thing) or len(seen) > LOOKED_AT_MAX:
+            if self._is_it(thing) or len(seen) > VISITED_MAX:
                 return True
             if isinstance(thing, FunctionType):
                 for code in _codes(thing.__code__):

@@ -13,13 +13,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.record.codec.signature import name_of
-from fusee.testing.assertion_errors import is_verdict, takes
+from fusee.testing.assertion_errors import accepts, is_test_failure
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.sdk.step import StepSpec
-    from fusee.testing.cold_process import Call, Modules
+    from fusee.testing.cold_process import Call, ModuleCopies
 
 
 class NotAnswered:
@@ -54,7 +54,7 @@ class StubCall:
         return self.answer is not NOT_ANSWERED and not isinstance(self.answer, BaseException)
 
 
-def as_now(value: Any) -> Any:
+def snapshot_of(value: Any) -> Any:
     """Return a deep copy, so that later changes to the value do not affect the record."""
     try:
         return deepcopy(value)
@@ -97,10 +97,10 @@ class Stub:
                 first.setdefault(call.key, call)
         return list(first.values())
 
-    def ask(self, key: str, given: Call, modules: Modules | None) -> Any:
+    def ask(self, key: str, given: Call, modules: ModuleCopies | None) -> Any:
         """Return the result of a call. Used by the simulator."""
         if not self._varies and key in self._remembered:
-            return as_now(self._remembered[key])
+            return snapshot_of(self._remembered[key])
         args, kwargs = given
         if modules is not None:
             return modules.outside(self._function, *args, **kwargs)
@@ -109,8 +109,8 @@ class Stub:
     def fails_test(self, error: BaseException, given: Call) -> bool:
         """Whether an exception fails the test rather than the step. Used by the simulator."""
         if isinstance(error, TypeError):
-            return not takes(self._function, given)
-        return is_verdict(error)
+            return not accepts(self._function, given)
+        return is_test_failure(error)
 
     def remember(self, call: StubCall, answer: Any) -> None:
         """Keep a result for later calls with the same key. Used by the simulator."""

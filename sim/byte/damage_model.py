@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
-    from fusee.testing.checkers.written_frames import FrameWritten, Written
+    from fusee.testing.checkers.written_frames import WriteHistory, WrittenFrame
     from fusee.testing.world.disk import Disk
     from sim.byte.plan import Plan
 
@@ -35,14 +35,14 @@ def rot(disk: Disk, name: str, offset: int, bit: int) -> None:
         disk.flip_bit(name, offset, bit)
 
 
-class Atlas:
+class DamageInjector:
     """Damages a disk between two processes."""
 
     def __init__(self, seed: int, plan: Plan, disk: Disk, note: Callable[[str], None]) -> None:
         self.plan = plan
         self.disk = disk
         self._note = note
-        self._blows: dict[str, Callable[[Written, Random], str]] = {
+        self._blows: dict[str, Callable[[WriteHistory, Random], str]] = {
             "rot": self._rot,
             "unreadable": self._unreadable,
             "garbage": self._garbage,
@@ -53,7 +53,7 @@ class Atlas:
         }
         self._streams = {family: stream(seed, f"atlas/{family}") for family in self._blows}
 
-    def strike(self, written: Written, promised_sequence: int) -> None:
+    def strike(self, written: WriteHistory, promised_sequence: int) -> None:
         """Let every family that the seed knows have its chance."""
         for family, blow in self._blows.items():
             random = self._streams[family]
@@ -67,7 +67,7 @@ class Atlas:
             elif name:
                 self._note(f"fault:{name}")
 
-    def _is_outside(self, written: Written, promised_sequence: int) -> bool:
+    def _is_outside(self, written: WriteHistory, promised_sequence: int) -> bool:
         after = forecast(self.disk, written)
         if after.stored is None or after.stored.sequence < promised_sequence:
             return True
@@ -75,7 +75,7 @@ class Atlas:
 
     # ------------------------------------------------------------ single units
 
-    def _place(self, written: Written, random: Random) -> tuple[str, int] | None:
+    def _place(self, written: WriteHistory, random: Random) -> tuple[str, int] | None:
         """Return a unit worth damaging: mostly of the last frames, or just behind them."""
         kind = random.random()
         names = {file.number: name for name, file in self.disk.names.items()}
@@ -106,7 +106,7 @@ class Atlas:
             return name, sb.copy_offset(int(random.random() * sb.COPY_COUNT)) // UNIT_SIZE
         return name, int(random.random() * 2) * BLOCK_SIZE // UNIT_SIZE
 
-    def _rot(self, written: Written, random: Random) -> str:
+    def _rot(self, written: WriteHistory, random: Random) -> str:
         for _ in range(1 + int(random.random() * (9 if self.plan.is_beyond else 2))):
             place = self._place(written, random)
             if place is not None:
@@ -117,13 +117,13 @@ class Atlas:
                 rot(self.disk, place[0], place[1] * UNIT_SIZE + byte, bit)
         return "rot"
 
-    def _unreadable(self, written: Written, random: Random) -> str:
+    def _unreadable(self, written: WriteHistory, random: Random) -> str:
         place = self._place(written, random)
         if place is not None:
             self.disk.make_unreadable(*place)
         return "unreadable"
 
-    def _garbage(self, written: Written, random: Random) -> str:
+    def _garbage(self, written: WriteHistory, random: Random) -> str:
         place = self._place(written, random)
         if place is not None:
             self.disk.garble(*place, random)
@@ -131,7 +131,7 @@ class Atlas:
 
     # ------------------------------------------------------------ writes that went elsewhere
 
-    def _victim(self, written: Written, random: Random) -> tuple[str, FrameWritten] | None:
+    def _victim(self, written: WriteHistory, random: Random) -> tuple[str, WrittenFrame] | None:
         """Return a frame that was reported durable: the last one only beyond the atlas."""
         done = [frame for frame in written.frames if frame.is_done]
         last = len(done) if self.plan.is_beyond else len(done) - 1
@@ -143,12 +143,12 @@ class Atlas:
                 return name, frame
         return None
 
-    def _lose(self, name: str, frame: FrameWritten, units: range) -> None:
+    def _lose(self, name: str, frame: WrittenFrame, units: range) -> None:
         for unit in units:
             older = frame.before[unit * UNIT_SIZE : (unit + 1) * UNIT_SIZE]
             self.disk.lose(name, frame.offset // UNIT_SIZE + unit, older)
 
-    def _lost(self, written: Written, random: Random) -> str:
+    def _lost(self, written: WriteHistory, random: Random) -> str:
         victim = self._victim(written, random)
         if victim is None:
             return ""
@@ -157,7 +157,7 @@ class Atlas:
         self._lose(*victim, range(start, units))
         return "lost"
 
-    def _misdirected(self, written: Written, random: Random) -> str:
+    def _misdirected(self, written: WriteHistory, random: Random) -> str:
         victim = self._victim(written, random)
         if victim is None:
             return ""
@@ -181,7 +181,7 @@ class Atlas:
 
     # ------------------------------------------------------------ superblock, other directories
 
-    def _superblock(self, written: Written, random: Random) -> str:
+    def _superblock(self, written: WriteHistory, random: Random) -> str:
         most = sb.COPY_COUNT if self.plan.is_beyond else 2
         copies = random.sample(range(sb.COPY_COUNT), 1 + int(random.random() * most))
         how = random.choice(("rot", "unreadable", "garbage", "older", "zeros"))
@@ -205,7 +205,7 @@ class Atlas:
                     self.disk.lose(sb.FILE, unit + place // UNIT_SIZE, older)
         return f"superblock-{how}"
 
-    def _foreign(self, written: Written, random: Random) -> str:
+    def _foreign(self, written: WriteHistory, random: Random) -> str:
         image = foreign_segment(random.random() < 0.5)
         stored = forecast(self.disk, written).stored
         stale = random.choice(("stale-chain", "stale-op"))

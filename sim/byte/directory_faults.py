@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.log.superblock import SuperblockVersion
-    from fusee.testing.checkers.written_frames import Written
+    from fusee.testing.checkers.written_frames import WriteHistory
     from fusee.testing.world.disk import Disk
 
 STRUCTURES: Final = (
@@ -61,7 +61,7 @@ LATER: Final = (
 
 
 def tamper(
-    name: str, disk: Disk, written: Written, stored: SuperblockVersion, random: Random
+    name: str, disk: Disk, written: WriteHistory, stored: SuperblockVersion, random: Random
 ) -> str | None:
     """Do one thing to a directory. Returns the reason to refuse; None if it was not possible."""
     if name == "superblock-regressed":
@@ -139,7 +139,7 @@ def _superblock(name: str, disk: Disk, stored: SuperblockVersion) -> str | None:
     return "the superblock names another batch than the log holds"
 
 
-def _regressed(disk: Disk, written: Written, stored: SuperblockVersion) -> str | None:
+def _regressed(disk: Disk, written: WriteHistory, stored: SuperblockVersion) -> str | None:
     """Put back the superblock of a boot before the one that wrote the last frame."""
     now = stored.superblock
     boot_count = max((f.envelope.boot_count for f in written.frames if f.is_done), default=0)
@@ -158,7 +158,7 @@ def _regressed(disk: Disk, written: Written, stored: SuperblockVersion) -> str |
     return "the superblock does not know the boot of the last frame"
 
 
-def _newer_spare(disk: Disk, written: Written, stored: SuperblockVersion) -> str | None:
+def _newer_spare(disk: Disk, written: WriteHistory, stored: SuperblockVersion) -> str | None:
     """Let a spare have the header that a boot gave it which the superblock does not know.
 
     Of such a boot nothing else may be left: it wrote no frame, and died before the rename.

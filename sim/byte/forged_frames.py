@@ -14,12 +14,12 @@ from sim.byte.foreign_segment import OUR_GROUP
 
 if TYPE_CHECKING:
     from fusee.log.superblock import SuperblockVersion
-    from fusee.testing.checkers.written_frames import Written
+    from fusee.testing.checkers.written_frames import WriteHistory
     from fusee.testing.world.disk import Disk
 
 
 def forge(
-    name: str, disk: Disk, written: Written, stored: SuperblockVersion
+    name: str, disk: Disk, written: WriteHistory, stored: SuperblockVersion
 ) -> tuple[str, int, bytes] | None:
     """Return file, offset and bytes of a frame behind the last one, wrong in what is named.
 
@@ -70,7 +70,7 @@ def forge(
     return file_name, offset, bytes(buffer[:UNIT_SIZE] if name == "regressed-torn" else buffer)
 
 
-def _place(disk: Disk, written: Written) -> tuple[str, int, int] | None:
+def _place(disk: Disk, written: WriteHistory) -> tuple[str, int, int] | None:
     """Return where the next frame goes, and the key of the file; None if nothing can go there."""
     if not written.frames or not written.frames[-1].is_done:
         return None

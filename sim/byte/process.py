@@ -23,7 +23,7 @@ from fusee.testing.world.disk import FREE_BYTES
 from fusee.testing.world.seeds import stream
 from sim.byte.damage_model import rot
 from sim.byte.foreign_segment import OUR_GROUP
-from sim.byte.world import Broken
+from sim.byte.world import Violation
 
 if TYPE_CHECKING:
     from random import Random
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from fusee.io.wal.standalone import StandaloneLog
     from fusee.log.batch import Batch
     from fusee.log.segment_writer import SegmentPlan
-    from fusee.testing.checkers.written_frames import FrameWritten
+    from fusee.testing.checkers.written_frames import WrittenFrame
     from sim.byte.plan import Plan
     from sim.byte.world import World
 
@@ -96,7 +96,7 @@ class Worker:
         self._check_claim()
         self._check_covered()
         if world.device.failure is not None and log.failed is None:
-            raise Broken("a write failed and the log goes on")
+            raise Violation("a write failed and the log goes on")
         if log.failed is not None:
             raise EngineStopped("the log has failed", log.failed)
         world.promise()
@@ -111,7 +111,7 @@ class Worker:
             envelope = frames[-1].envelope
             before = envelope.op - (envelope.kind == FrameKind.BATCH)
             if envelope.durable_op != before:
-                raise Broken(f"a frame behind op {before} claims {envelope.durable_op} durable")
+                raise Violation(f"a frame behind op {before} claims {envelope.durable_op} durable")
 
     def _check_covered(self) -> None:
         """What was given up may read well on another day: the log does not go on past it (S-13)."""
@@ -120,7 +120,7 @@ class Worker:
             return
         new = frames[-1]
         if new.envelope.prev_local == old.envelope.prev_local and new.segment > old.segment:
-            raise Broken(f"the log has left segment {old.segment}, and its end in doubt stays")
+            raise Violation(f"the log has left segment {old.segment}, and its end in doubt stays")
 
     def append_plainly(self, count: int) -> None:
         """Append and acknowledge some batches, and a seal; nothing may go wrong."""
@@ -135,11 +135,11 @@ class Worker:
             while self._world.submitter.is_writing:  # A seal may have to come first (S-13).
                 self._world.submitter.complete()
             if self._world.acked_op != batch.op:
-                raise Broken(f"batch {batch.op} was not acknowledged on a sound disk")
+                raise Violation(f"batch {batch.op} was not acknowledged on a sound disk")
         if not log.submit_seal(log.durable_op, lambda error: None):
             log.prepare_ahead(is_needed=True)
             if not log.submit_seal(log.durable_op, lambda error: None):
-                raise Broken("a seal finds no place though the next segment is made")
+                raise Violation("a seal finds no place though the next segment is made")
         self._world.submitter.complete()
         self._world.promise()
 
@@ -200,7 +200,7 @@ class Worker:
             if error is not None:
                 return
             if self._world.written.done_op != op:
-                raise Broken(f"batch {op} was acknowledged before it was durable")
+                raise Violation(f"batch {op} was acknowledged before it was durable")
             self._world.acked_op = op
 
         return done
@@ -288,12 +288,12 @@ class Worker:
             before = starts[int(random.random() * len(starts))] - int(random.random() * 2)
         count = log.trim(before, Checkpoint(op, world.known[op - 1].hash))
         if log.superblock.base.op >= before > base_op:
-            raise Broken(f"a trim was to keep batch {before}, and the log begins behind it")
+            raise Violation(f"a trim was to keep batch {before}, and the log begins behind it")
         if count:
             world.marks.hit("log:trimmed")
             world.note("trim", before, count)
 
-    def _first_frames(self) -> list[FrameWritten]:
+    def _first_frames(self) -> list[WrittenFrame]:
         """Return the first frame with a batch of every segment but the oldest."""
         frames = [frame for frame in self._world.written.frames if frame.batch_op]
         return [new for old, new in pairwise(frames) if old.segment != new.segment]
@@ -334,23 +334,23 @@ class Worker:
             found = log.read(from_op, bytes_max)
         except LogTrimmed:
             if from_op > log.superblock.base.op:
-                raise Broken(f"batch {from_op} is above the base and cannot be read") from None
+                raise Violation(f"batch {from_op} is above the base and cannot be read") from None
             return
         except AcknowledgedDataLost as error:
             world.marks.hit("read:lost")
             if not is_excused:
-                raise Broken(f"nothing is damaged, and a read fails: {error}") from error
+                raise Violation(f"nothing is damaged, and a read fails: {error}") from error
             return
         except OSError as error:
             # A read that fails beside it, as the disk was told at the opening, is one too many.
             if not is_excused and len(world.device.failed_reads) == failed_count:
-                raise Broken(f"every block reads well, and a read fails: {error}") from error
+                raise Violation(f"every block reads well, and a read fails: {error}") from error
             return
         wanted = world.known[from_op - 1 : from_op - 1 + len(found)]
         if [batch.data for batch in found] != [batch.data for batch in wanted]:
-            raise Broken(f"a read from op {from_op} returned something else than was written")
+            raise Violation(f"a read from op {from_op} returned something else than was written")
         if not found and from_op <= log.durable_op:
-            raise Broken(f"a read from op {from_op} returned nothing")
+            raise Violation(f"a read from op {from_op} returned nothing")
         world.counters["reads"] += 1
 
     def _maybe_misread(self) -> None:

@@ -13,7 +13,7 @@ from fusee.io.wal.files import load_superblock
 from fusee.log import superblock as sb
 from fusee.testing.checkers.recovery_oracle import copies_held
 from fusee.testing.world.device import PowerLost, SimDevice
-from sim.byte.world import Broken
+from sim.byte.world import Violation
 
 if TYPE_CHECKING:
     from random import Random
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
 
 def cut_repair(world: World, random: Random) -> None:
-    """Raise `Broken` if a repair that is cut off costs a good copy of the newest superblock."""
+    """Raise `Violation` if a repair that is cut off costs a good copy of the newest superblock."""
     sequence = world.written.sequence_max
     before = copies_held(world.disk, world.written, sequence)
     if world.plan.is_beyond or not sb.OPEN_QUORUM <= before < sb.COPY_COUNT:
@@ -38,4 +38,6 @@ def cut_repair(world: World, random: Random) -> None:
         world.marks.hit("crash:in-repair")
     after = copies_held(disk, world.written, sequence)
     if after < before:
-        raise Broken(f"a repair of the superblock was cut off: of {before} copies {after} are left")
+        raise Violation(
+            f"a repair of the superblock was cut off: of {before} copies {after} are left"
+        )

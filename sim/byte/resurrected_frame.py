@@ -12,14 +12,14 @@ from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.testing.checkers.recovery_oracle import forecast
 from fusee.testing.world.device import SimDevice
 from sim.byte.submitter import HeldSubmitter
-from sim.byte.world import Broken
+from sim.byte.world import Violation
 
 if TYPE_CHECKING:
     from sim.byte.world import World
 
 
 def bring_back(world: World) -> None:
-    """Raise `Broken` if the log opens with it."""
+    """Raise `Violation` if the log opens with it."""
     old = world.given_up
     if old is None or world.plan.is_beyond or not world.written.frames:
         return
@@ -37,4 +37,4 @@ def bring_back(world: World) -> None:
         world.open_on(device, HeldSubmitter(device), [])
     except (AcknowledgedDataLost, DirectoryRefused):
         return
-    raise Broken(f"a frame that was written over came back at byte {old.offset}, and counts")
+    raise Violation(f"a frame that was written over came back at byte {old.offset}, and counts")

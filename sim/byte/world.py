@@ -20,7 +20,7 @@ from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, segment_number
 from fusee.testing.checkers.recovery_oracle import Forecast, copies_held, forecast
 from fusee.testing.checkers.reopen_result import check_opened, check_refused
-from fusee.testing.checkers.written_frames import FrameWritten, Written
+from fusee.testing.checkers.written_frames import WriteHistory, WrittenFrame
 from fusee.testing.world.coverage import Marks
 from fusee.testing.world.device import PowerLost, SimDevice
 from fusee.testing.world.disk import Damage, Disk, Landing, land_part, units_of
@@ -43,7 +43,7 @@ GARBAGE: Final = 0.2
 """How often a write cut off by a crash leaves one unit unusable, at most."""
 
 
-class Broken(Exception):
+class Violation(Exception):
     """A checker found a violation, which the message describes."""
 
 
@@ -57,13 +57,13 @@ class World:
         self.counters: Counter[str] = Counter()
         self.marks = Marks()
         self.disk = Disk()
-        self.written = Written()
+        self.written = WriteHistory()
         self.known: list[Batch] = []
         """Every batch of this log from op 1 on; behind the acknowledged ones, one in flight."""
         self.acked_op = 0
         self.promised_sequence = 0
         """The newest superblock that somebody may have acted on."""
-        self.given_up: FrameWritten | None = None
+        self.given_up: WrittenFrame | None = None
         """The durable frame at which this process found the end in doubt."""
         self.is_formatted = False
         self.may_format = True
@@ -92,7 +92,7 @@ class World:
     def check(self, wrong: list[str]) -> None:
         """End the seed if a checker found something."""
         if wrong:
-            raise Broken("; ".join(wrong))
+            raise Violation("; ".join(wrong))
 
     # ------------------------------------------------------------ opening
 
@@ -132,7 +132,7 @@ class World:
         except OSError as error:
             # The process gives up; whether it may is the device's to say.
             if not self.device.done:
-                raise Broken(f"opening failed without cause: {error}") from error
+                raise Violation(f"opening failed without cause: {error}") from error
             self.note("open-failed", str(error.errno))
             self._settle_superblock()
             self._note_device()
@@ -208,7 +208,7 @@ class World:
             self.check(check_refused(expected, error))
         # A format that a crash cut short is finished first: there is nothing to be kept yet.
         if self.is_formatted and self._saved() != before:
-            raise Broken(f"opening was refused, and files were changed: {error}")
+            raise Violation(f"opening was refused, and files were changed: {error}")
         self._note_device()
 
     def _opened(self, expected: Forecast, recovered: RecoveryReport, found: list[Batch]) -> None:
@@ -224,7 +224,7 @@ class World:
         if end.op < max(self.acked_op, expected.dropped_to):
             self.marks.hit("drop:silent" if end.is_certain else "drop:reported")
             if end.is_certain and not (self.plan.is_beyond or self.is_misled()):
-                raise Broken("the damage model let a disk lose the write of its last frame")
+                raise Violation("the damage model let a disk lose the write of its last frame")
         if end.op > self.acked_op:
             self.marks.hit("recovered:in-flight")
         durable = [frame for frame in self.written.frames if frame.is_done and not end.is_certain]
@@ -232,7 +232,7 @@ class World:
         self.given_up = next((one for one in behind if one.segment == end.place.segment), None)
         is_base = end.prev_local == recovered.superblock.base.prev_local
         if not self.written.accept(end.prev_local) and not is_base:
-            raise Broken("the log ends with a frame that was never written to it")
+            raise Violation("the log ends with a frame that was never written to it")
         if self.acked_op > end.op:
             self.counters["dropped"] += self.acked_op - end.op
         del self.known[end.op :]
@@ -320,9 +320,9 @@ class World:
         if self.is_misled() or self.plan.is_beyond:
             return
         if copies < sb.WRITE_QUORUM:
-            raise Broken(f"a superblock was acted on that only {copies} copies hold")
+            raise Violation(f"a superblock was acted on that only {copies} copies hold")
         if copies < sb.COPY_COUNT and self.device.lies < 2:
-            raise Broken(f"a copy was not written again: {copies} of {sb.COPY_COUNT} hold it")
+            raise Violation(f"a copy was not written again: {copies} of {sb.COPY_COUNT} hold it")
 
     # ------------------------------------------------------------ the end of a process
 
@@ -382,9 +382,9 @@ class World:
         device = SimDevice(disk)
         second = self.open_on(device, HeldSubmitter(device), again)
         if [b.data for b in again] != [b.data for b in found]:
-            raise Broken("two openings of one disk found different batches")
+            raise Violation("two openings of one disk found different batches")
         if second.end.end_class is not recovered.end.end_class:
-            raise Broken("the second opening of a disk is of another mind about its end")
+            raise Violation("the second opening of a disk is of another mind about its end")
 
 
 def _images(disk: Disk) -> dict[str, int]:

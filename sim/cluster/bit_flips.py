@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
-    from sim.cluster.sockets import End
+    from sim.cluster.sockets import SimSocket
 
 NOISE_MARKS: Final = (
     "fault:corrupt", "corrupt:header", "corrupt:hello", "corrupt:protocol", "corrupt:calls",
@@ -30,14 +30,14 @@ IN_HEADER: Final = 0.3
 """How often the bit is one of the header, which is next to nothing of a large packet."""
 
 
-class Flipped(bytes):
+class CorruptPacket(bytes):
     """A packet with one flipped bit."""
 
-    noise: Noise
+    noise: BitFlipInjector
     place: int
 
 
-class Noise:
+class BitFlipInjector:
     """Corrupts packets of one network, and checks how their receivers react."""
 
     def __init__(
@@ -47,7 +47,7 @@ class Noise:
         self._share = share
         self._random = random
         self._hit, self._blame = hit, blame
-        self._lines: list[End] = []
+        self._lines: list[SimSocket] = []
 
     def carry(self, data: bytes) -> bytes:
         """Return a packet as it arrives."""
@@ -57,11 +57,11 @@ class Noise:
         place = random.randrange(HEADER_SIZE if random.random() < IN_HEADER else len(data))
         changed = bytearray(data)
         changed[place] ^= 1 << random.randrange(8)
-        flipped = Flipped(changed)
+        flipped = CorruptPacket(changed)
         flipped.noise, flipped.place = self, place
         return flipped
 
-    def deliver(self, end: End, data: Flipped, loop: asyncio.AbstractEventLoop) -> None:
+    def deliver(self, end: SimSocket, data: CorruptPacket, loop: asyncio.AbstractEventLoop) -> None:
         """Let a process read a damaged packet, on its loop."""
         protocol, kind = end.protocol, _kind_of(end.protocol)
         self._hit("fault:corrupt")
@@ -77,7 +77,7 @@ class Noise:
             refused: Counter[str] = protocol._owner.refused  # type: ignore[attr-defined]
             loop.call_soon(self._is_counted, end, refused, refused.total())
 
-    def _is_counted(self, end: End, refused: Counter[str], before: int) -> None:
+    def _is_counted(self, end: SimSocket, refused: Counter[str], before: int) -> None:
         """The process has heard by now that the connection is gone."""
         self._hit("corrupt:counted")
         if refused.total() == before:

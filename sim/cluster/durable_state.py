@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from fusee.testing.world.disk import Disk, File
 
 
-class Platters:
+class DurableState:
     """A device watcher that also serves as a disk for `sim.protocol.checkers`.
 
     It shows the state at the last call of `look`.
@@ -44,9 +44,9 @@ class Platters:
         """Up to these nothing is missing."""
         self._last_op = 0
 
-    def clone(self) -> Platters:
+    def clone(self) -> DurableState:
         """Return what was so at the last `look`, for when the disk is set back to that."""
-        other = Platters(self._disk)
+        other = DurableState(self._disk)
         other.superblock, other._last_op = self.superblock, self._last_op
         other._before = dict(self._before)
         other._staged |= {log_gen: dict(log) for log_gen, log in self._staged.items()}
@@ -117,7 +117,7 @@ class Platters:
     def _close(self, log_gen: int) -> None:
         self._before |= self._staged.pop(log_gen, {})
 
-    # ------------------------------------------------------------ Watcher
+    # ------------------------------------------------------------ DeviceWatcher
 
     def began(self, write: InFlight) -> None:
         """A write was handed over. There is one at a time: the last has landed, or never will."""

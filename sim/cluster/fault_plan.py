@@ -34,7 +34,7 @@ TURMOIL: Final = (
 
 
 @dataclass(frozen=True, slots=True)
-class Weather:
+class ClusterFaults:
     """The kinds of faults in one seed, and their frequencies."""
 
     turmoil: tuple[str, ...]
@@ -70,7 +70,7 @@ class Weather:
     """Of each machine."""
 
 
-def draw_weather(random: Random, without: frozenset[str], members: int) -> Weather:
+def draw_weather(random: Random, without: frozenset[str], members: int) -> ClusterFaults:
     """Draw a seed's faults: four of five seeds lack whole families, the fifth has all a little."""
     is_swarm = random.random() < 0.8
 
@@ -90,7 +90,7 @@ def draw_weather(random: Random, without: frozenset[str], members: int) -> Weath
         _settings(random, is_slow, has_big, has_garbage and slot == sick, forgetful)
         for slot in range(members)
     )
-    return Weather(
+    return ClusterFaults(
         turmoil=turmoil,
         every_s=random.choice([0.1, 0.3, 0.8]),
         chances=chances,

@@ -11,21 +11,21 @@ from fusee.testing.checkers.timers import early_timers
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import EVENTS_MAX, Settings
 from sim.cluster.machine import Machine, founders
-from sim.cluster.observer import Witness
+from sim.cluster.observer import ClusterObserver
 from sim.cluster.operator import Operator
 from sim.cluster.service import GroupLedger, GroupService
 from sim.cluster.sockets import Network
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from sim.cluster.process import ReplicaProcess
-    from sim.protocol.convergence import Calm
+    from sim.protocol.convergence import StableViewChecker
 
 
-class WholeGroup:
+class SimCluster:
     """Three machines, a network, a service, an operator and the observer."""
 
     def __init__(
@@ -40,7 +40,9 @@ class WholeGroup:
     ) -> None:
         """`settings` are those of each machine."""
         self.ledger = GroupLedger()
-        self.witness = Witness(self.ledger, stream(seed, "witness"), founders(len(settings)))
+        self.witness = ClusterObserver(
+            self.ledger, stream(seed, "witness"), founders(len(settings))
+        )
         self.service = GroupService(self.ledger, lambda: False)
         self.registry = Registry(workflows(self.service))
         self._seed, self._events_max, self._is_on_files = seed, events_max, is_on_files
@@ -106,7 +108,7 @@ class WholeGroup:
         """Whether their run stores do, too."""
         return self.is_over() and self.witness.are_stores_level()
 
-    def has_settled(self, calm: Calm) -> bool:
+    def has_settled(self, calm: StableViewChecker) -> bool:
         """Whether that is so, and has been in one view for a while (J14). Ask again and again."""
         processes = [machine.process for machine in self.witness.members if not machine.is_away]
         if not self.is_stored() or any(process.is_paused for process in processes):
@@ -114,7 +116,7 @@ class WholeGroup:
         replicas: list[Any] = [process.node.node.replica for process in processes]
         try:
             return calm.has_lasted(self.world.now_us * 1000, replicas)
-        except Broken as broken:
+        except Violation as broken:
             self.ledger.blame(str(broken))
             return True
 

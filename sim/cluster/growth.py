@@ -14,7 +14,7 @@ from fusee.io.wal.files import NewGroup, format_directory, read_superblock
 from fusee.testing.checkers.facts import batch_of
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.scheduler import START_US
-from fusee.testing.world.world import Watcher
+from fusee.testing.world.world import WorldWatcher
 from fusee.vr.reconfig.members import FIRST_EPOCH
 from sim.protocol.disk import GROUP
 
@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.testing.world.process import Process
-    from sim.cluster.fault_plan import Weather
-    from sim.cluster.group import WholeGroup
+    from sim.cluster.fault_plan import ClusterFaults
+    from sim.cluster.group import SimCluster
 
 GROWTH: Final = "growth"
 GROWTH_MARKS: Final = ("growth:by-log", "growth:by-store", "growth:runs-open", "init:again")
@@ -34,7 +34,11 @@ LOOK_S: Final = 0.005
 
 
 def draw_growth(
-    random: Random, without: frozenset[str], oftener: float, weather: Weather, group: WholeGroup
+    random: Random,
+    without: frozenset[str],
+    oftener: float,
+    weather: ClusterFaults,
+    group: SimCluster,
 ) -> Growth | None:
     """Let a seed begin alone, or not. The only copy is on a sound disk, and a founder needs all."""
     is_possible = weather.sick != 0 and weather.away_s is None and GROWTH not in without
@@ -42,10 +46,10 @@ def draw_growth(
     return Growth(group, random.choice(ALONE_S)) if is_drawn else None
 
 
-class Growth(Watcher):
+class Growth(WorldWatcher):
     """Observes the first machine while it is standalone, when durable means committed."""
 
-    def __init__(self, group: WholeGroup, alone_s: float) -> None:
+    def __init__(self, group: SimCluster, alone_s: float) -> None:
         """Take back the founding of a group that has not begun."""
         self._group = group
         self._alone_s = alone_s

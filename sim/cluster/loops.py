@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from contextvars import Context
 
-    from sim.cluster.sockets import End, Listener, Network
+    from sim.cluster.sockets import Listener, Network, SimSocket
 
 
 class ThreadLoop(HostLoop):
@@ -65,7 +65,7 @@ class ThreadLoop(HostLoop):
 
     async def create_connection(  # type: ignore[override]
         self, factory: Callable[[], Any], host: str, port: int, **options: Any
-    ) -> tuple[End, Any]:
+    ) -> tuple[SimSocket, Any]:
         """Connect to who listens at an address. Raises `ConnectionRefusedError`."""
         end = await self._network.connect(self._slot, self, host, factory)
         return end, end.protocol

@@ -14,10 +14,10 @@ from fusee.testing.world.device import SimDevice
 from fusee.testing.world.scheduler import START_US
 from fusee.testing.world.seeds import number, stream
 from fusee.vr.reconfig.members import FIRST_EPOCH
-from sim.cluster.durable_state import Platters
+from sim.cluster.durable_state import DurableState
 from sim.cluster.process import ReplicaProcess
 from sim.cluster.sockets import PORT, host_of
-from sim.cluster.stores import MortalStores
+from sim.cluster.stores import CrashPointStores
 from sim.full.observer import LATE_BATCHES
 from sim.log_damage import damage_log
 from sim.protocol.disk import GROUP
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from fusee.testing.world.disk import Disk
     from fusee.testing.world.process import Process
     from fusee.vr.state import ProtocolTiming
-    from sim.cluster.observer import Witness
+    from sim.cluster.observer import ClusterObserver
     from sim.cluster.sockets import Network
 
 STORE_LOST = 0.5
@@ -51,7 +51,7 @@ class Machine(StoreWorld):
     process: ReplicaProcess | None
 
     def __init__(
-        self, seed: int, slot: int, member_slot: int, witness: Witness, **options: Any
+        self, seed: int, slot: int, member_slot: int, witness: ClusterObserver, **options: Any
     ) -> None:
         """A founder's `slot` is its `member_slot`. Later machines count on."""
         super().__init__(number(seed, f"machine {slot}"), watcher=witness, **options)
@@ -93,7 +93,7 @@ class Machine(StoreWorld):
         self.had_log_damage = False
         """Whether its log ever had more damage than a scan is meant to bridge."""
         self._log_damage = stream(seed, f"log damage {slot}")
-        self.platters = Platters(self.disk)
+        self.platters = DurableState(self.disk)
         self.written: dict[str, int] = {}
         """Up to where each segment was written."""
 
@@ -102,8 +102,8 @@ class Machine(StoreWorld):
         new = new_member(BootstrapPoint(GROUP), self.members, self.member_slot)
         format_directory(SimDevice(self.disk), new, now_us=START_US)
 
-    def _blank_memory(self) -> MortalStores:
-        return MortalStores(self)
+    def _blank_memory(self) -> CrashPointStores:
+        return CrashPointStores(self)
 
     def _make_process(self, registry: Registry) -> Process:
         if self.is_alone:
@@ -126,7 +126,7 @@ class Machine(StoreWorld):
         self.mount_own()
         self.disk.wipe()
         self.is_set_back = self.is_barred = False
-        self.platters = Platters(self.disk)
+        self.platters = DurableState(self.disk)
         self.written.clear()
         self.stores, self.was_store_hurt = self.blank_stores(), False
         self.disks_lost += 1

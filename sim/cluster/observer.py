@@ -8,17 +8,17 @@ from fusee.base.errors import DirectoryRefused
 from fusee.engine.commit_log import Following
 from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, damaged_name, segment_number
-from fusee.testing.checkers.follower_state import not_as_rebuilt
+from fusee.testing.checkers.follower_state import compare_with_rebuilt
 from fusee.testing.checkers.rebuilt_state import compare, table_of
 from fusee.testing.checkers.stale_timers import leftover_timers
-from fusee.testing.checkers.wakeups import forgotten
-from fusee.testing.world.world import Watcher
+from fusee.testing.checkers.wakeups import lost_wakeups
+from fusee.testing.world.world import WorldWatcher
 from fusee.vr.reconfig.members import is_replaced
 from sim.cluster.clocks import SOUND_US, ahead_of_time
 from sim.cluster.foreign_directories import reason_to_refuse
-from sim.cluster.promise_checker import Promises
+from sim.cluster.promise_checker import PromiseChecker
 from sim.cluster.retention import overstayed
-from sim.cluster.store_checker import Folded
+from sim.cluster.store_checker import ReferenceStores
 
 if TYPE_CHECKING:
     from random import Random
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.log.superblock import Checkpoint, Member
     from fusee.node.channel import NodeSnapshot
-    from fusee.testing.checkers.comparison import Compared
+    from fusee.testing.checkers.comparison import Comparison
     from fusee.testing.world.process import Process
     from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
@@ -37,15 +37,15 @@ COMPARED: Final = 0.002
 """How often an engine that follows is compared while nothing moves."""
 
 
-class Witness(Watcher):
+class ClusterObserver(WorldWatcher):
     """Receives the events of every machine, and runs the checkers."""
 
     def __init__(self, ledger: GroupLedger, random: Random, founders: tuple[Member, ...]) -> None:
         self.decided: list[Batch] = []
         """Every batch that a replica has ever known to be decided, by op from 1."""
         self.machines: list[Machine] = []
-        self.promises = Promises(ledger.blame, self.machines, founders)
-        self._folded = Folded(self.decided)
+        self.promises = PromiseChecker(ledger.blame, self.machines, founders)
+        self._folded = ReferenceStores(self.decided)
         self._ledger = ledger
         self._random = random
         self._known_op: dict[ReplicaProcess, int] = {}
@@ -227,7 +227,7 @@ class Witness(Watcher):
         """Look into an engine that waits."""
         core = process.engine.life.core
         if process.engine.life.scheduler.takeover is None:
-            for text in (*forgotten(core), *leftover_timers(core)):
+            for text in (*lost_wakeups(core), *leftover_timers(core)):
                 self._ledger.blame(text)
         # Who hands over drains, too, and may be deposed without knowing it.
         is_following = not (process.member.roles.leads or core.detached)  # type: ignore[attr-defined]
@@ -235,14 +235,14 @@ class Witness(Watcher):
             process.world.marks.hit("check:following")
             self._blame(process, self.compared(process), "following")  # type: ignore[arg-type]
 
-    def compared(self, process: ReplicaProcess) -> Compared:
+    def compared(self, process: ReplicaProcess) -> Comparison:
         """Compare an engine with what the decided log makes of a new one."""
         core, roles = process.engine.life.core, process.member.roles
         if not roles.leads:
-            return not_as_rebuilt(core, self.decided[: roles.folded_op], self._ledger.over)
+            return compare_with_rebuilt(core, self.decided[: roles.folded_op], self._ledger.over)
         return compare(core.table, table_of(self.decided), self._ledger.over)
 
-    def _blame(self, process: ReplicaProcess, compared: Compared, when: str) -> None:
+    def _blame(self, process: ReplicaProcess, compared: Comparison, when: str) -> None:
         for text in compared.wrong:
             self._ledger.blame(f"replica {process.world.slot}, {when}: {text}")
 

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from random import Random
 
     from sim.cluster.machine import Machine
-    from sim.cluster.observer import Witness
+    from sim.cluster.observer import ClusterObserver
     from sim.cluster.sockets import Network
 
 AGAIN_S: Final = 0.1
@@ -45,7 +45,7 @@ OWN_SLOT: Final = 99
 class Operator:
     """The operator of one group."""
 
-    def __init__(self, random: Random, network: Network, witness: Witness) -> None:
+    def __init__(self, random: Random, network: Network, witness: ClusterObserver) -> None:
         self._random = random
         self._witness = witness
         self._machines = witness.machines

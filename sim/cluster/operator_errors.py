@@ -15,7 +15,7 @@ from sim.cluster.snapshots import Snapshot
 if TYPE_CHECKING:
     from random import Random
 
-    from sim.cluster.group import WholeGroup
+    from sim.cluster.group import SimCluster
     from sim.cluster.machine import Machine
 
 MISHAPS: Final = {"replace-well": 0.08, "set-back": 0.12, "mixed-up": 0.1}
@@ -31,11 +31,11 @@ RESTART: Final = 0.03
 """How often a look restarts a machine that was copied: the others' disks note that (RM-1)."""
 
 
-class Mishaps:
+class OperatorErrors:
     """Performs each kind of action at most once per fault phase, when there is an opportunity."""
 
     def __init__(
-        self, random: Random, without: frozenset[str], oftener: float, group: WholeGroup, sick: int
+        self, random: Random, without: frozenset[str], oftener: float, group: SimCluster, sick: int
     ) -> None:
         drawn = [kind for kind, share in MISHAPS.items() if random.random() < share * oftener]
         self.kinds = [kind for kind in drawn if kind not in without]

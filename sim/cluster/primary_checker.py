@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 
-class Reigns:
+class PrimaryChecker:
     """Records each replica that becomes primary, and when."""
 
     def __init__(self) -> None:

@@ -54,7 +54,7 @@ TURNS_TO_END_MAX = 1_000
 WRITE_POINTS = frozenset(("before-write", "in-write", "after-write"))
 
 
-class Overheard:
+class ObservedTransport:
     """A `fusee.node.transport.Transport` that shows every sent message to the observer."""
 
     def __init__(self, process: ReplicaProcess, transport: Transport) -> None:
@@ -116,7 +116,7 @@ class SimNode(NodeThread):
         super().lack_store(store_op)
 
     def _start(self, transport: Transport) -> None:
-        super()._start(Overheard(self._process, transport))
+        super()._start(ObservedTransport(self._process, transport))
 
     def _publish(self, news: NodeSnapshot) -> None:
         self._process.world.witness.on_news(self._process, news)

@@ -18,7 +18,7 @@ from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.reconfig.members import FIRST_EPOCH, table_after
 from sim.cluster.foreign_directories import out_of_turn
 from sim.protocol.checkers import Checkers
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -27,20 +27,20 @@ if TYPE_CHECKING:
     from fusee.log.superblock import Member
     from fusee.vr.messages import AnyMessage
     from fusee.vr.state import ReplicaState
-    from sim.cluster.durable_state import Platters
+    from sim.cluster.durable_state import DurableState
     from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
 
 
-class Speaker(NamedTuple):
+class MemberView(NamedTuple):
     """The view of a replica that the protocol's checkers need."""
 
     slot: int
-    disk: Platters
+    disk: DurableState
     state: ReplicaState
 
 
-class Promises:
+class PromiseChecker:
     """Checks every message and every committed batch."""
 
     def __init__(
@@ -54,9 +54,9 @@ class Promises:
         self._blame = blame
         self._machines = machines
         self._checkers: Any = Checkers()
-        self._disks: dict[bytes, Platters] = {}
+        self._disks: dict[bytes, DurableState] = {}
         """By incarnation. One that is lost stays: its acks may be on their way."""
-        self._promised: dict[Platters, tuple[int, int, int]] = {}
+        self._promised: dict[DurableState, tuple[int, int, int]] = {}
         self._decided_op: dict[ReplicaProcess, int] = {}
 
     def look_at(self, machine: Machine) -> None:
@@ -90,13 +90,13 @@ class Promises:
                 self._checkers.acknowledged(self._speaker(process), message)
             elif type(message) is Prepare:
                 self._checkers.proposed(self._speaker(process), decode_batch(message.batch))
-        except Broken as broken:
+        except Violation as broken:
             self._blame(str(broken))
 
-    def _speaker(self, process: ReplicaProcess) -> Speaker:
+    def _speaker(self, process: ReplicaProcess) -> MemberView:
         machine = process.world
         self.look_at(machine)
-        return Speaker(machine.slot, machine.platters, process.node.node.replica.state)
+        return MemberView(machine.slot, machine.platters, process.node.node.replica.state)
 
     def knows(self, process: ReplicaProcess, decided_op: int) -> None:
         """A node tells its engine how far the log is decided."""

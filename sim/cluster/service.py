@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any
 from fusee.sdk.current import current_step
 from fusee.testing.checkers.ledger import Ledger
 from fusee.testing.world.device import PowerLost
-from sim.cluster.primary_checker import Reigns
+from sim.cluster.primary_checker import PrimaryChecker
 from sim.cluster.retention import over_at
 from sim.full.service import LoggingService
 
@@ -24,7 +24,7 @@ class GroupLedger(Ledger):
 
     def __init__(self) -> None:
         super().__init__()
-        self.reigns = Reigns()
+        self.reigns = PrimaryChecker()
         self.overlaps = 0
         self.caller: ReplicaProcess | None = None
         """Whose step function runs."""

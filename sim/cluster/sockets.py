@@ -14,14 +14,14 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Any, Final
 
-from sim.cluster.bit_flips import Flipped
+from sim.cluster.bit_flips import CorruptPacket
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
     from fusee.testing.world.scheduler import Event, Scheduler
-    from sim.cluster.bit_flips import Noise
+    from sim.cluster.bit_flips import BitFlipInjector
     from sim.cluster.loops import ThreadLoop
 
 SILENT_US: Final = 2_500_000
@@ -75,9 +75,9 @@ class Network:
         self.scheduler = scheduler
         self.cut: set[tuple[int, int]] = set()
         """From whom to whom nothing passes."""
-        self.ends: dict[End, None] = {}
+        self.ends: dict[SimSocket, None] = {}
         self.is_sound = False
-        self.noise: Noise | None = None
+        self.noise: BitFlipInjector | None = None
         self._wakes_us: dict[int, int] = {}
         self._random = random
         self._mean_us = mean_us
@@ -109,14 +109,14 @@ class Network:
         listener = self.listeners[_slot_at(host)] = Listener(self, host, loop, make)
         return listener
 
-    async def connect(self, slot: int, loop: ThreadLoop, host: str, make: Any) -> End:
+    async def connect(self, slot: int, loop: ThreadLoop, host: str, make: Any) -> SimSocket:
         """Connect a node with another one; whoever waits gives up by itself."""
         to = _slot_at(host)
         await self._pass(slot, to, loop)
         listener = self.listeners.get(to)
         if listener is None or listener.host != host:
             raise ConnectionRefusedError(f"nothing listens at {host}")
-        here, there = End(self, slot, to, loop), End(self, to, slot, listener.loop)
+        here, there = SimSocket(self, slot, to, loop), SimSocket(self, to, slot, listener.loop)
         here.other, there.other = there, here
         listener.loop.call_soon(there.begin, listener.make)
         await self._pass(to, slot, loop)
@@ -156,7 +156,7 @@ class Network:
         for end in ends if self._random.random() < 0.5 else ends[:1]:
             end.abort()
 
-    def between(self, slot: int, to: int) -> list[End]:
+    def between(self, slot: int, to: int) -> list[SimSocket]:
         """Return a node's ends of its connections with another one."""
         return [end for end in self.ends if (end.slot, end.to) == (slot, to)]
 
@@ -168,14 +168,14 @@ class Network:
             end.vanish(is_heard=is_heard)
 
 
-class End:
+class SimSocket:
     """One side of a connection. Implements the parts of asyncio's transport that Fusee uses."""
 
     def __init__(self, network: Network, slot: int, to: int, loop: ThreadLoop) -> None:
         self.slot = slot
         self.to = to
         self.is_over = False
-        self.other: End
+        self.other: SimSocket
         self._network = network
         self._loop = loop
         self.protocol: Any = None
@@ -306,7 +306,7 @@ class End:
     def _receive(self, data: bytes) -> None:
         if self.is_over:
             return
-        if isinstance(data, Flipped):
+        if isinstance(data, CorruptPacket):
             data.noise.deliver(self, data, self._loop)
         else:
             self.protocol.data_received(data)

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from fusee.log.superblock import Checkpoint
 
 
-class Folded:
+class ReferenceStores:
     """Reference stores, each built in one transaction, cached by their last op."""
 
     def __init__(self, decided: Sequence[Batch]) -> None:

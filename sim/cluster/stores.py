@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.testing.world.store_disk import ChunkMemory
-from sim.store_crash_points import PassesPoints
+from sim.store_crash_points import CrashPointMixin
 from sim.store_faults import WatchedStores
 
 if TYPE_CHECKING:
@@ -24,7 +24,7 @@ STORE_POINTS: Final = {
 """With the chance of dying there. They are passed a few times a seed, not a thousand."""
 
 
-class MortalChunks(ChunkMemory):
+class CrashPointChunks(ChunkMemory):
     """Checkpoint chunks that are never flushed, so a crash may lose them."""
 
     def __init__(self, machine: Machine) -> None:
@@ -36,12 +36,12 @@ class MortalChunks(ChunkMemory):
         self.keep([known for known in self._chunks if self._machine.random.random() < 0.5])
 
 
-class MortalStores(PassesPoints, WatchedStores):
+class CrashPointStores(CrashPointMixin, WatchedStores):
     """A replica's stores, and the checkpoint chunks that it sends and receives."""
 
     def __init__(self, machine: Machine) -> None:
         super().__init__(machine)
-        self._chunks = MortalChunks(machine), MortalChunks(machine)
+        self._chunks = CrashPointChunks(machine), CrashPointChunks(machine)
         self._watch_chunks(*self._chunks)
 
     def crash(self, choose: ChooseImage) -> None:

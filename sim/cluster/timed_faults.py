@@ -11,15 +11,15 @@ from sim.cluster.suspension import SUSPENDED_US, Suspension
 if TYPE_CHECKING:
     from random import Random
 
-    from sim.cluster.fault_plan import Weather
-    from sim.cluster.group import WholeGroup
+    from sim.cluster.fault_plan import ClusterFaults
+    from sim.cluster.group import SimCluster
     from sim.cluster.process import ReplicaProcess
 
 
-class Turmoil:
+class TimedFaults:
     """Injects timed faults during the fault phase."""
 
-    def __init__(self, random: Random, weather: Weather, group: WholeGroup) -> None:
+    def __init__(self, random: Random, weather: ClusterFaults, group: SimCluster) -> None:
         self._random = random
         self._weather = weather
         self._machines = group.machines

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
 
-class VfsPlace(FileLocation):
+class VfsLocation(FileLocation):
     """One database."""
 
     def connect(self) -> sqlite3.Connection:
@@ -30,6 +30,6 @@ class VfsPlace(FileLocation):
 class VfsStores(StoreFiles):
     """The databases of one directory."""
 
-    def place(self, store_op: int) -> VfsPlace:
+    def place(self, store_op: int) -> VfsLocation:
         """Return the place of one of them."""
-        return VfsPlace(self._directory, file_of(store_op))
+        return VfsLocation(self._directory, file_of(store_op))

@@ -17,16 +17,16 @@ from fusee.testing.world.device import PowerLost
 from fusee.testing.world.disk import FREE_BYTES
 from fusee.testing.world.seeds import stream
 from sim.files import vfs
-from sim.files.locations import VfsPlace, VfsStores
+from sim.files.locations import VfsLocation, VfsStores
 from sim.files.page_cache import LOSSES
 from sim.files.volume import NEW, Volume
-from sim.store_crash_points import PassesPoints
+from sim.store_crash_points import CrashPointMixin
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from sim.files.page_cache import Loss
-    from sim.files.volume import Remains
+    from sim.files.volume import SurvivingFiles
     from sim.store_faults import StoreWorld
 
 FILE_POINTS: Final = {
@@ -47,7 +47,7 @@ def file_chances(seed: int, without: frozenset[str], *, is_on_files: bool) -> di
     return {point: odds for point, odds in FILE_POINTS.items() if random.random() < 0.6}
 
 
-class VolumeStores(PassesPoints, VfsStores):
+class VolumeStores(CrashPointMixin, VfsStores):
     """Implements `fusee.store.stores.Stores` for successive processes.
 
     Each process has its own directory, which stays until the next process starts. So nothing that a
@@ -59,7 +59,7 @@ class VolumeStores(PassesPoints, VfsStores):
         self._connections: WeakSet[sqlite3.Connection] = WeakSet()
         self._mount(NEW)
 
-    def _mount(self, remains: Remains) -> None:
+    def _mount(self, remains: SurvivingFiles) -> None:
         random = self._machine.file_random
         self.volume = volume = Volume(random, remains)
         volume.fails = self._fails
@@ -67,9 +67,9 @@ class VolumeStores(PassesPoints, VfsStores):
         super().__init__(volume.directory)
         self._watch_chunks(self.given, self.taken)
 
-    def place(self, store_op: int) -> VfsPlace:
+    def place(self, store_op: int) -> VfsLocation:
         """Return the place of one of them."""
-        return _Place(self, file_of(store_op))
+        return _VolumeLocation(self, file_of(store_op))
 
     def free_bytes(self) -> int:
         """Return that there is room: a disk is full without a warning."""
@@ -107,8 +107,8 @@ class VolumeStores(PassesPoints, VfsStores):
 
     def watch(self, connection: sqlite3.Connection) -> sqlite3.Connection:
         """Let the statements of a connection end with its process."""
-        connection.__class__ = _Mortal
-        assert isinstance(connection, _Mortal)
+        connection.__class__ = _CrashAwareConnection
+        assert isinstance(connection, _CrashAwareConnection)
         connection.volume, connection.before = self.volume, self._machine.on_statement
         self._connections.add(connection)
         return connection
@@ -134,7 +134,7 @@ class VolumeStores(PassesPoints, VfsStores):
         return True
 
 
-class _Place(VfsPlace):
+class _VolumeLocation(VfsLocation):
     def __init__(self, stores: VolumeStores, file: str) -> None:
         super().__init__(stores.volume.directory, file)
         self._stores = stores
@@ -143,7 +143,7 @@ class _Place(VfsPlace):
         return self._stores.watch(super().connect())
 
 
-class _Mortal(Connection):
+class _CrashAwareConnection(Connection):
     """A connection that stops its caller if the process crashed while SQLite ran a statement."""
 
     volume: Volume

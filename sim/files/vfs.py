@@ -14,7 +14,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
-from sim.unsupported import NotHere
+from sim.unsupported import UnsupportedPython
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -94,7 +94,7 @@ class _Shim:
             self.library = library = ctypes.CDLL(getattr(_sqlite3, "__file__", None))
             library.sqlite3_vfs_find.restype = POINTER(_Vfs)
         except (OSError, AttributeError) as error:
-            raise NotHere(
+            raise UnsupportedPython(
                 f"the SQLite of this Python takes no VFS ({error}); use one that is linked to"
                 " libsqlite3, as those of Debian and conda-forge are"
             ) from None
@@ -165,7 +165,7 @@ _shim = cache(_Shim)
 
 
 def check() -> None:
-    """Raise `NotHere` where this Python keeps its SQLite to itself, and what a disk has raised."""
+    """Raise `UnsupportedPython` if SQLite takes no VFS, or any error that a disk has raised."""
     shim = _shim()
     mistakes, shim.mistakes = shim.mistakes, []
     if mistakes:

@@ -38,7 +38,7 @@ _CODES: Final = {
 OPERATIONS: Final = tuple(_CODES)
 
 
-class Remains(NamedTuple):
+class SurvivingFiles(NamedTuple):
     """The files that the next process finds."""
 
     seen: dict[str, bytes]
@@ -46,7 +46,7 @@ class Remains(NamedTuple):
     removed: dict[str, CachedFile]
 
 
-NEW: Final = Remains({}, {}, {})
+NEW: Final = SurvivingFiles({}, {}, {})
 
 
 def _sound(operation: str, name: str) -> bool:
@@ -56,7 +56,7 @@ def _sound(operation: str, name: str) -> bool:
 class Volume:
     """Implements `vfs.Disk` for one process."""
 
-    def __init__(self, random: Random, remains: Remains = NEW) -> None:
+    def __init__(self, random: Random, remains: SurvivingFiles = NEW) -> None:
         vfs.check()
         self.directory = Path(tempfile.mkdtemp(prefix="fusee-sim-")).resolve()
         self.fails: Callable[[str, str], bool] = _sound
@@ -65,7 +65,7 @@ class Volume:
         self.flush_loss = EVERYTHING
         self.shows_lost_writes = True
         """What a flush that fails leaves on the disk, and in the cache."""
-        self.remains: Remains | None = None
+        self.remains: SurvivingFiles | None = None
         """Set when the process has ended."""
         self._random = random
         self._files, self._removed = dict(remains.files), dict(remains.removed)
@@ -169,7 +169,7 @@ class Volume:
 
     # ------------------------------------------------------------ how a process ends
 
-    def left_by(self, loss: Loss | None) -> Remains:
+    def left_by(self, loss: Loss | None) -> SurvivingFiles:
         """Return what a power cut would leave now; without a `loss`, the end of the process."""
         self._look()
         seen = {
@@ -178,7 +178,7 @@ class Volume:
             if path.is_file()
         }
         if loss is None:
-            return Remains(seen, dict(self._files), dict(self._removed))
+            return SurvivingFiles(seen, dict(self._files), dict(self._removed))
         random, files = self._random, {}
         for name, content in seen.items():
             file = self._files.get(name) or CachedFile().written(0, content)
@@ -189,7 +189,9 @@ class Volume:
                 files[name] = file
         left = {name: file.flushed(loss, random).durable for name, file in files.items()}
         known = [name for name in left if name in self._files or name in self._removed]
-        return Remains(left, {name: CachedFile(left[name], is_named=True) for name in known}, {})
+        return SurvivingFiles(
+            left, {name: CachedFile(left[name], is_named=True) for name in known}, {}
+        )
 
     def halt(self, loss: Loss | None) -> None:
         """End the process here, unless it has ended."""

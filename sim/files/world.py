@@ -21,7 +21,7 @@ from fusee.testing.world.seeds import stream
 from sim.files.locations import VfsStores
 from sim.files.volume import Volume
 from sim.store.run_log import GROUP_ID
-from sim.store.world import Broken, KeptStore, quietly
+from sim.store.world import StoreUnderTest, Violation, quietly
 
 if TYPE_CHECKING:
     from fusee.base.ids import OpNumber
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from sim.files.page_cache import Loss
 
 
-class FileWorld(KeptStore):
+class FileWorld(StoreUnderTest):
     """Nothing is open until `open` is called."""
 
     def __init__(self, seed: int = 0, queue_bytes_max: int = STORE_QUEUE_BYTES_MAX) -> None:
@@ -63,7 +63,7 @@ class FileWorld(KeptStore):
             super().open()
         with closing(self.disk.connect()) as connection:
             if connection.execute("PRAGMA journal_mode").fetchall() != [("wal",)]:
-                raise Broken("the store has no WAL, so readers would block its transactions")
+                raise Violation("the store has no WAL, so readers would block its transactions")
 
     def close(self) -> None:
         """Let the process close its store and end."""
@@ -107,7 +107,7 @@ class FileWorld(KeptStore):
             return False
         chunks = [self.shelf.read_chunk(checkpoint, known) for known in hashes]
         if (checkpoint, chunks) != self._truth_at(checkpoint.op):
-            raise Broken(f"the checkpoint of batch {checkpoint.op} is given with other rows")
+            raise Violation(f"the checkpoint of batch {checkpoint.op} is given with other rows")
         return True
 
     def take(self) -> bool:
@@ -146,7 +146,7 @@ class FileWorld(KeptStore):
         return self._true[op]
 
     def check_cut(self, loss: Loss | None) -> None:
-        """Raise `Broken` unless the store would be whole and true if the process ended now."""
+        """Raise `Violation` unless the store would be whole and true if the process ended now."""
         volume = Volume(self._random, self.volume.left_by(loss))
         try:
             place = FileLocation(volume.directory, file_of(self.store_op))
@@ -156,11 +156,11 @@ class FileWorld(KeptStore):
             volume.close()
 
     def check_rows(self, connection: sqlite3.Connection, op: int) -> None:
-        """Raise `Broken` unless tables and indexes are those of a store at this batch."""
+        """Raise `Violation` unless tables and indexes are those of a store at this batch."""
         try:
             (verdict,) = connection.execute("PRAGMA integrity_check(1)").fetchone()
             if verdict == "ok" and list(read_chunks(connection)) == self._truth_at(op)[1]:
                 return
         except (sqlite3.Error, RunStoreDamaged) as error:
             verdict = str(error)
-        raise Broken(f"the store at batch {op} is not what the log made: {verdict}")
+        raise Violation(f"the store at batch {op} is not what the log made: {verdict}")

@@ -21,7 +21,7 @@ FAMILIES: Final = (
 
 
 @dataclass(slots=True)
-class Weather:
+class EngineFaults:
     """The kinds of faults in one seed, and their frequencies."""
 
     chances: dict[str, float] = field(default_factory=dict[str, float])
@@ -38,7 +38,7 @@ class Weather:
     """How often the disk under the run store is full, hangs or fails."""
 
 
-def draw_weather(random: Random, without: frozenset[str]) -> Weather:
+def draw_weather(random: Random, without: frozenset[str]) -> EngineFaults:
     """Draw a seed's faults: four of five seeds lack whole families, the fifth has all a little."""
     is_swarm = random.random() < 0.8
 
@@ -60,7 +60,7 @@ def draw_weather(random: Random, without: frozenset[str]) -> Weather:
     # The largest batch must fit a segment, as with the real sizes it does by far.
     usual = [(128, 256), (256, 256), (256, 512)]
     sizes = (128, 8192) if random.random() < 0.1 else random.choice(usual)
-    return Weather(
+    return EngineFaults(
         chances,
         random.choice([0.005, 0.03]) if family("flush-fail") else 0.0,
         random.choice([0.1, 0.4]) if family("damage") else 0.0,

@@ -16,25 +16,25 @@ from fusee.testing.checkers.recovery_oracle import forecast
 from fusee.testing.checkers.reopen_result import check_refused
 from fusee.testing.checkers.stale_timers import leftover_timers
 from fusee.testing.checkers.unread_signals import misread_signals
-from fusee.testing.checkers.views import Views
-from fusee.testing.checkers.wakeups import forgotten
+from fusee.testing.checkers.views import ViewChecker
+from fusee.testing.checkers.wakeups import lost_wakeups
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.fault_plan import RandomPlan
-from fusee.testing.world.world import Watcher, World
+from fusee.testing.world.world import World, WorldWatcher
 from sim.clocks import set_clock
-from sim.full.submitted_writes import Handed
+from sim.full.submitted_writes import SubmittedWrites
 
 if TYPE_CHECKING:
     from random import Random
 
     from fusee.engine.run_table import RunTable
     from fusee.log.batch import Batch
-    from fusee.testing.checkers.comparison import Compared
+    from fusee.testing.checkers.comparison import Comparison
     from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.process import Process
-    from sim.full.fault_plan import Weather
+    from sim.full.fault_plan import EngineFaults
     from sim.full.service import LoggingService
-    from sim.full.stores import StoreTrouble
+    from sim.full.stores import StoreFaultInjector
 
 DOOMED: Final = 0.5
 """How often a process dies between a large batch and the next one."""
@@ -54,21 +54,21 @@ def is_settled(process: Process) -> bool:
     return process.is_idle and not process.engine.life.assembly.node.uncommitted
 
 
-class Witness(Watcher):
+class EngineObserver(WorldWatcher):
     """Keeps the ledger's facts current, and runs the checkers that inspect the process."""
 
     def __init__(
-        self, ledger: Ledger, service: LoggingService, weather: Weather, random: Random
+        self, ledger: Ledger, service: LoggingService, weather: EngineFaults, random: Random
     ) -> None:
         self._ledger = ledger
         self._service = service
         self._weather = weather
-        self._views = Views()
+        self._views = ViewChecker()
         self._random = random
         self.world: World
-        self.store_trouble: StoreTrouble
+        self.store_trouble: StoreFaultInjector
         self.counters: Counter[str] = Counter()
-        self._handed = Handed()
+        self._handed = SubmittedWrites()
         self._is_read = False
         """Whether the ledger has what the segments hold: nothing has touched them since."""
         self._is_replayed = False
@@ -138,7 +138,7 @@ class Witness(Watcher):
         self.counters["rebuilds"] += 1
         return table_of(self._written[op] for op in range(1, self._ledger.facts.batch_count + 1))
 
-    def _note(self, check: str, compared: Compared) -> None:
+    def _note(self, check: str, compared: Comparison) -> None:
         if compared.count:
             self.world.marks.hit(f"check:{check}")
         for text in compared.wrong:
@@ -229,7 +229,7 @@ class Witness(Watcher):
         if process.engine.life.filing.slowing.is_slowed:  # type: ignore[union-attr]
             self.world.marks.hit("store:slowed")
         random = self._random
-        for text in (*forgotten(core), *leftover_timers(core)):
+        for text in (*lost_wakeups(core), *leftover_timers(core)):
             self._ledger.blame(text)
         if not self._is_replayed:
             self._is_replayed = True

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from fusee.sdk.current import current_step
-from fusee.testing.checkers.replay_inputs import given_anew
+from fusee.testing.checkers.replay_inputs import changed_inputs
 from fusee.testing.world.device import PowerLost
 
 if TYPE_CHECKING:
@@ -38,7 +38,7 @@ class LoggingService:
             self.world.marks.hit("step:timed-out")
         if not is_read_only:
             self._ledger.on_input(step.key, step.attempt, given)
-            for text in given_anew(step):
+            for text in changed_inputs(step):
                 self._ledger.blame(text)
         self.world.trace.add(self.world.now_us, "call", step.key, step.attempt)
         if self._closes():

@@ -13,7 +13,7 @@ from fusee.base.errors import DirectoryRefused, RunStoreDamaged
 from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_STUCK_S
 from fusee.io.wal.files import read_superblock
 from fusee.testing.world.device import SimDevice
-from fusee.testing.world.fault_plan import Peace
+from fusee.testing.world.fault_plan import NoFaults
 
 if TYPE_CHECKING:
     from random import Random
@@ -33,7 +33,7 @@ FILES_FAIL: Final = 0.15
 NOTICED: Final = 0.4
 
 
-class StoreTrouble:
+class StoreFaultInjector:
     """Injects faults into one machine's store, and knows which refusals they justify."""
 
     def __init__(self, world: StoreWorld, random: Random, count: int) -> None:
@@ -81,7 +81,7 @@ class StoreTrouble:
     def on_boot(self) -> None:
         """Let the store be gone, now and then."""
         world = self._world
-        if not self._count or isinstance(world.plan, Peace):
+        if not self._count or isinstance(world.plan, NoFaults):
             return
         superblock = read_superblock(SimDevice(world.disk))
         if superblock is None or world.stores.place(0).is_empty:

@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 from fusee.log.frame import decode_envelope
 from fusee.log.segment import DATA_START, segment_number
 from fusee.log.tags import UNIT_CONTENT
-from fusee.testing.checkers.written_frames import Written
+from fusee.testing.checkers.written_frames import WriteHistory
 
 if TYPE_CHECKING:
     from fusee.testing.world.device import InFlight
 
 
-class Handed(Written):
+class SubmittedWrites(WriteHistory):
     """Infers where recovery ended the log from the first frame that each process writes.
 
     A process may crash while it opens, before it could be asked.

@@ -18,7 +18,7 @@ from fusee.base.errors import (
     WorkflowTerminated,
 )
 from fusee.sdk.current import current_step
-from fusee.testing.checkers.replay_inputs import given_anew
+from fusee.testing.checkers.replay_inputs import changed_inputs
 from fusee.testing.world.device import PowerLost
 
 if TYPE_CHECKING:
@@ -50,7 +50,7 @@ class Service:
         if not read_only:
             self.calls.append(Call(step.key, step.attempt))
             self._ledger.on_input(step.key, step.attempt, given)
-            for text in given_anew(step):
+            for text in changed_inputs(step):
                 self._ledger.blame(text)
         return f"{'-'.join(map(str, given.values()))}#{len(self.calls)}"
 

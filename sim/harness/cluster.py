@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.world import Settings
-from sim.cluster.group import WholeGroup
+from sim.cluster.group import SimCluster
 from sim.scenarios import ScenarioFailed
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ class ClusterHarness:
     timing: ProtocolTiming | None = None
 
     def __init__(self) -> None:
-        self.group = WholeGroup(0, self.settings)
+        self.group = SimCluster(0, self.settings)
         for machine in self.group.machines:
             machine.timing = self.timing
         self.group.begin()

@@ -24,11 +24,11 @@ from fusee.testing.checkers.facts import Facts, batch_of, facts_of
 from fusee.testing.checkers.ledger import Ledger
 from fusee.testing.checkers.stale_timers import leftover_timers
 from fusee.testing.checkers.unread_signals import misread_signals
-from fusee.testing.checkers.views import Views
-from fusee.testing.checkers.wakeups import forgotten
+from fusee.testing.checkers.views import ViewChecker
+from fusee.testing.checkers.wakeups import lost_wakeups
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.outcome import Stuck
-from fusee.testing.world.world import SMALL, Settings, Watcher, World
+from fusee.testing.world.world import SMALL, Settings, World, WorldWatcher
 from sim.harness.apps import Client, Service
 from sim.harness.script import Moment
 from sim.harness.script_device import ScriptDevice
@@ -59,7 +59,7 @@ class App(Protocol):
         ...
 
 
-class EngineHarness(Watcher):
+class EngineHarness(WorldWatcher):
     """Runs one application in successive processes."""
 
     def __init__(self) -> None:
@@ -71,7 +71,7 @@ class EngineHarness(Watcher):
         self._app: App
         self._planned: list[Moment] = []
         self._moments: list[Moment] = []
-        self._views = Views()
+        self._views = ViewChecker()
         self._calls_before = 0
         self._ended: asyncio.Future[Process] | None = None
 
@@ -179,7 +179,7 @@ class EngineHarness(Watcher):
     def _drive(self, engine: Engine) -> Any:
         return self._app.drive(Client(self, engine, self.ledger))
 
-    # ------------------------------------------------------------ Watcher
+    # ------------------------------------------------------------ WorldWatcher
 
     def on_boot(self, process: Process) -> None:
         """A life begins: what is durable is what the disk says."""
@@ -232,7 +232,7 @@ class EngineHarness(Watcher):
     def on_idle(self, process: Process) -> None:
         """Look into the process while nothing moves."""
         core = process.engine.life.core
-        for text in (*forgotten(core), *leftover_timers(core), *misread_signals(core).wrong):
+        for text in (*lost_wakeups(core), *leftover_timers(core), *misread_signals(core).wrong):
             self.ledger.blame(text)
 
     def _blame_held(self) -> None:

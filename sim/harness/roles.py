@@ -17,7 +17,7 @@ from itertools import count
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from fusee.testing.checkers.follower_state import not_as_rebuilt
+from fusee.testing.checkers.follower_state import compare_with_rebuilt
 from fusee.testing.checkers.ledger import Ledger
 from sim.harness.apps import Client, Service
 from sim.harness.engine_group import Group, at_once
@@ -207,7 +207,7 @@ class RoleHarness:
     def compare(self, seat: Seat, when: str) -> None:
         """Compare an engine that follows with what it has folded of the log."""
         committed = self.group.batches[: seat.member.roles.folded_op]
-        compared = not_as_rebuilt(seat.engine.life.core, committed)
+        compared = compare_with_rebuilt(seat.engine.life.core, committed)
         self.compared += compared.count
         if compared.wrong:
             raise ScenarioFailed(f"{when}: " + "\n  ".join(compared.wrong))

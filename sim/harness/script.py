@@ -24,7 +24,7 @@ Deed = Literal["crash", "fail", "fail-once", "lie"]
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class WrittenRecord:
     """One record that a write carries."""
 
     run: str
@@ -67,7 +67,9 @@ class Moment:
         """This call is reported as done, and has no effect."""
         self.deed = "lie"
 
-    def comes(self, call: int, file: str, records: Iterable[Written], *, is_whole: bool) -> bool:
+    def comes(
+        self, call: int, file: str, records: Iterable[WrittenRecord], *, is_whole: bool
+    ) -> bool:
         """Whether it comes with this call of the disk."""
         if self.has_come:
             return False
@@ -81,7 +83,7 @@ class Moment:
         self.has_come = bool(matches) and (not (self.record or self.makes) or self.seen >= self.nth)
         return self.has_come
 
-    def _is(self, record: Written) -> bool:
+    def _is(self, record: WrittenRecord) -> bool:
         return (
             record.kind == self.record
             and self.position in (0, record.position)

@@ -10,7 +10,7 @@ from fusee.record.group import decode_records, decode_section
 from fusee.testing.checkers.facts import batch_of
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.process_device import ProcessDevice
-from sim.harness.script import Moment, Written
+from sim.harness.script import Moment, WrittenRecord
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -91,7 +91,7 @@ class ScriptDevice(ProcessDevice):
 
     # ------------------------------------------------------------ fate
 
-    def _comes(self, file: str, records: list[Written], *, is_whole: bool) -> Moment | None:
+    def _comes(self, file: str, records: list[WrittenRecord], *, is_whole: bool) -> Moment | None:
         self._changes += 1
         for moment in self._moments:
             if moment.comes(self._changes, file, records, is_whole=is_whole):
@@ -108,9 +108,9 @@ class ScriptDevice(ProcessDevice):
         raise PowerLost
 
 
-def _records(batch: Batch) -> list[Written]:
+def _records(batch: Batch) -> list[WrittenRecord]:
     return [
-        Written(
+        WrittenRecord(
             f"{group.workflow_id}/{group.ordinal}",
             type(record).__name__,
             getattr(record, "position", 0),

@@ -27,7 +27,7 @@ from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import BatchId, Checkpoint
 from fusee.testing.checkers.recovery_oracle import forecast
 from fusee.testing.checkers.reopen_result import check_opened, check_refused
-from fusee.testing.checkers.written_frames import Written
+from fusee.testing.checkers.written_frames import WriteHistory
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.disk import Disk
 from sim.misread import MisreadDevice
@@ -56,7 +56,7 @@ class StandaloneLogHarness:
         self.violations: list[str] = []
         self.refusal: EngineError | None = None
         """What the last opening said instead of opening."""
-        self._written = Written()
+        self._written = WriteHistory()
         self._known: list[Batch] = []
         self._acknowledged = 0
         self._boot_count = self._view = 0

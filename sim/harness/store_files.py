@@ -12,7 +12,7 @@ from sim.files.world import FileWorld
 from sim.harness.store import SECOND_US
 from sim.scenarios import ScenarioFailed
 from sim.store.changes import change
-from sim.store.world import Broken
+from sim.store.world import Violation
 
 if TYPE_CHECKING:
     from collections.abc import Generator
@@ -74,6 +74,6 @@ class StoreFileHarness(FileWorld):
         look("the", "end")
         self.volume.heal()
         if wrong:
-            raise Broken(wrong[0])
+            raise Violation(wrong[0])
         if count < operations_min:
             raise ScenarioFailed(f"there were only {count} operations")

@@ -15,21 +15,21 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.errors import EngineStopped, StorageFull
 from fusee.testing.checkers.recovery_oracle import forecast
 from fusee.testing.world.device import PowerLost
-from fusee.testing.world.outcome import SeedOutcome, Stuck, Verdict
+from fusee.testing.world.outcome import SeedOutcome, SeedVerdict, Stuck
 from fusee.testing.world.seeds import stream
 from sim.byte.coverage import MARKS
-from sim.byte.damage_model import Atlas
+from sim.byte.damage_model import DamageInjector
 from sim.byte.directory_faults import LATER, STRUCTURES, tamper
 from sim.byte.plan import FAMILIES, draw_plan
 from sim.byte.process import Worker
 from sim.byte.repairs import cut_repair
 from sim.byte.resurrected_frame import bring_back
-from sim.byte.world import Broken, World
+from sim.byte.world import Violation, World
 from sim.verdicts import judge
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
-    from fusee.testing.checkers.written_frames import Written
+    from fusee.testing.checkers.written_frames import WriteHistory
     from fusee.testing.world.disk import Disk
 
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "Run", "run_seed"]
@@ -54,7 +54,7 @@ def run_seed(seed: int, options: Options) -> SeedOutcome:
     """Run one seed to its end."""
     run = Run(seed, options)
     world = run.world
-    verdict, violations = judge(run.run, Broken)
+    verdict, violations = judge(run.run, Violation)
     return SeedOutcome(
         seed,
         verdict,
@@ -62,7 +62,7 @@ def run_seed(seed: int, options: Options) -> SeedOutcome:
         world.trace.hash,
         dict(sorted(world.counters.items())),
         world.marks.names(),
-        () if verdict is Verdict.CLEAN else world.trace.lines(),
+        () if verdict is SeedVerdict.CLEAN else world.trace.lines(),
     )
 
 
@@ -73,13 +73,13 @@ class Run:
         self.plan = draw_plan(seed, options.without)
         self.world = world(seed, self.plan)
         self._options = options
-        self._atlas = Atlas(seed, self.plan, self.world.disk, self.world.fault)
+        self._atlas = DamageInjector(seed, self.plan, self.world.disk, self.world.fault)
         self._worker = Worker(seed, self.plan, self.world)
         self._life = stream(seed, "life")
         self._restore = stream(seed, "restore")
         self._structure = stream(seed, "structure")
         self._repair = stream(seed, "repair")
-        self._snapshot: tuple[Disk, Written, list[Batch], int, int] | None = None
+        self._snapshot: tuple[Disk, WriteHistory, list[Batch], int, int] | None = None
 
     def run(self) -> None:
         """Faults first, then none."""
@@ -147,7 +147,7 @@ class Run:
         assert log is not None
         is_full = isinstance(log.failed, StorageFull)
         if device.failure is None and not (device.done or is_full or world.disk.has_damage()):
-            raise Broken(f"the log stopped without cause: {log.failed or error}")
+            raise Violation(f"the log stopped without cause: {log.failed or error}")
 
     def _end(self, chance: float) -> None:
         """End a process that still runs: power lost, killed, or closed with nothing in flight."""

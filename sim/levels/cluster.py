@@ -16,25 +16,25 @@ from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.errors import NoQuorum, OutcomeUnknown, Overloaded
 from fusee.testing.world.fault_plan import POINTS, RandomPlan
-from fusee.testing.world.outcome import SeedOutcome, Stuck, Verdict
+from fusee.testing.world.outcome import SeedOutcome, SeedVerdict, Stuck
 from fusee.testing.world.scheduler import START_US
 from fusee.testing.world.seeds import stream
-from sim.cluster.bit_flips import NOISE_MARKS, Noise
+from sim.cluster.bit_flips import NOISE_MARKS, BitFlipInjector
 from sim.cluster.fault_plan import FAMILIES, FAULTS_S, TURMOIL, draw_timing, draw_weather
-from sim.cluster.group import WholeGroup
+from sim.cluster.group import SimCluster
 from sim.cluster.growth import GROWTH_MARKS, draw_growth
-from sim.cluster.operator_errors import MISHAP_MARKS, Mishaps
+from sim.cluster.operator_errors import MISHAP_MARKS, OperatorErrors
 from sim.cluster.starvation import STARVATION_MARKS, draw_starvation
 from sim.cluster.stores import STORE_POINTS
 from sim.cluster.suspension import SUSPENSION_MARKS
-from sim.cluster.timed_faults import Turmoil
+from sim.cluster.timed_faults import TimedFaults
 from sim.files.stores import file_chances
 from sim.full.coverage import HAPPENINGS, happened
-from sim.protocol.convergence import Calm
+from sim.protocol.convergence import StableViewChecker
 from sim.store_faults import STORE_MARKS
 from sim.verdicts import is_cut_short
 from sim.workloads.clients import Client
-from sim.workloads.programs import Author
+from sim.workloads.programs import ProgramGenerator
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -144,7 +144,7 @@ class Seed:
         weather = self.weather = draw_weather(stream(seed, "weather"), options.without, MEMBERS)
         is_on_files = options.workload == "files"
         weather.chances.update(file_chances(seed, options.without, is_on_files=is_on_files))
-        group = self.group = WholeGroup(
+        group = self.group = SimCluster(
             seed,
             weather.settings,
             delay_us=weather.delay_us,
@@ -154,7 +154,7 @@ class Seed:
         )
         self.world = group.world
         if weather.corrupt:
-            group.network.noise = Noise(
+            group.network.noise = BitFlipInjector(
                 stream(seed, "noise"), weather.corrupt, self.world.marks.hit, group.ledger.blame
             )
         # Less than the minute that a workflow may ask for: that would take ten times as long.
@@ -165,9 +165,11 @@ class Seed:
         group.service.starvation = draw_starvation(
             stream(seed, "starvation"), options.without, timing, group.ledger.blame
         )
-        self.turmoil = Turmoil(stream(seed, "turmoil"), weather, group)
+        self.turmoil = TimedFaults(stream(seed, "turmoil"), weather, group)
         without, oftener = options.without, WORKLOADS[options.workload]
-        self.mishaps = Mishaps(stream(seed, "mishaps"), without, oftener, group, weather.sick)
+        self.mishaps = OperatorErrors(
+            stream(seed, "mishaps"), without, oftener, group, weather.sick
+        )
         self.growth = draw_growth(stream(seed, "growth"), without, oftener, weather, group)
         self.callers = Callers(group.machines, group.ledger, seed)
         self.clients = self._clients(group.registry, options.clients_max)
@@ -175,7 +177,7 @@ class Seed:
     def _clients(self, registry: Registry, clients_max: int) -> list[Client]:
         random = stream(self.seed, "clients")
         ids = [f"order-{number}" for number in range(random.choice([3, 5, 12]))]
-        author = Author(random, ids, has_big=self.weather.has_big, long_ms=LONG_MS)
+        author = ProgramGenerator(random, ids, has_big=self.weather.has_big, long_ms=LONG_MS)
         world: Any = self.callers
         return [
             Client(
@@ -228,7 +230,7 @@ class Seed:
     async def _come_to_the_end(self, work: list[asyncio.Task[None]]) -> None:
         for client in work:
             await client
-        waited_s, calm = 0.0, Calm()
+        waited_s, calm = 0.0, StableViewChecker()
         while not self.group.has_settled(calm):
             if waited_s > HEALED_S:
                 raise Stuck(f"work remains {HEALED_S:g} s after the last fault")
@@ -239,7 +241,7 @@ class Seed:
 
     def run(self) -> SeedOutcome:
         """Run it all."""
-        verdict, violations, where = Verdict.CLEAN, [], []
+        verdict, violations, where = SeedVerdict.CLEAN, [], []
         group = self.group
         group.begin()
         try:
@@ -247,24 +249,26 @@ class Seed:
             group.check()
         except Stuck as stuck:
             if not is_cut_short(stuck, self.options.events_max, EVENTS_MAX):
-                verdict, violations = Verdict.STUCK, [f"{stuck}: {group.describe()}"]
+                verdict, violations = SeedVerdict.STUCK, [f"{stuck}: {group.describe()}"]
         except Exception as error:
-            verdict, violations = Verdict.CRASHED, [f"{type(error).__name__}: {error}"]
+            verdict, violations = SeedVerdict.CRASHED, [f"{type(error).__name__}: {error}"]
             where += traceback.format_exception(error)[-TRACEBACK_LINES:]
         group.end()
         bugs = self.world.bugs
         if bugs:
-            verdict = Verdict.CRASHED
+            verdict = SeedVerdict.CRASHED
             violations += [repr(bug) for bug in bugs]
             for bug in bugs:
                 if isinstance(bug, BaseException):
                     where += traceback.format_exception(bug)[-TRACEBACK_LINES:]
         if group.ledger.violations:
-            verdict = Verdict.VIOLATION
+            verdict = SeedVerdict.VIOLATION
             violations = group.ledger.violations + violations
         return self._outcome(verdict, violations, where)
 
-    def _outcome(self, verdict: Verdict, violations: list[str], where: list[str]) -> SeedOutcome:
+    def _outcome(
+        self, verdict: SeedVerdict, violations: list[str], where: list[str]
+    ) -> SeedOutcome:
         world, group, ledger = self.world, self.group, self.group.ledger
         for mark in happened(ledger):
             world.marks.hit(mark)
@@ -293,7 +297,7 @@ class Seed:
             world.trace.hash,
             dict(sorted(counters.items())),
             world.marks.names(),
-            () if verdict is Verdict.CLEAN else (*world.trace.lines(), *where),
+            () if verdict is SeedVerdict.CLEAN else (*world.trace.lines(), *where),
         )
 
 

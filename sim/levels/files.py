@@ -21,7 +21,7 @@ from sim.files.volume import OPERATIONS
 from sim.files.world import FileWorld
 from sim.store.changes import change
 from sim.store.seed import Options, StoreSeed
-from sim.store.world import Broken
+from sim.store.world import Violation
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -105,7 +105,7 @@ class _Run(StoreSeed):
         if self.world.give():
             self.marks.hit("checkpoint:given")
         elif not self._has_failed:
-            raise Broken("exporting a checkpoint failed on a healthy disk")
+            raise Violation("exporting a checkpoint failed on a healthy disk")
 
     def _take(self) -> None:
         world = self.world
@@ -113,8 +113,8 @@ class _Run(StoreSeed):
             if world.take():
                 self.marks.hit("checkpoint:taken")
             elif world.is_alive and not self._has_failed:
-                raise Broken("installing a checkpoint failed on a healthy disk")
-        except (sqlite3.Error, Broken):
+                raise Violation("installing a checkpoint failed on a healthy disk")
+        except (sqlite3.Error, Violation):
             if not self._is_excused:
                 raise
             world.volume.halt(None)
@@ -131,7 +131,7 @@ class _Run(StoreSeed):
             self._has_failed = False
             try:
                 self._do("open", self.world.open)
-            except (sqlite3.Error, Broken):
+            except (sqlite3.Error, Violation):
                 if not self._is_excused:
                     raise
                 self.marks.hit("open:refused")

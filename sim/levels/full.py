@@ -16,21 +16,21 @@ from fusee.sdk.registry import Registry
 from fusee.testing.checkers.ledger import Ledger
 from fusee.testing.checkers.messages import torn_messages
 from fusee.testing.checkers.timers import early_timers
-from fusee.testing.world.fault_plan import POINTS, Peace, RandomPlan
-from fusee.testing.world.outcome import SeedOutcome, Stuck, Verdict
+from fusee.testing.world.fault_plan import POINTS, NoFaults, RandomPlan
+from fusee.testing.world.outcome import SeedOutcome, SeedVerdict, Stuck
 from fusee.testing.world.seeds import stream
 from sim.files.stores import file_chances
 from sim.full.coverage import HAPPENINGS, happened
 from sim.full.crash_schedule import SpreadPlan
 from sim.full.fault_plan import FAMILIES, draw_weather
-from sim.full.observer import Witness, is_settled
+from sim.full.observer import EngineObserver, is_settled
 from sim.full.service import LoggingService
-from sim.full.stores import StoreTrouble
+from sim.full.stores import StoreFaultInjector
 from sim.store_faults import COMMIT_POINTS, STORE_MARKS, StoreWorld
 from sim.verdicts import is_cut_short
 from sim.workloads.clients import Client
 from sim.workloads.interpreter import workflows
-from sim.workloads.programs import Author
+from sim.workloads.programs import ProgramGenerator
 
 if TYPE_CHECKING:
     from random import Random
@@ -86,7 +86,9 @@ class Seed:
         """Where our own code raised, as text."""
         self.service = LoggingService(self.ledger, self._closes_in_a_call)
         self._draws = stream(seed, "calls")
-        self.witness = Witness(self.ledger, self.service, self.weather, stream(seed, "witness"))
+        self.witness = EngineObserver(
+            self.ledger, self.service, self.weather, stream(seed, "witness")
+        )
         self.registry = Registry(workflows(self.service))
         self.world = StoreWorld(
             seed,
@@ -103,7 +105,7 @@ class Seed:
             is_on_files=is_on_files,
         )
         self.service.world = self.witness.world = self.world
-        self.store_trouble = self.witness.store_trouble = StoreTrouble(
+        self.store_trouble = self.witness.store_trouble = StoreFaultInjector(
             self.world, stream(seed, "store"), self.weather.store_faults
         )
         draws = stream(seed, "clients")
@@ -117,7 +119,9 @@ class Seed:
                 self.world,
                 self.ledger,
                 workflow,
-                Author(random, ids, has_big=self.weather.settings.sizes.next_bytes > 1 << 20),
+                ProgramGenerator(
+                    random, ids, has_big=self.weather.settings.sizes.next_bytes > 1 << 20
+                ),
                 stream(self.seed, f"client {number}"),
                 ids,
             )
@@ -156,7 +160,7 @@ class Seed:
 
     def _closes_in_a_call(self) -> bool:
         """Draw whether the process is asked to close in the middle of a step's call."""
-        if not self.weather.closings or isinstance(self.world.plan, Peace):
+        if not self.weather.closings or isinstance(self.world.plan, NoFaults):
             return False
         return self._draws.random() < CLOSES_IN_A_CALL
 
@@ -172,7 +176,7 @@ class Seed:
 
     def run(self) -> SeedOutcome:
         """Run it all."""
-        verdict, violations = Verdict.CLEAN, []
+        verdict, violations = SeedVerdict.CLEAN, []
         world = self.world
         try:
             world.run(self.story())
@@ -184,27 +188,27 @@ class Seed:
                 self.ledger.blame(text)
         except Stuck as stuck:
             if not is_cut_short(stuck, self.options.events_max, EVENTS_MAX):
-                verdict, violations = Verdict.STUCK, [str(stuck)]
+                verdict, violations = SeedVerdict.STUCK, [str(stuck)]
             world.abandon()
         except Exception as error:
-            verdict, violations = Verdict.CRASHED, [f"{type(error).__name__}: {error}"]
+            verdict, violations = SeedVerdict.CRASHED, [f"{type(error).__name__}: {error}"]
             self._where += traceback.format_exception(error)[-TRACEBACK_LINES:]
             world.abandon()
         if world.bugs:
-            verdict = Verdict.CRASHED
+            verdict = SeedVerdict.CRASHED
             violations += [repr(bug) for bug in world.bugs]
             for bug in world.bugs:
                 if isinstance(bug, BaseException):
                     self._where += traceback.format_exception(bug)[-TRACEBACK_LINES:]
         if self.ledger.violations:
-            verdict = Verdict.VIOLATION
+            verdict = SeedVerdict.VIOLATION
             violations = self.ledger.violations + violations
         return self._outcome(verdict, violations)
 
-    def _outcome(self, verdict: Verdict, violations: list[str]) -> SeedOutcome:
+    def _outcome(self, verdict: SeedVerdict, violations: list[str]) -> SeedOutcome:
         world, facts = self.world, self.ledger.facts
         counters = self.witness.counters
-        assert isinstance(world.plan, Peace | RandomPlan)
+        assert isinstance(world.plan, NoFaults | RandomPlan)
         for name, count in world.marks.counts.items():
             if name.startswith("fault:"):
                 counters[name] = count
@@ -231,7 +235,7 @@ class Seed:
             world.trace.hash,
             dict(counters),
             world.marks.names(),
-            () if verdict is Verdict.CLEAN else (*world.trace.lines(), *self._where),
+            () if verdict is SeedVerdict.CLEAN else (*world.trace.lines(), *self._where),
         )
 
 

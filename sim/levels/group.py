@@ -14,7 +14,7 @@ from fusee.testing.world.seeds import stream
 from sim.levels import protocol
 from sim.levels.protocol import Options, outcome_of
 from sim.log_damage import LOG_DAMAGE_MARKS
-from sim.protocol.disk_images import Platters, check_superblock
+from sim.protocol.disk_images import DiskImageChecker, check_superblock
 from sim.protocol.outage import Outage
 from sim.protocol.plan import FAMILIES as FAULTS
 from sim.protocol.plan import draw_plan
@@ -49,7 +49,7 @@ class GroupWorld(World):
             for slot in range(plan.members)
         ]
         super().__init__(seed, plan, self._disks.__getitem__)
-        self._platters = Platters(self, self._disks, seed)
+        self._platters = DiskImageChecker(self, self._disks, seed)
         if has_outages:
             self._beyond = Outage(self, seed, self._disks)
 

@@ -12,12 +12,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
-from fusee.testing.world.outcome import SeedOutcome, Verdict
+from fusee.testing.world.outcome import SeedOutcome, SeedVerdict
 from fusee.testing.world.seeds import stream
 from fusee.vr.log_selection import Diverged
 from sim.protocol.plan import FAMILIES as FAULTS
 from sim.protocol.plan import draw_plan
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 from sim.protocol.world import World
 from sim.verdicts import judge
 
@@ -116,7 +116,7 @@ def _plan_of_sound(seed: int, options: Options) -> Plan:
 
 def outcome_of(seed: int, world: World) -> SeedOutcome:
     """Run a world and say how it ended."""
-    verdict, violations = judge(world.run, (Broken, Diverged))
+    verdict, violations = judge(world.run, (Violation, Diverged))
     return SeedOutcome(
         seed,
         verdict,
@@ -124,5 +124,5 @@ def outcome_of(seed: int, world: World) -> SeedOutcome:
         world.trace.hash,
         dict(sorted(world.counters.items())),
         world.marks.names(),
-        () if verdict is Verdict.CLEAN else world.trace.lines(),
+        () if verdict is SeedVerdict.CLEAN else world.trace.lines(),
     )

@@ -20,7 +20,7 @@ MET_NS: Final = 10_000_000
 """After so long, half of the time, somebody meets it before it is looked for."""
 
 
-class Decay:
+class BitRot:
     """Corrupts at most one copy of each batch: each op is assigned to one member."""
 
     def __init__(self, world: World, seed: int) -> None:

@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.vr.ready import Rewrite
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
@@ -22,12 +22,12 @@ def check_ordered(member: Member, batch: Batch) -> None:
     """Look at a batch that a primary sends."""
     limits = member.state.limits
     if batch.op - batch.commit_op > limits.window_batches:
-        raise Broken(
+        raise Violation(
             f"member {member.slot} orders op {batch.op} while op {batch.commit_op} is the last"
             " that is decided (N-7)"
         )
     if batch.op - len(member.disk.frames) > limits.lag_batches:
-        raise Broken(
+        raise Violation(
             f"member {member.slot} orders op {batch.op} while its disk ends at op"
             f" {len(member.disk.frames)} (N-8)"
         )
@@ -42,18 +42,20 @@ def check_memory(member: Member) -> None:
         return
     # From a damaged batch on all is remembered, and a checkpoint may have covered one just now.
     if not (any(state.tail.damaged()) or 0 < base_op == state.checkpoints.own.op):
-        raise Broken(f"member {member.slot} keeps {kept} decided batches in memory (J15)")
+        raise Violation(f"member {member.slot} keeps {kept} decided batches in memory (J15)")
 
 
 def check_queues(member: Member) -> None:
     """Look at a replica now and then."""
     state, duties = member.state, member.under_way
     if len(state.early) > state.limits.window_batches:
-        raise Broken(f"member {member.slot} keeps {len(state.early)} batches that are early (N-4)")
+        raise Violation(
+            f"member {member.slot} keeps {len(state.early)} batches that are early (N-4)"
+        )
     if len(duties) > 1:
         kinds = [type(duty).__name__ for duty in duties if not isinstance(duty, Rewrite)]
         if len(set(kinds)) < len(kinds):
-            raise Broken(f"member {member.slot} has {kinds} under way at once (S-3)")
+            raise Violation(f"member {member.slot} has {kinds} under way at once (S-3)")
 
 
 def left_over(member: Member) -> list[str]:

@@ -22,8 +22,8 @@ from fusee.vr.messages import NOTHING
 from fusee.vr.state import ReplicaStatus
 from sim.protocol import bounds
 from sim.protocol.format_levels import FormatLevels
-from sim.protocol.logs import Logs
-from sim.protocol.violation import Broken
+from sim.protocol.logs import LogChecker
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
@@ -52,7 +52,7 @@ class Checkers:
         self.views: set[tuple[int, int]] = set()
         """Epoch and view of all that anybody has entered."""
         self.levels = FormatLevels()
-        self._logs = Logs()
+        self._logs = LogChecker()
         self._seen: dict[int, _Seen] = {}
         self._commit_op: dict[tuple[int, int], int] = {}
         self._promised: dict[int, tuple[int, int, int]] = {}
@@ -75,14 +75,16 @@ class Checkers:
             self._ends[batch.hash] = batch.epoch
             self.levels.ordered(member, batch)
         if self._ends.get(batch.prev, -1) >= batch.epoch:
-            raise Broken(f"op {batch.op} is ordered behind the end of epoch {batch.epoch} (M-2)")
+            raise Violation(f"op {batch.op} is ordered behind the end of epoch {batch.epoch} (M-2)")
         known = self._proposed.setdefault((batch.epoch, batch.view, batch.op), batch.hash)
         if known != batch.hash:
-            raise Broken(f"member {member.slot} orders another op {batch.op} in view {batch.view}")
+            raise Violation(
+                f"member {member.slot} orders another op {batch.op} in view {batch.view}"
+            )
         self._ts_us[batch.hash] = batch.ts_us
         back_us = self._ts_us.get(batch.prev, 0) - batch.ts_us
         if back_us > 0:
-            raise Broken(f"member {member.slot} lets op {batch.op} be {back_us} us older (J13)")
+            raise Violation(f"member {member.slot} lets op {batch.op} be {back_us} us older (J13)")
 
     def begins_anew(self, slot: int) -> None:
         """The directory of a slot is another one now, and has promised nothing."""
@@ -92,7 +94,7 @@ class Checkers:
     def barred(self, member: Member, fault: str) -> None:
         """L-5: only a directory that is behind its member is barred."""
         if member.slot not in self._anew:
-            raise Broken(f"member {member.slot} is barred, and was never set back: {fault}")
+            raise Violation(f"member {member.slot} is barred, and was never set back: {fault}")
 
     def looked_at(self, member: Member) -> None:
         """Look at a member after it has handled an input."""
@@ -124,7 +126,7 @@ class Checkers:
         key = (member.slot, member.life)
         before = self._commit_op.get(key, 0)
         if state.commit_op < before:
-            raise Broken(f"member {member.slot} decides less than before")
+            raise Violation(f"member {member.slot} decides less than before")
         if state.commit_op > before:
             self._commit_op[key] = state.commit_op
             self._decide(member, before)
@@ -136,9 +138,9 @@ class Checkers:
         state, disk = member.state, member.disk
         epoch, view, log_view = self._promised.get(member.slot, (0, 0, 0))
         if disk.view < view or disk.log_view < log_view:
-            raise Broken(f"member {member.slot} went back from views {view, log_view} (J3)")
+            raise Violation(f"member {member.slot} went back from views {view, log_view} (J3)")
         if state.epoch < epoch:
-            raise Broken(f"member {member.slot} went back from epoch {epoch} (J3)")
+            raise Violation(f"member {member.slot} went back from epoch {epoch} (J3)")
         if state.saved_view == state.view:
             epoch = state.epoch
         self._promised[member.slot] = (epoch, disk.view, disk.log_view)
@@ -153,7 +155,7 @@ class Checkers:
             self._primaries[state.epoch, state.view] = member.slot
             self._logs.begun(member)
         elif leader != member.slot:
-            raise Broken(f"members {leader} and {member.slot} both lead view {state.view}")
+            raise Violation(f"members {leader} and {member.slot} both lead view {state.view}")
 
     def _decide(self, member: Member, before: int) -> None:
         state, disk = member.state, member.disk
@@ -161,15 +163,15 @@ class Checkers:
             # It has taken a checkpoint: the last batch of that is all it knows.
             before = disk.base_op
             if disk.frames[before - 1].batch.hash != self.decided[before]:
-                raise Broken(f"member {member.slot} installs a checkpoint of another log (J1)")
+                raise Violation(f"member {member.slot} installs a checkpoint of another log (J1)")
         for op in range(before + 1, state.commit_op + 1):
             found, prev = _batch_at(member, op)
             if op < len(self.decided):
                 if self.decided[op] != found:
-                    raise Broken(f"op {op}: member {member.slot} decides another batch (J1)")
+                    raise Violation(f"op {op}: member {member.slot} decides another batch (J1)")
                 continue
             if op != len(self.decided) or prev != self.decided[op - 1]:
-                raise Broken(f"op {op}: what member {member.slot} decides is not the next (J1)")
+                raise Violation(f"op {op}: what member {member.slot} decides is not the next (J1)")
             self.decided.append(found)
             if op == state.commit_op:
                 self._logs.decided(member, BatchId(op, found), self._anew)
@@ -180,10 +182,12 @@ class Checkers:
     def made(self, member: Member, checkpoint: Checkpoint) -> None:
         """J9: run stores hold the same at the same mark, and it is decided."""
         if self.decided[checkpoint.op] != checkpoint.hash:
-            raise Broken(f"member {member.slot} applies op {checkpoint.op}, which is not decided")
+            raise Violation(
+                f"member {member.slot} applies op {checkpoint.op}, which is not decided"
+            )
         known = self._contents.setdefault(checkpoint.op, checkpoint.content_id)
         if known != checkpoint.content_id:
-            raise Broken(f"member {member.slot} holds something else at op {checkpoint.op} (J9)")
+            raise Violation(f"member {member.slot} holds something else at op {checkpoint.op} (J9)")
 
     def asked(self, token: int) -> None:
         """A member takes a question."""
@@ -194,7 +198,7 @@ class Checkers:
         known, wanted = member.state.commit_op, self._asked.pop(token)
         self.answers += 1
         if known < wanted:
-            raise Broken(
+            raise Violation(
                 f"member {member.slot} answers a read from op {known}, and op {wanted} had been"
                 " acknowledged before it was asked (J11)"
             )
@@ -203,9 +207,9 @@ class Checkers:
         """J7: an ack is of a durable view, a durable log view, and a whole prefix."""
         disk = member.disk
         if disk.view < message.view or disk.log_view != message.view:
-            raise Broken(f"member {member.slot} acknowledges in a view that it may forget (J7)")
+            raise Violation(f"member {member.slot} acknowledges in a view that it may forget (J7)")
         if not disk.holds(message.durable):
-            raise Broken(f"member {member.slot} acknowledges op {message.durable.op} without it")
+            raise Violation(f"member {member.slot} acknowledges op {message.durable.op} without it")
 
     def at_the_end(self, members: list[Member]) -> None:
         """J2 and J9, once everything has converged."""
@@ -213,14 +217,14 @@ class Checkers:
             disk = member.disk
             frames, stored = disk.frames, disk.store.applied
             if stored.op < disk.base_op or self.decided[stored.op] != stored.hash:
-                raise Broken(f"member {member.slot} has neither log nor checkpoint (C-4)")
+                raise Violation(f"member {member.slot} has neither log nor checkpoint (C-4)")
             if self._contents.get(stored.op, stored.content_id) != stored.content_id:
-                raise Broken(f"member {member.slot} holds something else at op {stored.op} (J9)")
+                raise Violation(f"member {member.slot} holds something else at op {stored.op} (J9)")
             for op, known in self.acked.items():
                 if op <= disk.base_op:
                     continue
                 if op > len(frames) or frames[op - 1].batch.hash != known:
-                    raise Broken(
+                    raise Violation(
                         f"op {op} was acknowledged, and member {member.slot} lacks it (J2)"
                     )
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from collections.abc import Collection
@@ -17,7 +17,7 @@ VIEWS_MAX: Final = 10
 """Each of five members may be tried twice. Who is away or has to learn first costs one each."""
 
 
-class Gathering:
+class ConvergenceChecker:
     """Counts the views that any member enters after the faults."""
 
     def __init__(self) -> None:
@@ -31,11 +31,11 @@ class Gathering:
         """Return how many of these are new."""
         count = len(views) - self._before
         if count > VIEWS_MAX:
-            raise Broken(f"without a fault the group has gone through {count} views (J12)")
+            raise Violation(f"without a fault the group has gone through {count} views (J12)")
         return count
 
 
-class Calm:
+class StableViewChecker:
     """Checks that the view stays once the faults have stopped and all members have caught up.
 
     The current view may still end, because an earlier request to leave it may be in transit, or may
@@ -57,5 +57,5 @@ class Calm:
         if not self._until_ns:
             self._until_ns, self._views = now_ns + CALM_NS, views
         if views != self._views:
-            raise Broken(f"a healthy group goes from views {self._views} to {views} (J14)")
+            raise Violation(f"a healthy group goes from views {self._views} to {views} (J14)")
         return now_ns >= self._until_ns

@@ -13,7 +13,7 @@ from fusee.io.wal.files import read_copies
 from fusee.log import superblock as sb
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.seeds import stream
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -28,7 +28,7 @@ TRIED: Final = 0.08
 DAMAGED_MAX: Final = 2
 
 
-class Platters:
+class DiskImageChecker:
     """Checks the disks of a world in turn, during the fault phase."""
 
     def __init__(self, world: World, disks: Sequence[LoggedDisk], seed: int) -> None:
@@ -74,7 +74,7 @@ class Platters:
 def check_superblock(platters: Disk, slot: int) -> None:
     """Between two duties of a member that is up, all four copies are whole and alike."""
     if bad := _bad_copies(platters):
-        raise Broken(f"member {slot} is up, and copies {bad} of its superblock are not repaired")
+        raise Violation(f"member {slot} is up, and copies {bad} of its superblock are not repaired")
 
 
 def _bad_copies(platters: Disk) -> list[int]:

@@ -22,7 +22,7 @@ WATCHED_NS: Final = 1_000 * MS
 """So long a group that may stop is watched without faults: three views fail in that time."""
 
 
-class Beyond:
+class ExcessDamage:
     """Cuts the power of several members at once, and damages the same op in each log."""
 
     def __init__(self, world: World, seed: int) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.vr.reconfig.members import table_after
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
@@ -30,12 +30,14 @@ class FormatLevels:
         table, before = table_after(batch), member.state.table.format_level
         level = self._ordered[batch.hash] = table.format_level
         if level < before:
-            raise Broken(f"member {member.slot} lowers the format level to {level} (K-4)")
+            raise Violation(f"member {member.slot} lowers the format level to {level} (K-4)")
         if level > before:
             self.is_raise_ordered = True
             older = [row.name for row in table.members if self._readable[row.incarnation] < level]
             if older:
-                raise Broken(f"format level {level} is ordered, and {older} cannot read it (K-4)")
+                raise Violation(
+                    f"format level {level} is ordered, and {older} cannot read it (K-4)"
+                )
 
     def looked_at(self, member: Member) -> None:
         """Check that a member is at the level of the batch that began its epoch."""
@@ -48,7 +50,7 @@ class FormatLevels:
         else:
             return  # A learner has its first table from the operator.
         if table.format_level != expected:
-            raise Broken(
+            raise Violation(
                 f"member {member.slot} is at format level {table.format_level} in epoch"
                 f" {table.epoch}, whose level is {expected} (K-4)"
             )

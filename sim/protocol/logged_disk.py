@@ -24,7 +24,7 @@ from fusee.vr.ready import Rewrite, Write
 from sim.protocol.disk import GROUP, TIMING, Condition, Frame, MemberDisk, beginning_of
 from sim.protocol.log_descriptions import held_by, said_by
 from sim.protocol.peer_numbers import member_table
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -110,7 +110,7 @@ class LoggedDisk(MemberDisk):
             stored=self.store.applied,
         )
         if self._opened.rebuilt_for and not self._is_damaged:
-            raise Broken(f"a log that a scan should read is rebuilt: {self._opened.rebuilt_for}")
+            raise Violation(f"a log that a scan should read is rebuilt: {self._opened.rebuilt_for}")
         self._log = self._opened.log
         self._device.no_more_faults()
 
@@ -164,13 +164,13 @@ class LoggedDisk(MemberDisk):
         done: list[BaseException | None] = []
         self._log.submit(duty, done.append)
         if done != [None]:
-            raise Broken(f"the log answers {done} to a {type(duty).__name__}")
+            raise Violation(f"the log answers {done} to a {type(duty).__name__}")
 
     def read(self, asked: ReadLog) -> list[Batch]:
         """Let both answer the same."""
         expected, found = super().read(asked), self._log.read(asked)
         if expected != found:
-            raise Broken(
+            raise Violation(
                 f"asked for {asked}, the log returns {[batch.op for batch in found]} and not"
                 f" {[batch.op for batch in expected]}"
             )
@@ -183,7 +183,7 @@ class LoggedDisk(MemberDisk):
             from_op = found[0]
             found = self._log.look_through(from_op)
         if found[0] != expected[0]:
-            raise Broken(f"the log finds {found} damaged, and not {expected}")
+            raise Violation(f"the log finds {found} damaged, and not {expected}")
         return found
 
     # ------------------------------------------------------------ crashes
@@ -259,7 +259,7 @@ class LoggedDisk(MemberDisk):
                 self.checkpoint, self.store = disk.checkpoint, disk.store
                 return
         allowed = "\n".join(held_by(disk, self._opened.superblock.base.op) for disk in possible)
-        raise Broken(f"after a crash the log says\n{found}, and may say\n{allowed}")
+        raise Violation(f"after a crash the log says\n{found}, and may say\n{allowed}")
 
     # ------------------------------------------------------------ the next life
 
@@ -282,7 +282,7 @@ class LoggedDisk(MemberDisk):
         found = said_by(self._opened)
         if not self._agrees(self, found, litter):
             should = held_by(self, self._opened.superblock.base.op)
-            raise Broken(f"opened, the log says\n{found}, and should say\n{should}")
+            raise Violation(f"opened, the log says\n{found}, and should say\n{should}")
         self._follow()
 
     def _agrees(self, booted: MemberDisk, found: str, litter: set[tuple[str, int]]) -> bool:
@@ -323,7 +323,7 @@ class LoggedDisk(MemberDisk):
         state = self._opened.replica_state(TIMING, limits)
         said_op = super().replica_state(slot, members, limits).commit_op
         if not said_op <= state.commit_op <= self._said_op:
-            raise Broken(
+            raise Violation(
                 f"opened, the log takes op {state.commit_op} for decided; its batches speak of"
                 f" {said_op}, and spoke of {self._said_op}"
             )

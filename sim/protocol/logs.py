@@ -13,7 +13,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.vr.quorum import quorum_size
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from fusee.log.superblock import BatchId
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from sim.protocol.member import Member
 
 
-class Logs:
+class LogChecker:
     """Checks the disks directly, without trusting any replica's bookkeeping."""
 
     def __init__(self) -> None:
@@ -37,7 +37,7 @@ class Logs:
         table = member.state.table
         known = self._tables.setdefault(table.epoch, table)
         if (known.members, known.start) != (table.members, table.start):
-            raise Broken(f"member {member.slot} has another table for epoch {table.epoch} (M-9)")
+            raise Violation(f"member {member.slot} has another table for epoch {table.epoch} (M-9)")
 
     def decided(self, member: Member, batch: BatchId, excused: set[int]) -> None:
         """J5: a member is the first to know of a decision. `excused` disks were set back."""
@@ -54,7 +54,7 @@ class Logs:
             and not (one.slot in excused or _counts(one.disk, batch, state.log_view))
         ]
         if len(voters) - len(lacking) < quorum_size(len(voters)):
-            raise Broken(
+            raise Violation(
                 f"member {member.slot} decides op {batch.op}, and the disks of {lacking} lack it"
                 " (J5)"
             )
@@ -65,7 +65,7 @@ class Logs:
         for began, batch in self._decided.items():
             is_due = began <= (state.epoch, state.view) and batch.op > disk.base_op
             if is_due and not disk.names(batch):
-                raise Broken(
+                raise Violation(
                     f"member {primary.slot} begins view {state.view} without op {batch.op}, which"
                     f" was decided in view {began[1]} (J2)"
                 )
@@ -74,7 +74,7 @@ class Logs:
         """J6: a member has made the log of a view its own."""
         state, disk = member.state, member.disk
         if len(disk.frames) != state.head_op or disk.id_at(state.head_op).hash != state.head_hash:
-            raise Broken(
+            raise Violation(
                 f"member {member.slot} takes up the log of view {state.log_view}, and its disk has"
                 " another (I-1)"
             )
@@ -84,7 +84,7 @@ class Logs:
             op = min(len(disk.frames), len(other.disk.frames))
             mine, theirs = disk.id_at(op).hash, other.disk.id_at(op).hash
             if mine and theirs and mine != theirs:  # Before a checkpoint they may be unknown.
-                raise Broken(
+                raise Violation(
                     f"op {op}: the logs of members {member.slot} and {other.slot} differ, and both"
                     f" are of view {state.log_view} (J6)"
                 )

@@ -37,7 +37,7 @@ CLOCKS_APART_US = 250_000
 BOOTS_APART_NS = 3_600_000_000_000
 
 
-class Surrounding(Protocol):
+class MemberWorld(Protocol):
     """What a member needs from its world, which is a random seed's or a scenario's."""
 
     now_ns: int
@@ -72,7 +72,7 @@ class Surrounding(Protocol):
 class Member:
     """One slot of the group. `life` numbers its processes; a crash cancels their pending work."""
 
-    def __init__(self, world: Surrounding, slot: int, disk: MemberDisk | None = None) -> None:
+    def __init__(self, world: MemberWorld, slot: int, disk: MemberDisk | None = None) -> None:
         self.world = world
         self.slot = slot
         self.disk = disk or MemberDisk()

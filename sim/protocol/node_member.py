@@ -18,9 +18,9 @@ from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.record.group import decode_section, encode_group
 from fusee.vr.messages import Prepare, PrepareOk
 from fusee.vr.ready import Write
-from sim.protocol.member import Member, Surrounding
+from sim.protocol.member import Member, MemberWorld
 from sim.protocol.short_path import CheckedNode
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -41,7 +41,7 @@ NO_RECORDS = b"\x90"
 READ_BYTES = 1_000
 
 
-class _Life:
+class _ProcessIo:
     """The clock, disk and network of one process, which end with it."""
 
     wants_seal = False
@@ -85,7 +85,7 @@ class _Life:
         last = duty.batches[-1] if isinstance(duty, Write) else None
         is_own = last is not None and state.is_primary and last.view == state.view
         if is_own and last is not None and state.others and last.op > self.shipped_op:
-            raise Broken(f"member {member.slot} writes op {last.op} before it is sent (N-1)")
+            raise Violation(f"member {member.slot} writes op {last.op} before it is sent (N-1)")
         world.checkers.owed.add(type(duty).__name__)
         member.under_way.append(duty)
         member.ends.append((duty, on_done))
@@ -121,7 +121,7 @@ class NodeMember(Member):
     node: CheckedNode
     seat: ReplicatedCommitLog
 
-    def __init__(self, world: Surrounding, slot: int, disk: MemberDisk | None = None) -> None:
+    def __init__(self, world: MemberWorld, slot: int, disk: MemberDisk | None = None) -> None:
         super().__init__(world, slot, disk)
         self.ends: list[tuple[Duty, OnDone]] = []
         self.contents: list[str] = []
@@ -147,7 +147,7 @@ class NodeMember(Member):
         self.folded_op = 0
         self._awaited = None
         self._leads = self._is_told = False
-        plan, life = self.world.plan, _Life(self)
+        plan, life = self.world.plan, _ProcessIo(self)
         state = self.disk.replica_state(self.slot, plan.members, plan.limits)
         self.node = CheckedNode(state, life, life, self._publish)
         self.replica = self.node.replica
@@ -247,7 +247,7 @@ class NodeMember(Member):
         (reign, until_ns), state = self.node.may_act, self.state
         leads = state.is_normal and state.is_primary and state.view == reign
         if until_ns > self.now_ns and not leads:
-            raise Broken(f"member {self.slot} may act, and leads no more (GN-4)")
+            raise Violation(f"member {self.slot} may act, and leads no more (GN-4)")
 
     # ------------------------------------------------------------ clients
 
@@ -276,7 +276,7 @@ class NodeMember(Member):
     def _publish(self, news: NodeSnapshot) -> None:
         if news.stopped is not None:
             if not isinstance(news.stopped.reason, OSError):
-                raise news.stopped.reason or Broken(f"member {self.slot} stops without a reason")
+                raise news.stopped.reason or Violation(f"member {self.slot} stops without a reason")
             self.end(lands=False)
             return
         if not self._is_told:
@@ -295,7 +295,7 @@ class NodeMember(Member):
 
     def _commit(self, ticket: Ticket) -> None:
         if not self._leads:
-            raise Broken(f"member {self.slot} hears of ticket {ticket} and does not lead (GN-3)")
+            raise Violation(f"member {self.slot} hears of ticket {ticket} and does not lead (GN-3)")
         undecided = self.seat.appended - ticket
         self._check(len(self.contents) - undecided, self.seat.committed_op)
 
@@ -307,14 +307,16 @@ class NodeMember(Member):
             self.taken_back += len(names)
             kept = len(self.contents) - len(names)
             if self.contents[kept:] != names:
-                raise Broken(f"member {self.slot} takes back {names}, and not what is undecided")
+                raise Violation(f"member {self.slot} takes back {names}, and not what is undecided")
             del self.contents[kept:]
             self.folded_op = self.seat.committed_op
             self._check(kept, self.folded_op)
         self._leads = False
         self._awaited = None if isinstance(role, Following) else role
         if isinstance(role, Leading) and role.start_op > len(self.world.checkers.decided):
-            raise Broken(f"member {self.slot} leads, and what it inherited is not decided (GN-1)")
+            raise Violation(
+                f"member {self.slot} leads, and what it inherited is not decided (GN-1)"
+            )
         self._pull()
 
     def _pull(self) -> None:
@@ -341,12 +343,14 @@ class NodeMember(Member):
         checkers = self.world.checkers
         checkers.looked_at(self)
         if op >= len(checkers.decided):
-            raise Broken(f"member {self.slot} counts on op {op}, which is not decided (GN-1)")
+            raise Violation(f"member {self.slot} counts on op {op}, which is not decided (GN-1)")
         frames = self.disk.frames[:op]
         if len(frames) == op:  # Its own disk may be slower than a quorum.
             names = [name for frame in frames for name in _names(frame.batch)]
             if names != self.contents[:count]:
-                raise Broken(f"member {self.slot}: the engine differs from the log up to op {op}")
+                raise Violation(
+                    f"member {self.slot}: the engine differs from the log up to op {op}"
+                )
 
     def knows(self, op: int) -> bool:
         """Whether the engine has got so far, and wants no more."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from sim.log_damage import damage_log
-from sim.protocol.excess_damage import WATCHED_NS, Beyond
+from sim.protocol.excess_damage import WATCHED_NS, ExcessDamage
 from sim.protocol.oracle import stop_op
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from sim.protocol.world import World
 
 
-class Outage(Beyond):
+class Outage(ExcessDamage):
     """Cuts the power of some members at once, and damages each of their logs."""
 
     def __init__(self, world: World, seed: int, disks: Sequence[RepairableDisk]) -> None:

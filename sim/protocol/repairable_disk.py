@@ -20,7 +20,7 @@ from fusee.testing.world.device import PowerLost, SimDevice
 from fusee.vr.ready import Install, Stage, Write
 from sim.protocol.disk import TIMING, Condition, Frame, MemberDisk
 from sim.protocol.logged_disk import CALLS_MAX, LoggedDisk
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -166,7 +166,7 @@ class RepairableDisk(LoggedDisk):
         self._listen()
         state = self._opened.replica_state(TIMING, limits)
         if state.commit_op > max(self._said_op, self.checkpoint.op):
-            raise Broken(
+            raise Violation(
                 f"opened, the log takes op {state.commit_op} for decided, and its batches spoke of"
                 f" {self._said_op}"
             )

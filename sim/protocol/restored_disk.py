@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from fusee.testing.world.seeds import stream
 from sim.protocol.disk import Frame, MemberDisk
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from sim.protocol.member import Member
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 MS: Final = 1_000_000
 
 
-class Restored:
+class SnapshotRestore:
     """Keeps a snapshot of one disk, and restores it once."""
 
     def __init__(self, world: World, seed: int) -> None:
@@ -56,7 +56,7 @@ class Restored:
         """At the end: who was set back speaks no more."""
         if self._is_back:
             if not self._world.members[self._slot].disk.is_barred:
-                raise Broken(f"member {self._slot} was set back, and is believed (L-5)")
+                raise Violation(f"member {self._slot} was set back, and is believed (L-5)")
             self._world.marks.hit("set-back:noticed")
 
 

@@ -17,7 +17,7 @@ from fusee.node.group_node import GroupNode
 from fusee.vr.ready import Ready
 from fusee.vr.state import ReplicaStatus
 from fusee.vr.status import Cause
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 if TYPE_CHECKING:
     from fusee.vr.replica import Replica
@@ -32,14 +32,16 @@ def check_replica(replica: Replica, ready: Ready, now_ns: int) -> None:
     if not ready.is_routine:
         return
     if ready != Ready(is_routine=True, messages=ready.messages, write=ready.write):
-        raise Broken(f"member {state.slot} owes more than a routine input may: {ready} (N-16)")
+        raise Violation(f"member {state.slot} owes more than a routine input may: {ready} (N-16)")
     if any(message.view > state.saved_view for _, message in ready.messages):
-        raise Broken(f"member {state.slot} shows a view that is not durable (G-1)")
+        raise Violation(f"member {state.slot} shows a view that is not durable (G-1)")
     if state.is_steady:
         before = _summary(state)
         found = replica.look(Ready(), now_ns)
         if found != Ready() or _summary(state) != before:
-            raise Broken(f"member {state.slot} has skipped a look that finds work: {found} (N-16)")
+            raise Violation(
+                f"member {state.slot} has skipped a look that finds work: {found} (N-16)"
+            )
 
 
 def _summary(state: ReplicaState) -> tuple[object, ...]:
@@ -79,4 +81,4 @@ class CheckedNode(GroupNode):
             or twin._begin_pending()
         )
         if has_work:
-            raise Broken(f"the node of member {state.slot} has skipped a look with work (N-16)")
+            raise Violation(f"the node of member {state.slot} has skipped a look with work (N-16)")

@@ -3,5 +3,5 @@
 from __future__ import annotations
 
 
-class Broken(Exception):
+class Violation(Exception):
     """A checker found a violation, which the message describes."""

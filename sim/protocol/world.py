@@ -20,17 +20,17 @@ from fusee.vr.messages import (
     encode,
 )
 from fusee.vr.ready import Write
-from sim.protocol.bit_rot import Decay
+from sim.protocol.bit_rot import BitRot
 from sim.protocol.bounds import left_over
 from sim.protocol.checkers import Checkers
 from sim.protocol.connections import Connections
-from sim.protocol.convergence import Calm, Gathering
-from sim.protocol.excess_damage import Beyond
+from sim.protocol.convergence import ConvergenceChecker, StableViewChecker
+from sim.protocol.excess_damage import ExcessDamage
 from sim.protocol.links import Links
 from sim.protocol.member import Member
 from sim.protocol.operator import Operator
 from sim.protocol.peer_numbers import number_for, receiver_of
-from sim.protocol.restored_disk import Restored
+from sim.protocol.restored_disk import SnapshotRestore
 from sim.protocol.upgrade import Upgrade
 
 if TYPE_CHECKING:
@@ -83,16 +83,16 @@ class World:
         self._ordered = 0
         self._asked = 0
         self._away: list[Member] = []
-        self._calm = Calm()
-        self._gathering = Gathering()
+        self._calm = StableViewChecker()
+        self._gathering = ConvergenceChecker()
         self.members = [
             Member(self, slot, make_disk and make_disk(slot)) for slot in range(plan.members)
         ]
         self.operator = Operator(self, seed) if has_operator else None
-        self._restored = Restored(self, seed) if is_restored else None
-        self._beyond = Beyond(self, seed) if is_beyond else None
+        self._restored = SnapshotRestore(self, seed) if is_restored else None
+        self._beyond = ExcessDamage(self, seed) if is_beyond else None
         self._upgrade = Upgrade(self, seed) if is_upgraded else None
-        self._decay = Decay(self, seed)
+        self._decay = BitRot(self, seed)
         self._lost: set[int] = set()
 
     # ------------------------------------------------------------ time

@@ -17,7 +17,7 @@ import sim.bug_injection
 import sim.bugs
 import sim.scenarios
 from sim.command_exit import ended, leave_at_once
-from sim.unsupported import NotHere
+from sim.unsupported import UnsupportedPython
 
 KEPT, BROKEN, USAGE = 0, 1, 2
 
@@ -50,7 +50,7 @@ def main() -> int:
         except sim.scenarios.ScenarioFailed as failed:
             broken += 1
             print(f"{name}: broken\n  {failed}", flush=True)
-        except NotHere as lacking:
+        except UnsupportedPython as lacking:
             print(f"{name}: not played\n  {lacking}", flush=True)
         except BaseException as error:
             broken += 1

@@ -49,7 +49,7 @@ Key = tuple[str, int]
 
 
 @dataclass
-class Known:
+class ExpectedRun:
     """The expected state of one run."""
 
     started: tuple[int, int]
@@ -60,7 +60,7 @@ class Known:
     attributes: Attributes = field(default_factory=dict)
     is_parked: bool = False
     due_us: int = 0
-    heir: Known | None = None
+    heir: ExpectedRun | None = None
     """The run that continues this one and lacks something of it."""
 
     @property
@@ -77,7 +77,7 @@ class RunLog:
         self.batches: list[Batch] = []
         self.now_us = T0
         self.ordinals: dict[str, int] = {}
-        self.runs: dict[Key, Known] = {}
+        self.runs: dict[Key, ExpectedRun] = {}
         self._groups: list[tuple[str, bytes]] = []
 
     def is_open(self, workflow_id: str) -> bool:
@@ -95,7 +95,7 @@ class RunLog:
         """Begin the next run of an ID."""
         ordinal = self.ordinals[workflow_id] = self.ordinals.get(workflow_id, 0) + 1
         begun = len(self.batches) + 1, self.now_us
-        self.runs[workflow_id, ordinal] = Known(begun, retention_s)
+        self.runs[workflow_id, ordinal] = ExpectedRun(begun, retention_s)
         request = request_of(workflow_id, ordinal)
         record = Started(
             "checkout", "1", b"[17.5]", request, self.now_us, "3.12.1", "0.1.0", retention_s

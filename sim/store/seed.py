@@ -7,14 +7,14 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from fusee.testing.world.coverage import Marks
-from fusee.testing.world.outcome import SeedOutcome, Verdict
+from fusee.testing.world.outcome import SeedOutcome, SeedVerdict
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.trace import Trace
-from sim.store.world import Broken
+from sim.store.world import Violation
 from sim.verdicts import judge
 
 if TYPE_CHECKING:
-    from sim.store.world import KeptStore
+    from sim.store.world import StoreUnderTest
 
 EVENTS_MAX: Final = 1 << 20
 
@@ -30,7 +30,7 @@ class Options:
 class StoreSeed:
     """One seed."""
 
-    world: KeptStore
+    world: StoreUnderTest
 
     def __init__(self, seed: int, options: Options) -> None:
         self.trace = Trace()
@@ -47,7 +47,7 @@ class StoreSeed:
 
     def outcome(self) -> SeedOutcome:
         """Run it to its end."""
-        verdict, violations = judge(self.run, Broken)
+        verdict, violations = judge(self.run, Violation)
         return SeedOutcome(
             self._seed,
             verdict,
@@ -55,5 +55,5 @@ class StoreSeed:
             self.trace.hash,
             {"batches": len(self.world.log.batches), "lives": self.world.lives, **self.counters},
             self.marks.names(),
-            () if verdict is Verdict.CLEAN else self.trace.lines(),
+            () if verdict is SeedVerdict.CLEAN else self.trace.lines(),
         )

@@ -36,7 +36,7 @@ APPLY_US = 2_000
 SETTLE_S = 120
 
 
-class Broken(AssertionError):
+class Violation(AssertionError):
     """The store gave a wrong answer, or cannot be opened."""
 
 
@@ -56,7 +56,7 @@ class Countdown:
             raise self._error
 
 
-class KeptStore:
+class StoreUnderTest:
     """One store and one log, used by successive processes. `time` is in microseconds."""
 
     disk: DatabaseLocation
@@ -95,12 +95,12 @@ class KeptStore:
         try:
             database = open_database(place, GROUP_ID, base_op=self.base_op)
         except DirectoryRefused as error:
-            raise Broken(str(error)) from error
+            raise Violation(str(error)) from error
         op = database.state.applied_op
         if op < self.base_op:
-            raise Broken(f"the store is at batch {op}, the log begins behind {self.base_op}")
+            raise Violation(f"the store is at batch {op}, the log begins behind {self.base_op}")
         if why := doubt(database.state, self.log.batches[op - 1].hash if op else None):
-            raise Broken(why)
+            raise Violation(why)
         return database
 
     def heal(self) -> None:
@@ -119,7 +119,7 @@ class KeptStore:
         return self.log.batches[from_op - 1 : from_op + 3]
 
     def _on_error(self, context: dict[str, Any]) -> None:
-        raise Broken(f"{context.get('message')}: {context.get('exception')!r}")
+        raise Violation(f"{context.get('message')}: {context.get('exception')!r}")
 
     # ------------------------------------------------------------ time
 
@@ -159,7 +159,7 @@ class KeptStore:
         raise Stuck(f"the store stays behind: {self.keeper.failure!r}")
 
     def check(self) -> None:
-        """Compare the store with what is true. Raises `Broken`."""
+        """Compare the store with what is true. Raises `Violation`."""
         self.commit()
         self.settle()
         connection = self.disk.connect()
@@ -168,15 +168,15 @@ class KeptStore:
             *unfindable(connection, self.log),
             *leftovers(connection),
         ):
-            raise Broken(wrong)
+            raise Violation(wrong)
         # RS-4: how it came to be leaves no trace.
         anew = open_database(StoreDisk(), GROUP_ID, base_op=0)
         anew.apply(self.log.batches)
         if anew.state != self.keeper.index.state:
-            raise Broken("a store that is built at once has another content")
+            raise Violation("a store that is built at once has another content")
 
 
-class StoreWorld(KeptStore):
+class StoreWorld(StoreUnderTest):
     """A store whose disk keeps SQLite's guarantees. Faults occur between statements."""
 
     disk: StoreDisk

@@ -22,7 +22,7 @@ from fusee.base.errors import (
 )
 from fusee.engine.describe import RunInfo, RunListRow, RunStatus
 from fusee.testing.checkers.chains import first_of, signal_of
-from fusee.testing.checkers.history import Past
+from fusee.testing.checkers.history import StateAtCall
 from fusee.testing.checkers.list_results import mislisted
 from sim.workloads.interpreter import SEEN
 from sim.workloads.programs import SIGNALS
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
     from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.process import Process
     from fusee.testing.world.world import World
-    from sim.workloads.programs import Author
+    from sim.workloads.programs import ProgramGenerator
 
 T = TypeVar("T")
 
@@ -54,7 +54,7 @@ class Client:
         world: World,
         ledger: Ledger,
         workflow: Workflow[Any, Any],
-        author: Author,
+        author: ProgramGenerator,
         random: Random,
         ids: list[str],
     ) -> None:
@@ -89,17 +89,20 @@ class Client:
         self,
         workflow_id: str,
         make: Callable[[Engine], Awaitable[T]],
-        seen: Callable[[T | None, BaseException | None, Past], None],
+        seen: Callable[[T | None, BaseException | None, StateAtCall], None],
         *,
         is_repeated: bool = True,
     ) -> T | None:
         """Call until somebody answers, or once; errors that are answers are no errors here."""
         ledger = self._ledger
         while True:
-            past = Past(ledger.facts, workflow_id)
+            past = StateAtCall(ledger.facts, workflow_id)
 
             def made(
-                process: Process, value: T | None, error: BaseException | None, past: Past = past
+                process: Process,
+                value: T | None,
+                error: BaseException | None,
+                past: StateAtCall = past,
             ) -> None:
                 seen(value, error, past)
 
@@ -124,7 +127,7 @@ class Client:
             view = engine.options(on_conflict=conflict, reuse=reuse, request_id=request_id)  # type: ignore[arg-type]
             return view.start(self._workflow, workflow_id, program)
 
-        def seen(run: Run[Any] | None, error: BaseException | None, past: Past) -> None:
+        def seen(run: Run[Any] | None, error: BaseException | None, past: StateAtCall) -> None:
             if run is not None:
                 assert run.ordinal is not None
                 if not run.started_by_me:
@@ -156,7 +159,7 @@ class Client:
             view = engine.options(request_id=request_id)
             return view.start(self._workflow, old_id, program)
 
-        def seen(run: Run[Any] | None, error: BaseException | None, past: Past) -> None:
+        def seen(run: Run[Any] | None, error: BaseException | None, past: StateAtCall) -> None:
             if run is None:
                 if f"{old_id}/{ordinal}" not in self._ledger.deletable:
                     self._ledger.blame(f"request {request_id} of {old_id}/{ordinal}: {error!r}")
@@ -177,7 +180,7 @@ class Client:
         def make(engine: Engine) -> Awaitable[bool]:
             return engine.delete(workflow_id, ordinal)
 
-        def seen(was_there: bool | None, error: BaseException | None, past: Past) -> None:
+        def seen(was_there: bool | None, error: BaseException | None, past: StateAtCall) -> None:
             if error is None:
                 ledger.on_deleted(key)
             elif not isinstance(error, StillRunning):
@@ -191,7 +194,7 @@ class Client:
             run.ordinal = ordinal
             return run.result()
 
-        def seen(value: Any, error: BaseException | None, past: Past) -> None:
+        def seen(value: Any, error: BaseException | None, past: StateAtCall) -> None:
             if error is None:
                 self._ledger.on_result(f"{workflow_id}/{ordinal}", value)
             elif isinstance(error, _OUTCOMES):
@@ -219,7 +222,7 @@ class Client:
             await run.signal(Signal[str](name), value, signal_id=signal_id)
             return run.ordinal or 0
 
-        def seen(taken: int | None, error: BaseException | None, past: Past) -> None:
+        def seen(taken: int | None, error: BaseException | None, past: StateAtCall) -> None:
             if taken is not None:
                 ledger.on_signalled(f"{workflow_id}/{taken}", signal_id, f'"{value}"'.encode())
             elif isinstance(error, WorkflowFinished):
@@ -250,7 +253,9 @@ class Client:
             await run.journal()
             return await run.describe()
 
-        def seen(said: list[str] | RunInfo | None, error: BaseException | None, past: Past) -> None:
+        def seen(
+            said: list[str] | RunInfo | None, error: BaseException | None, past: StateAtCall
+        ) -> None:
             if isinstance(said, list):
                 self._ledger.on_answer(key, said)
                 if len(said) < told_before:
@@ -270,7 +275,9 @@ class Client:
         async def make(engine: Engine) -> list[RunListRow]:
             return [row async for row in engine.runs(f"id = '{workflow_id}'")]
 
-        def seen(rows: list[RunListRow] | None, error: BaseException | None, past: Past) -> None:
+        def seen(
+            rows: list[RunListRow] | None, error: BaseException | None, past: StateAtCall
+        ) -> None:
             if rows is None or self._may_be_gone(workflow_id, past):
                 return
             for text in mislisted(ledger.facts, past, workflow_id, rows):
@@ -280,14 +287,14 @@ class Client:
 
         await self._call(workflow_id, make, seen)
 
-    def _stale(self, workflow_id: str, past: Past, kind: str, ordinal: int) -> None:
+    def _stale(self, workflow_id: str, past: StateAtCall, kind: str, ordinal: int) -> None:
         wrong = past.stale(kind, ordinal)
         if wrong is not None and not (
             kind == "RunNotFound" and self._may_be_gone(workflow_id, past)
         ):
             self._ledger.blame(f"{workflow_id}: {wrong}")
 
-    def _may_be_gone(self, workflow_id: str, past: Past) -> bool:
+    def _may_be_gone(self, workflow_id: str, past: StateAtCall) -> bool:
         """Whether the newest run of an ID, as of some moment since a call began, may be deleted."""
         newest = self._ledger.facts.newest.get(workflow_id, 0)
         runs = {f"{workflow_id}/{ordinal}" for ordinal in range(past.newest, newest + 1)}

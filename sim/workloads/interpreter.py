@@ -107,7 +107,7 @@ class Till:
         self.retry, self.fails, self.late, self.slow = retry, fails, late, slow
 
 
-class Actor:
+class Interpreter:
     """The state of one run while it interprets its program."""
 
     def __init__(self, ctx: Context, till: Till, digest: str, seen: list[str]) -> None:
@@ -287,7 +287,7 @@ def workflows(service: Service) -> list[Workflow[Any, Any]]:
     async def perform(
         ctx: Context, program: list[list[Any]], digest: str = "0", seen: list[str] | None = None
     ) -> str:
-        actor = Actor(ctx, till, digest, seen or [])
+        actor = Interpreter(ctx, till, digest, seen or [])
         ctx.on_query(SEEN)(lambda: actor.seen)
         await actor.perform(program)
         if actor.rest is not None:

@@ -58,7 +58,7 @@ FULL: Final = 1_000_000
 SIGNALS: Final = ("paid", "packed")
 
 
-class Author:
+class ProgramGenerator:
     """Generates the programs of one seed."""
 
     def __init__(

@@ -36,7 +36,7 @@ from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
 from fusee.testing.checkers.rebuilt_state import compare
-from fusee.testing.replay.worker import NothingRuns
+from fusee.testing.replay.worker import NoSteps
 from sim.harness.engine_group import Group, Seat
 from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.a_deposed_engine_is_as_rebuilt import Orders
@@ -95,7 +95,7 @@ def core_of(seat: Seat, table: RunTable | None = None) -> Core:
     return Core(
         seat,  # type: ignore[arg-type]
         table=table or RunTable(SHARD_COUNT),
-        steps=NothingRuns(),
+        steps=NoSteps(),
         load_program=lambda run, machine: pytest.fail("no turn runs"),
         wake=lambda: None,
         random=Random(0),

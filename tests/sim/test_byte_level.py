@@ -15,9 +15,9 @@ from fusee.io.wal.standalone import RecoveryReport
 from fusee.log.segment import segment_number
 from fusee.testing.world.coverage import Marks
 from fusee.testing.world.device import InFlight, SimDevice
-from fusee.testing.world.outcome import Stuck, Verdict
+from fusee.testing.world.outcome import SeedVerdict, Stuck
 from sim.byte.submitter import HeldSubmitter
-from sim.byte.world import Broken, World
+from sim.byte.world import Violation, World
 from sim.levels import byte
 
 ROOT = Path(__file__).parent.parent.parent
@@ -86,7 +86,7 @@ def caught(world: type[World], *, seeds: int = 60) -> str:
         run = byte.Run(seed, QUIET, world)
         try:
             run.run()
-        except (Broken, Stuck) as broken:
+        except (Violation, Stuck) as broken:
             return str(broken)
     return ""
 
@@ -170,5 +170,5 @@ def test_a_world_that_is_wrong_in_one_thing_is_caught(world, says):
 
 def test_an_exception_of_ours_is_a_finding():
     outcome = byte.run_seed(1, byte.Options(events_max="many"))  # type: ignore[arg-type]
-    assert outcome.verdict is Verdict.CRASHED
+    assert outcome.verdict is SeedVerdict.CRASHED
     assert "TypeError" in outcome.violations[0]

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from fusee.base.limits import KIB
 from fusee.log.segment import SegmentSizes
 from fusee.store.checkpoint.export import checkpoint_at
-from fusee.testing.world.fault_plan import Peace
+from fusee.testing.world.fault_plan import NoFaults
 from fusee.testing.world.world import Settings
 from sim.cluster.stores import STORE_POINTS
 from sim.harness.unreadable_batch import UnreadableBatchHarness, log_of
@@ -21,7 +21,7 @@ TINY = SegmentSizes(64 * KIB, 64 * KIB, kept_bytes=2 * KIB)
 ON_THE_WAY = STORE_POINTS.keys() - {"applied", "saved"}
 
 
-class EverLater(Peace):
+class EverLater(NoFaults):
     """Each try to take a store ends one write later than the one before."""
 
     def __init__(self) -> None:

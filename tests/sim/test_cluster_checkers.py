@@ -16,7 +16,7 @@ from fusee.vr.messages import ExitView, Prepare, PrepareOk
 from sim.cluster.clocks import SOUND_US
 from sim.cluster.snapshots import Snapshot
 from sim.harness.cluster import ClusterHarness
-from sim.protocol.convergence import Calm
+from sim.protocol.convergence import StableViewChecker
 from sim.protocol.disk import GROUP
 
 if TYPE_CHECKING:
@@ -137,7 +137,7 @@ def test_a_time_that_no_sound_clock_has_told_is_a_violation(play):
 
 def test_views_that_go_on_changing_when_all_is_calm_are_a_violation(play):
     async def story() -> None:
-        calm = Calm()
+        calm = StableViewChecker()
         while not play.group.is_stored():
             await play.sleep(0.05)
         while not play.group.has_settled(calm):

@@ -10,10 +10,10 @@ from random import Random
 
 import pytest
 
-from fusee.testing.world.outcome import Verdict
+from fusee.testing.world.outcome import SeedVerdict
 from fusee.testing.world.scheduler import START_US, Scheduler
 from sim.cluster.loops import ThreadLoop
-from sim.cluster.primary_checker import Reigns
+from sim.cluster.primary_checker import PrimaryChecker
 from sim.cluster.sockets import PORT, SILENT_US, Network, host_of
 from sim.cluster.uptime import Uptime
 from sim.levels import cluster
@@ -28,7 +28,7 @@ print([cluster.run_seed(seed).trace_hash for seed in range(4)])
 def test_seeds_of_whole_groups_are_clean_and_do_some_work():
     outcomes = [cluster.run_seed(seed) for seed in range(8)]
 
-    assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
+    assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
     assert sum(outcome.counters["steps"] for outcome in outcomes) > 40 * len(outcomes)
     assert sum(outcome.counters["reigns"] for outcome in outcomes) > 2 * len(outcomes)
 
@@ -37,7 +37,7 @@ def test_a_group_that_began_alone_ends_what_was_begun_then():
     seeds = (cluster.Seed(seed, cluster.Options()) for seed in count())
     outcome = next(seed for seed in seeds if seed.growth is not None).run()
 
-    assert outcome.verdict is Verdict.CLEAN
+    assert outcome.verdict is SeedVerdict.CLEAN
     assert {"growth:by-log", "growth:by-store"} & set(outcome.marks)
 
 
@@ -166,7 +166,7 @@ def test_the_timers_of_a_suspended_machine_are_late_by_as_much_and_no_others():
 
 
 def test_two_primaries_of_one_view_are_a_violation():
-    reigns = Reigns()
+    reigns = PrimaryChecker()
 
     assert reigns.begins(4, slot=1, life=1, now_us=10) is None
     assert reigns.begins(4, slot=1, life=1, now_us=20) is None
@@ -174,7 +174,7 @@ def test_two_primaries_of_one_view_are_a_violation():
 
 
 def test_a_reign_is_over_when_a_later_view_is_led():
-    reigns = Reigns()
+    reigns = PrimaryChecker()
     reigns.begins(4, slot=1, life=1, now_us=10)
     assert reigns.deposed_us(4) is None
     reigns.begins(6, slot=0, life=1, now_us=50)
@@ -185,7 +185,7 @@ def test_a_reign_is_over_when_a_later_view_is_led():
 
 
 def test_an_attempt_is_called_once_in_a_reign():
-    reigns = Reigns()
+    reigns = PrimaryChecker()
 
     assert reigns.calls("a/1/1", 1, view=4) is None
     assert reigns.calls("a/1/1", 2, view=4) is None

@@ -16,8 +16,8 @@ from fusee.testing.checkers.rebuilt_state import compare, table_of
 from fusee.testing.checkers.unread_signals import misread_signals
 from fusee.testing.client import SimEngine
 from fusee.testing.world.device import SimDevice
-from fusee.testing.world.outcome import Verdict
-from fusee.testing.world.world import Watcher, World
+from fusee.testing.world.outcome import SeedVerdict
+from fusee.testing.world.world import World, WorldWatcher
 from sim.full.coverage import HAPPENINGS, happened
 from sim.levels import cluster, full
 from sim.levels.full import Options
@@ -47,7 +47,7 @@ def test_a_clock_has_jumped_only_if_a_process_had_seen_it_before():
         lived.world.dismantle()
 
 
-class Rots(Watcher):
+class Rots(WorldWatcher):
     """Lets one bit rot between two lives, and hears who meets it."""
 
     def __init__(self, is_it, place: int) -> None:
@@ -193,4 +193,4 @@ def test_a_store_that_is_there_is_no_cause_to_refuse():
 
 @pytest.mark.parametrize("level", [full, cluster])
 def test_a_seed_that_is_cut_short_is_not_stuck(level):
-    assert level.run_seed(1, level.Options(events_max=50)).verdict is Verdict.CLEAN
+    assert level.run_seed(1, level.Options(events_max=50)).verdict is SeedVerdict.CLEAN

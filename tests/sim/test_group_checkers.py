@@ -15,10 +15,10 @@ from sim.harness.checkpoint import CheckpointHarness
 from sim.harness.protocol import ProtocolHarness, RealLogHarness
 from sim.harness.reconfig import ReconfigHarness
 from sim.protocol.bounds import check_queues, left_over
-from sim.protocol.convergence import VIEWS_MAX, Gathering
+from sim.protocol.convergence import VIEWS_MAX, ConvergenceChecker
 from sim.protocol.disk import GROUP, Frame
 from sim.protocol.disk_images import check_superblock
-from sim.protocol.violation import Broken
+from sim.protocol.violation import Violation
 
 
 def led(play: ProtocolHarness, batches: int = 2) -> tuple[int, int, int]:
@@ -41,7 +41,7 @@ def test_a_batch_that_one_disk_holds_is_not_decided():
     play.decide(leader)
     lie = replace(play.said(backup, PrepareOk)[-1], durable=play.members[leader].disk.id_at(3))
 
-    with pytest.raises(Broken, match=r"decides op 3, and the disks of \[\d, \d\] lack it"):
+    with pytest.raises(Violation, match=r"decides op 3, and the disks of \[\d, \d\] lack it"):
         play.members[leader].hear(backup, lie)
 
 
@@ -56,7 +56,7 @@ def test_no_view_begins_without_what_was_decided_though_nothing_is_ordered_in_it
     play.mend()
     play.start(witness)
 
-    with pytest.raises(Broken, match=r"begins view \d+ without op 2"):
+    with pytest.raises(Violation, match=r"begins view \d+ without op 2"):
         play.lead()
 
 
@@ -71,7 +71,7 @@ def test_a_log_that_is_installed_agrees_with_the_others_of_its_view():
     frames[-1] = other_than(frames[-1])
     play.mend()
 
-    with pytest.raises(Broken, match=f"op 2: the logs of members {late} and {leader} differ"):
+    with pytest.raises(Violation, match=f"op 2: the logs of members {late} and {leader} differ"):
         play.pass_time(100)
 
 
@@ -82,7 +82,7 @@ def test_a_log_that_is_taken_up_is_the_one_on_the_disk():
     frames.append(frames[-1])
     play.members[leader].hand_over(first)
 
-    with pytest.raises(Broken, match="its disk has another"):
+    with pytest.raises(Violation, match="its disk has another"):
         play.pass_time(100)
 
 
@@ -95,7 +95,7 @@ def test_a_member_does_not_come_back_in_an_earlier_epoch():
     play.crash(stays)
     play.members[stays].disk.table = table
 
-    with pytest.raises(Broken, match="went back from epoch 2"):
+    with pytest.raises(Violation, match="went back from epoch 2"):
         play.start(stays)
 
 
@@ -106,7 +106,7 @@ def test_an_epoch_has_one_table():
     disk = play.members[backup].disk
     disk.table = replace(disk.table, start=disk.id_at(1))
 
-    with pytest.raises(Broken, match="another table for epoch 1"):
+    with pytest.raises(Violation, match="another table for epoch 1"):
         play.start(backup)
 
 
@@ -118,7 +118,7 @@ def test_no_more_batches_wait_for_the_one_before_than_a_window():
     check_queues(member)
     member.state.early[100] = batch
 
-    with pytest.raises(Broken, match="9 batches that are early"):
+    with pytest.raises(Violation, match="9 batches that are early"):
         check_queues(member)
     assert left_over(member) == ["early batches"]
 
@@ -143,7 +143,7 @@ def test_a_file_of_the_log_that_nobody_needs_is_left_over():
 
 
 def test_a_group_without_faults_goes_through_few_views():
-    play, gathering = ProtocolHarness(), Gathering()
+    play, gathering = ProtocolHarness(), ConvergenceChecker()
     leader = play.lead()
     gathering.begin(play.checkers.views)
     for count in range(VIEWS_MAX + 1):
@@ -151,7 +151,7 @@ def test_a_group_without_faults_goes_through_few_views():
         play.members[leader].hand_over((leader + 1) % 3)
         leader = play.lead(other_than=leader)
 
-    with pytest.raises(Broken, match=f"gone through {VIEWS_MAX + 1} views"):
+    with pytest.raises(Violation, match=f"gone through {VIEWS_MAX + 1} views"):
         gathering.count(play.checkers.views)
 
 
@@ -166,7 +166,7 @@ def test_a_copy_of_a_disk_is_judged_and_its_member_does_not_notice():
 
     disk.platters.set_back(earlier)
 
-    with pytest.raises(Broken, match=r"2 batches.*and should say\n.*3 batches"):
+    with pytest.raises(Violation, match=r"2 batches.*and should say\n.*3 batches"):
         disk.clone(Random(0)).boot()
 
 
@@ -176,7 +176,7 @@ def test_a_damaged_copy_of_the_superblock_is_missed_until_an_opening_has_repaire
     platters = play.members[backup].disk.platters
     platters.make_unreadable(superblock.FILE, 0)
 
-    with pytest.raises(Broken, match=r"copies \[0\] of its superblock"):
+    with pytest.raises(Violation, match=r"copies \[0\] of its superblock"):
         check_superblock(platters, backup)
     play.crash(backup)
     play.start(backup)

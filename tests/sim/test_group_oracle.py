@@ -8,7 +8,7 @@ import pytest
 
 from fusee.log.batch import build_batch
 from fusee.log.superblock import BatchId, UncertainOps
-from fusee.testing.world.outcome import Verdict
+from fusee.testing.world.outcome import SeedVerdict
 from fusee.vr.checkpoint.store_duties import Made
 from fusee.vr.messages import NOTHING
 from sim.levels import protocol
@@ -63,7 +63,7 @@ def test_seeds_beyond_the_promise_are_clean_and_end_in_each_of_the_three_ways():
 
     outcomes = [protocol.run_seed(seed, protocol.Options()) for seed in seeds]
 
-    assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
+    assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
     hurt, stops = "beyond:damaged", {"beyond:lost", "beyond:undecided"}
     ends = {tuple(stops.intersection(one.marks)) for one in outcomes if hurt in one.marks}
     assert ends == {(), ("beyond:lost",), ("beyond:undecided",)}

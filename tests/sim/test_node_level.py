@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.testing.world.outcome import Verdict
+from fusee.testing.world.outcome import SeedVerdict
 from sim.levels import node
 
 SEEDS = range(40)
@@ -11,7 +11,7 @@ SEEDS = range(40)
 def test_seeds_of_nodes_are_clean_and_do_some_work():
     outcomes = [node.run_seed(seed, node.Options()) for seed in SEEDS]
 
-    assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
+    assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
     assert sum(outcome.counters["decided"] for outcome in outcomes) > 10 * len(SEEDS)
 
 

@@ -12,7 +12,7 @@ from fusee.log import superblock as sb
 from fusee.log.segment import segment_name
 from fusee.testing.checkers.recovery_oracle import Forecast, forecast
 from fusee.testing.checkers.reopen_result import check_opened, check_refused
-from fusee.testing.checkers.written_frames import Written
+from fusee.testing.checkers.written_frames import WriteHistory
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
 from tests.support.logs import NEW, SMALL, next_batch
@@ -27,7 +27,7 @@ class Log:
 
     def __init__(self, count: int = 4) -> None:
         self.disk = Disk()
-        self.written = Written()
+        self.written = WriteHistory()
         self.known = []
         device = SimDevice(self.disk, watcher=self.written)
         self.log = self.open_on(device, []).log

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.testing.world.outcome import Verdict
+from fusee.testing.world.outcome import SeedVerdict
 from sim.levels import store
 
 SEEDS = range(25)
@@ -11,7 +11,7 @@ SEEDS = range(25)
 def test_seeds_are_clean_and_reach_every_mark():
     outcomes = [store.run_seed(seed, store.Options()) for seed in SEEDS]
 
-    assert [outcome for outcome in outcomes if outcome.verdict is not Verdict.CLEAN] == []
+    assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
     assert {mark for outcome in outcomes for mark in outcome.marks} >= set(store.MARKS)
 
 

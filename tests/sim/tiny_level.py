@@ -8,7 +8,7 @@ import time
 from dataclasses import dataclass
 from zlib import crc32
 
-from fusee.testing.world.outcome import SeedOutcome, Verdict
+from fusee.testing.world.outcome import SeedOutcome, SeedVerdict
 from fusee.testing.world.trace import Trace
 
 NAME = "tiny"
@@ -57,6 +57,6 @@ def run_seed(seed: int, options: Options) -> SeedOutcome:
         if options.workload == "broken" and needs:
             said = ("acknowledged start of a/1 is lost", "and one more")
             return SeedOutcome(
-                seed, Verdict.VIOLATION, said, trace_hash, counters, marks, trace.lines()
+                seed, SeedVerdict.VIOLATION, said, trace_hash, counters, marks, trace.lines()
             )
-    return SeedOutcome(seed, Verdict.CLEAN, (), trace_hash, counters, marks)
+    return SeedOutcome(seed, SeedVerdict.CLEAN, (), trace_hash, counters, marks)

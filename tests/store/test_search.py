@@ -34,7 +34,7 @@ from fusee.store.location import FileLocation, MemoryLocation
 from fusee.store.reader import Reader
 from fusee.store.search.executor import SearchExecutor
 from fusee.store.validation import open_database
-from sim.store.run_log import GROUP_ID, T0, Known, RunLog, request_of
+from sim.store.run_log import GROUP_ID, T0, ExpectedRun, RunLog, request_of
 from tests.support.queries import COMPARE, conditions_of, matches
 
 if TYPE_CHECKING:
@@ -157,7 +157,7 @@ class Story:
             return
         log.now_us += spec.wait_s * 1_000_000
         ordinal = log.ordinals[spec.id] = log.ordinals.get(spec.id, 0) + 1
-        log.runs[spec.id, ordinal] = Known((0, log.now_us), 0)
+        log.runs[spec.id, ordinal] = ExpectedRun((0, log.now_us), 0)
         request = request_of(spec.id, ordinal)
         started_us = log.now_us
         log.add(
@@ -290,7 +290,7 @@ def test_a_run_that_is_deleted_cannot_be_found_by_its_attributes() -> None:
     place = MemoryLocation()
     log = RunLog()
     log.ordinals["a"] = 1
-    log.runs["a", 1] = Known((0, T0), 0)
+    log.runs["a", 1] = ExpectedRun((0, T0), 0)
     started = Started("w", "1", b"", bytes(16), T0, attributes=ALL_KEYS)
     log.add("a", started, marks=STARTS)
     open_database(place, GROUP_ID, base_op=0).apply([log.seal()])

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from sim.unsupported import NotHere
+from sim.unsupported import UnsupportedPython
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -17,5 +17,5 @@ if TYPE_CHECKING:
 def skipped_if_not_here() -> Iterator[None]:
     try:
         yield
-    except NotHere as lacking:
+    except UnsupportedPython as lacking:
         pytest.skip(str(lacking))

@@ -26,7 +26,7 @@ from fusee.record.kinds import (
 )
 from fusee.testing.checkers.chains import broken_chains
 from fusee.testing.checkers.facts import Facts
-from fusee.testing.checkers.history import Past
+from fusee.testing.checkers.history import StateAtCall
 from fusee.testing.checkers.list_results import mislisted
 from fusee.testing.checkers.messages import torn_messages
 from fusee.testing.checkers.orderly_close import unrecorded
@@ -123,8 +123,8 @@ def test_an_orderly_close_records_the_very_attempt_that_ended() -> None:
     ],
 )
 def test_no_answer_is_older_than_its_question(answer: str, while_true: Facts, later: Facts) -> None:
-    assert not Past(while_true, "order").stale(answer, 1)
-    assert Past(later, "order").stale(answer, 1)
+    assert not StateAtCall(while_true, "order").stale(answer, 1)
+    assert StateAtCall(later, "order").stale(answer, 1)
 
 
 @pytest.mark.parametrize(
@@ -140,7 +140,7 @@ def test_a_list_is_neither_behind_its_question_nor_ahead_of_the_disk(
     rows: list[RunListRow], said: str
 ) -> None:
     facts = runs([Described(1, 0, {"Total": 3}), ENDED])
-    past = Past(facts, "order")
+    past = StateAtCall(facts, "order")
 
     assert not any(mislisted(facts, past, "order", [row(RunStatus.COMPLETED, Total=3)]))
     [found] = mislisted(facts, past, "order", rows)

@@ -11,7 +11,7 @@ import pytest
 from fusee.sdk.step import spec_of
 from fusee.testing import Faults, Simulator
 from fusee.testing.world.device import PowerLost
-from fusee.testing.world.fault_plan import Peace
+from fusee.testing.world.fault_plan import NoFaults
 from tests.testing import unwinding_flows as flows
 from tests.testing.unwinding_flows import both, effect, holds, holds_later, holds_the_time, said
 
@@ -105,7 +105,7 @@ def test_a_call_of_a_dead_process_does_not_arrive_whoever_lives_by_then() -> Non
     assert sim.calls == []
 
 
-class DiesOnce(Peace):
+class DiesOnce(NoFaults):
     """The first process dies when its first step has answered."""
 
     def dies(self, life: int, point: str, passed: int) -> bool:

@@ -12,7 +12,7 @@ from fusee import Context, Signal, workflow
 from fusee.log.segment import SegmentSizes
 from fusee.sdk.registry import Registry
 from fusee.testing import Faults, Simulator
-from fusee.testing.world.fault_plan import Peace
+from fusee.testing.world.fault_plan import NoFaults
 from fusee.testing.world.world import Settings, Stuck, World
 
 rounds: Counter[str] = Counter()
@@ -134,7 +134,9 @@ def test_a_client_that_the_scenario_leaves_behind_ends_with_it() -> None:
 
 def test_an_engine_that_cannot_open_on_a_sound_disk_is_not_started_for_ever():
     impossible = Settings(sizes=SegmentSizes(1, 1))
-    world = World(1, lambda: Registry([hears]), plan=Peace(), settings=impossible, events_max=500)
+    world = World(
+        1, lambda: Registry([hears]), plan=NoFaults(), settings=impossible, events_max=500
+    )
 
     with pytest.raises(Stuck):
         world.run(world.serving())

@@ -7,7 +7,7 @@ from fusee.sdk.registry import Registry
 from fusee.testing.client import SimEngine
 from fusee.testing.world.process import Process
 from fusee.testing.world.scheduler import START_US
-from fusee.testing.world.world import Watcher, World
+from fusee.testing.world.world import World, WorldWatcher
 
 
 @workflow
@@ -17,7 +17,7 @@ async def naps(ctx: Context, times: int) -> int:
     return times
 
 
-class Idles(Watcher):
+class Idles(WorldWatcher):
     def __init__(self) -> None:
         self.at_s: list[int] = []
         self.uncommitted = 0

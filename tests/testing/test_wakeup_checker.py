@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from fusee.record.kinds import OpKind
-from fusee.testing.checkers.wakeups import forgotten
+from fusee.testing.checkers.wakeups import lost_wakeups
 
 
 def core_of(*, is_listed: bool, is_armed: bool, due_us: int) -> Any:
@@ -42,4 +42,4 @@ def test_a_wait_is_woken_by_all_that_ends_it(
 ) -> None:
     core = core_of(is_listed=is_listed, is_armed=is_armed, due_us=due_us)
 
-    assert [*forgotten(core)] == ["a/1/1 (wait 'go') is forgotten"] * is_forgotten
+    assert [*lost_wakeups(core)] == ["a/1/1 (wait 'go') is forgotten"] * is_forgotten

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 
 
 @dataclass(slots=True)
-class Compared:
+class Comparison:
     """A checker's result. If `count` is zero, the check proved nothing."""
 
     count: int = 0

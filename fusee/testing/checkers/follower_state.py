@@ -19,10 +19,12 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.log.batch import Batch
-    from fusee.testing.checkers.comparison import Compared
+    from fusee.testing.checkers.comparison import Comparison
 
 
-def not_as_rebuilt(core: Core, committed: Iterable[Batch], over: Container[str] = ()) -> Compared:
+def compare_with_rebuilt(
+    core: Core, committed: Iterable[Batch], over: Container[str] = ()
+) -> Comparison:
     """Compare a backup's engine with one that is rebuilt from the batches it has applied.
 
     The runs in `over` are past their retention and may be missing.

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from fusee.testing.checkers.facts import Facts
 
 
-class Past:
+class StateAtCall:
     """What was durable for one ID at the moment a call arrived."""
 
     __slots__ = ("changes", "closed", "newest")

@@ -11,11 +11,11 @@ if TYPE_CHECKING:
 
     from fusee.engine.describe import RunListRow
     from fusee.testing.checkers.facts import Facts
-    from fusee.testing.checkers.history import Past
+    from fusee.testing.checkers.history import StateAtCall
 
 
 def mislisted(
-    facts: Facts, past: Past, workflow_id: str, rows: Collection[RunListRow]
+    facts: Facts, past: StateAtCall, workflow_id: str, rows: Collection[RunListRow]
 ) -> Iterator[str]:
     """Yield a message for each error in a list of all runs of one ID."""
     for row in rows:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.run_state import Finished, RunState, records_of
-from fusee.testing.checkers.comparison import Compared
+from fusee.testing.checkers.comparison import Comparison
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator
@@ -28,7 +28,7 @@ def table_of(batches: Iterable[Batch]) -> RunTable:
     return recovery.finish()
 
 
-def compare(table: RunTable, other: RunTable, over: Container[str] = ()) -> Compared:
+def compare(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comparison:
     """Compare runs and request IDs. Looking up a request loads a parked run into memory.
 
     The runs in `over` may be missing, because only a run store deletes expired runs.
@@ -44,11 +44,11 @@ def compare(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comp
     return compared
 
 
-def compare_runs(table: RunTable, other: RunTable, over: Container[str] = ()) -> Compared:
+def compare_runs(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comparison:
     """Compare each run of a table with its counterpart rebuilt from the log. Changes nothing."""
     rebuilt = {_key(run): run for run in other.all()}
     live = {_key(run): run for run in table.all()}
-    compared = Compared(len(live.keys() & rebuilt.keys()))
+    compared = Comparison(len(live.keys() & rebuilt.keys()))
     for key in sorted(set(live) | set(rebuilt)):
         if key in live or key not in over:
             compared.wrong.extend(_difference(key, live.get(key), rebuilt.get(key)))

@@ -28,7 +28,7 @@ from fusee.testing.checkers.written_frames import HEADER_BYTES
 
 if TYPE_CHECKING:
     from fusee.log.superblock import LogBase, Superblock, SuperblockVersion
-    from fusee.testing.checkers.written_frames import FrameWritten, Written
+    from fusee.testing.checkers.written_frames import WriteHistory, WrittenFrame
     from fusee.testing.world.disk import Disk, File
 
 
@@ -49,7 +49,7 @@ class Forecast:
     stored: SuperblockVersion | None = None
 
 
-def forecast(disk: Disk, written: Written) -> Forecast:
+def forecast(disk: Disk, written: WriteHistory) -> Forecast:
     """Predict the allowed results of opening this disk."""
     stored, doubt = _superblock(disk, written)
     if stored is None:
@@ -73,12 +73,12 @@ def forecast(disk: Disk, written: Written) -> Forecast:
 # ---------------------------------------------------------------- superblock
 
 
-def copies_held(disk: Disk, written: Written, sequence: int) -> int:
+def copies_held(disk: Disk, written: WriteHistory, sequence: int) -> int:
     """Return how many intact copies of one superblock update are on the disk."""
     return sum(stored.sequence == sequence for stored in _sound_copies(disk, written))
 
 
-def _sound_copies(disk: Disk, written: Written) -> list[SuperblockVersion]:
+def _sound_copies(disk: Disk, written: WriteHistory) -> list[SuperblockVersion]:
     file = disk.names.get(sb.FILE)
     sound: list[SuperblockVersion] = []
     if file is None:
@@ -92,7 +92,7 @@ def _sound_copies(disk: Disk, written: Written) -> list[SuperblockVersion]:
     return sound
 
 
-def _superblock(disk: Disk, written: Written) -> tuple[SuperblockVersion | None, str]:
+def _superblock(disk: Disk, written: WriteHistory) -> tuple[SuperblockVersion | None, str]:
     """Return the superblock that an opening must use, and a reason to refuse, if there is one."""
     if sb.FILE not in disk.names:
         return None, "the superblock is gone"
@@ -132,7 +132,7 @@ def _segments(disk: Disk, stored: SuperblockVersion) -> tuple[dict[int, File], s
     return files, ""
 
 
-def _headers(files: dict[int, File], written: Written) -> tuple[str, str]:
+def _headers(files: dict[int, File], written: WriteHistory) -> tuple[str, str]:
     """Return why the segment headers must cause a refusal, and why they may."""
     may = ""
     for number, file in files.items():
@@ -155,7 +155,7 @@ def _headers(files: dict[int, File], written: Written) -> tuple[str, str]:
     return "", may
 
 
-def _spares(disk: Disk, written: Written, stored: SuperblockVersion) -> str:
+def _spares(disk: Disk, written: WriteHistory, stored: SuperblockVersion) -> str:
     """Return a reason if a spare or segment is from a later boot than the superblock knows."""
     newest = stored.superblock.seq_floor + SEQ_GAP
     for name, file in disk.names.items():
@@ -170,8 +170,8 @@ def _spares(disk: Disk, written: Written, stored: SuperblockVersion) -> str:
 
 def _chain(
     files: dict[int, File],
-    frames: list[FrameWritten],
-    remains: list[FrameWritten],
+    frames: list[WrittenFrame],
+    remains: list[WrittenFrame],
     stored: SuperblockVersion,
     may: str,
     *,
@@ -217,7 +217,7 @@ def _chain(
     )
 
 
-def _is_newer(frames: list[FrameWritten], superblock: Superblock, files: dict[int, File]) -> bool:
+def _is_newer(frames: list[WrittenFrame], superblock: Superblock, files: dict[int, File]) -> bool:
     """Whether a frame is of a boot or view that the superblock does not know."""
     return any(
         (
@@ -229,16 +229,16 @@ def _is_newer(frames: list[FrameWritten], superblock: Superblock, files: dict[in
     )
 
 
-def _is_damaged(frame: FrameWritten, files: dict[int, File]) -> bool:
+def _is_damaged(frame: WrittenFrame, files: dict[int, File]) -> bool:
     file = files[frame.segment]
     return frame.file != file.number or bool(frame.damaged_units(file))
 
 
-def _looks_unwritten(frame: FrameWritten, files: dict[int, File]) -> bool:
+def _looks_unwritten(frame: WrittenFrame, files: dict[int, File]) -> bool:
     return frame.looks_unwritten(files[frame.segment])
 
 
-def _witness(later: list[FrameWritten], files: dict[int, File], op: int) -> str:
+def _witness(later: list[WrittenFrame], files: dict[int, File], op: int) -> str:
     for frame in later:
         durable_op = max(frame.envelope.durable_op, frame.done_op)
         if durable_op >= op and frame.has_envelope(files[frame.segment]):
@@ -246,7 +246,7 @@ def _witness(later: list[FrameWritten], files: dict[int, File], op: int) -> str:
     return ""
 
 
-def _next_batch(rest: list[FrameWritten], files: dict[int, File], op: int) -> str:
+def _next_batch(rest: list[WrittenFrame], files: dict[int, File], op: int) -> str:
     """Return the location of the next batch if it is intact and only damaged seals precede it.
 
     If the first seal looks unwritten, the disk has lost a write, and the log may end there.
@@ -257,9 +257,9 @@ def _next_batch(rest: list[FrameWritten], files: dict[int, File], op: int) -> st
 
 
 def _left_behind(
-    frames: list[FrameWritten],
+    frames: list[WrittenFrame],
     broken: int,
-    remains: list[FrameWritten],
+    remains: list[WrittenFrame],
     files: dict[int, File],
     base: LogBase,
     op: int,
@@ -280,7 +280,7 @@ def _left_behind(
     return _whole_batch([*frames[broken:], *remains], segment, files, op)
 
 
-def _whole_batch(frames: list[FrameWritten], segment: int, files: dict[int, File], op: int) -> str:
+def _whole_batch(frames: list[WrittenFrame], segment: int, files: dict[int, File], op: int) -> str:
     for frame in frames:
         # In another segment, it looks like a batch that did not fit at the damaged position.
         is_here = frame.segment == segment and frame.batch_op == op
@@ -289,7 +289,7 @@ def _whole_batch(frames: list[FrameWritten], segment: int, files: dict[int, File
     return ""
 
 
-def _end_of(frames: list[FrameWritten], base: LogBase) -> tuple[int, int]:
+def _end_of(frames: list[WrittenFrame], base: LogBase) -> tuple[int, int]:
     """Return the segment and offset where the intact frames end.
 
     The next frame may not have fitted there; only the writer knew.
@@ -300,7 +300,7 @@ def _end_of(frames: list[FrameWritten], base: LogBase) -> tuple[int, int]:
 
 
 def _unreadable_behind(
-    files: dict[int, File], frames: list[FrameWritten], broken: int, base: LogBase
+    files: dict[int, File], frames: list[WrittenFrame], broken: int, base: LogBase
 ) -> str:
     """Return the location of an unreadable unit after the intact frames, if there is one."""
     segment, block = _end_of(frames[:broken], base)

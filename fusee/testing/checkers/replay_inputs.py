@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from fusee.sdk.current import StepContext
 
 
-def given_anew(step: StepContext) -> Iterator[str]:
+def changed_inputs(step: StepContext) -> Iterator[str]:
     """Yield a message if a replay gave a step with side effects different arguments."""
     assert isinstance(step, Attempt), "must be called inside a step function"
     given = step.task.call.given

@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.run_state import records_of
 from fusee.record.kinds import Completed, Outcome, SignalReceived
-from fusee.testing.checkers.comparison import Compared
+from fusee.testing.checkers.comparison import Comparison
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
 
 
-def misread_signals(core: Core) -> Compared:
+def misread_signals(core: Core) -> Comparison:
     """Compare the unread signals of each open run, if it ever had any, with its records."""
-    compared = Compared()
+    compared = Comparison()
     for run in core.table.open_runs():
         program = run.program
         if program is None or run.signals is None or program.machine.history is not None:

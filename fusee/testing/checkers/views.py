@@ -7,7 +7,7 @@ the first one's batch for its own.
 from __future__ import annotations
 
 
-class Views:
+class ViewChecker:
     """Tracks the views in which the processes of one replica have written."""
 
     def __init__(self) -> None:

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from fusee.engine.program import PendingOp
 
 
-def forgotten(core: Core) -> Iterator[str]:
+def lost_wakeups(core: Core) -> Iterator[str]:
     """Yield a message for each run or operation that nothing can wake."""
     if core.draining:
         return

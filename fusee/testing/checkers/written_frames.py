@@ -29,7 +29,7 @@ HEADER_BYTES: Final = 96
 """The significant bytes of a segment header's block; the rest is padding."""
 
 
-class FrameWritten:
+class WrittenFrame:
     """One frame as it was handed to the disk."""
 
     __slots__ = ("before", "data", "done_op", "envelope", "file", "is_done", "offset", "segment")
@@ -102,13 +102,13 @@ class FrameWritten:
         )
 
 
-class Written:
+class WriteHistory:
     """A device watcher that records the writes to one directory."""
 
     def __init__(self) -> None:
-        self.frames: list[FrameWritten] = []
+        self.frames: list[WrittenFrame] = []
         """The frames of the log, in chain order. The last one may not be durable."""
-        self.remains: list[FrameWritten] = []
+        self.remains: list[WrittenFrame] = []
         """The newest frames that were dropped from the log, but may still be on the disk."""
         self.copies: dict[bytes, tuple[int, SuperblockVersion]] = {}
         """Every block that was written as a superblock copy -> its index and content."""
@@ -123,11 +123,11 @@ class Written:
         self.seq_max = 0
         """The highest local_seq of any frame, including dropped ones."""
         self._creating: bytes = b""
-        self._open: dict[InFlight, FrameWritten] = {}
+        self._open: dict[InFlight, WrittenFrame] = {}
 
-    def clone(self) -> Written:
+    def clone(self) -> WriteHistory:
         """Return what was written so far; later writes change only the original."""
-        other = Written()
+        other = WriteHistory()
         other.frames = [copy(frame) for frame in self.frames]
         other.remains = list(self.remains)
         other.copies = dict(self.copies)
@@ -164,9 +164,9 @@ class Written:
         number = segment_number(write.name)
         assert number is not None, write.name
         envelope = decode_envelope(write.data[:UNIT_CONTENT])
-        self.remains.append(FrameWritten(number, write.file.number, write, envelope, 0))
+        self.remains.append(WrittenFrame(number, write.file.number, write, envelope, 0))
 
-    # ------------------------------------------------------------ Watcher
+    # ------------------------------------------------------------ DeviceWatcher
 
     def began(self, write: InFlight) -> None:
         """Remember a frame, a copy of the superblock or a segment header."""
@@ -176,7 +176,7 @@ class Written:
             number = segment_number(write.name)
             assert number is not None, write.name
             envelope = decode_envelope(write.data[:UNIT_CONTENT])
-            frame = FrameWritten(number, write.file.number, write, envelope, self.done_op)
+            frame = WrittenFrame(number, write.file.number, write, envelope, self.done_op)
             self.seq_max = max(self.seq_max, envelope.local_seq)
             self.frames.append(frame)
             self._open[write] = frame

@@ -14,9 +14,9 @@ import msgspec
 
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
-from fusee.testing.replay.worker import Replayed, Task, workflow_at
+from fusee.testing.replay.worker import ReplayResult, Task, workflow_at
 
-_TOLD_MAX = 20
+_SHOWN_MAX = 20
 
 
 @dataclass(frozen=True)
@@ -39,11 +39,11 @@ class Replays:
         """
         if self.different:
             texts = list(self.different.values())
-            more = f"\n\nand {len(texts) - _TOLD_MAX} more" if len(texts) > _TOLD_MAX else ""
+            more = f"\n\nand {len(texts) - _SHOWN_MAX} more" if len(texts) > _SHOWN_MAX else ""
             count = len(texts) + self.same
             raise AssertionError(
                 f"{len(texts)} of {count} runs in {self.directory} do not match the code:\n\n"
-                + "\n\n".join(texts[:_TOLD_MAX])
+                + "\n\n".join(texts[:_SHOWN_MAX])
                 + more
             )
         if not self.same:
@@ -129,7 +129,7 @@ def _place_of(workflow: Workflow[Any, Any]) -> tuple[str, str]:
     )
 
 
-def _replay(task: Task, hash_seed: int) -> Replayed:
+def _replay(task: Task, hash_seed: int) -> ReplayResult:
     done = subprocess.run(
         [sys.executable, "-m", "fusee.testing.replay.worker"],
         input=msgspec.json.encode(task),
@@ -140,7 +140,7 @@ def _replay(task: Task, hash_seed: int) -> Replayed:
     if done.returncode != 0:
         words = done.stderr.decode(errors="replace").strip()
         raise RuntimeError(f"{task.directory} could not be replayed:\n{words}")
-    return msgspec.json.decode(done.stdout.rpartition(b"\n")[2], type=Replayed)
+    return msgspec.json.decode(done.stdout.rpartition(b"\n")[2], type=ReplayResult)
 
 
 def _pythonpath() -> str:

@@ -49,7 +49,7 @@ class Task(msgspec.Struct, frozen=True):
     path: list[str]
 
 
-class Replayed(msgspec.Struct):
+class ReplayResult(msgspec.Struct):
     """The subprocess's output."""
 
     same: int = 0
@@ -59,7 +59,7 @@ class Replayed(msgspec.Struct):
     """Runs of workflows that were not given."""
 
 
-class NothingRuns:
+class NoSteps:
     """A step executor for replays, which starts no step."""
 
     def start(self, task: StepTask) -> None:
@@ -80,11 +80,11 @@ class Replay:
         self._load = Loader(
             Registry(workflows), lambda: self._core, os.urandom, platform.python_version()
         ).load
-        assembly = assemble_memory(SystemClock(), _nobody)
+        assembly = assemble_memory(SystemClock(), _ignore_wake)
         self._core = Core(
             assembly.node,
             table=table,
-            steps=NothingRuns(),
+            steps=NoSteps(),
             load_program=self._loaded,
             wake=_nothing,
             random=Random(0),
@@ -96,9 +96,9 @@ class Replay:
         self._program = None if isinstance(loaded, Held) else loaded
         return loaded
 
-    def all(self) -> Replayed:
+    def all(self) -> ReplayResult:
         """Replay every run, open or finished."""
-        result = Replayed()
+        result = ReplayResult()
         for found in list(self._core.table.all()):
             reason, text = self._one(found)
             key = f"{found.workflow_id}/{found.ordinal}"
@@ -156,12 +156,12 @@ def _nothing() -> None:
     """Ignore a wake-up; the replay drives the turns itself."""
 
 
-def _nobody(_: object) -> None:
+def _ignore_wake(_: object) -> None:
     """Ignore a wake-up from a thread."""
 
 
 def main() -> None:
-    """Read a `Task` from stdin, and write a `Replayed` to stdout."""
+    """Read a `Task` from stdin, and write a `ReplayResult` to stdout."""
     task = msgspec.json.decode(sys.stdin.buffer.read(), type=Task)
     sys.path[:] = task.path
     workflows = [workflow_at(module, name) for module, name in task.workflows]

@@ -56,7 +56,7 @@ class InFlight:
         self.before = bytes(file.image[offset : offset + len(data)])
 
 
-class Watcher(Protocol):
+class DeviceWatcher(Protocol):
     """Observes the requests that a process makes to its disk, before faults are applied."""
 
     def began(self, write: InFlight) -> None:
@@ -87,7 +87,7 @@ class SimDevice:
         self,
         disk: Disk,
         *,
-        watcher: Watcher | None = None,
+        watcher: DeviceWatcher | None = None,
         is_buffered: bool = False,
         garbage: float = 0.0,
         flush_ns: int = 0,

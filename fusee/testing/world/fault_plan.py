@@ -47,7 +47,7 @@ class FaultPlan(Protocol):
         ...
 
 
-class Peace:
+class NoFaults:
     """A plan without faults."""
 
     def dies(self, life: int, point: str, passed: int) -> bool:

@@ -14,7 +14,7 @@ class Endless(Stuck):
     """Events keep occurring, but the awaited result does not come within the event limit."""
 
 
-class Verdict(StrEnum):
+class SeedVerdict(StrEnum):
     """How a seed ended."""
 
     CLEAN = "clean"
@@ -31,7 +31,7 @@ class SeedOutcome:
     """The result of one seed. It is the same in every process and on every Python version."""
 
     seed: int
-    verdict: Verdict
+    verdict: SeedVerdict
     violations: tuple[str, ...] = ()
     """Messages; the first one is the headline."""
     trace_hash: int = 0
@@ -45,4 +45,4 @@ class SeedOutcome:
     @property
     def is_clean(self) -> bool:
         """Whether nothing is wrong."""
-        return self.verdict is Verdict.CLEAN
+        return self.verdict is SeedVerdict.CLEAN

@@ -22,7 +22,7 @@ from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import Assembly, assemble_on
 from fusee.runtime.config import EngineConfig
-from fusee.testing.cold_process import among, make_loop, make_threads
+from fusee.testing.cold_process import make_loop, make_threads, modules_of
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.process_device import ProcessDevice
 from fusee.testing.world.seeds import stream
@@ -166,7 +166,7 @@ class Process:
         The garbage collector would otherwise run the user's `finally` blocks in the middle of a
         later process.
         """
-        with self.world.unwinding(), among(self.registry):
+        with self.world.unwinding(), modules_of(self.registry):
             if self.has_opened:
                 core = self.engine.life.core
                 for run in [*core.table.in_memory(), *core.ready]:

@@ -40,7 +40,7 @@ class StoreDisk:
         self._before = before
         self._images: list[Image] = []
         """The last savepoint, followed by the images of later commits."""
-        self._connection: _Watched | None = None
+        self._connection: _ImageConnection | None = None
         self.is_condemned = False
 
     @property
@@ -51,7 +51,7 @@ class StoreDisk:
     def connect(self) -> sqlite3.Connection:
         """Return the open connection, or open a new one."""
         if self._connection is None or self._connection.is_closed:
-            self._connection = _Watched(self._before, self._note)
+            self._connection = _ImageConnection(self._before, self._note)
             if self._images:
                 self._images[-1].backup(self._connection)
         return self._connection
@@ -101,7 +101,7 @@ class StoreDisk:
         self._images.append(image)
 
 
-class _Watched(Connection):
+class _ImageConnection(Connection):
     """An in-memory database that reports an image of itself after each commit."""
 
     def __init__(

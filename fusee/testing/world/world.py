@@ -22,7 +22,7 @@ from fusee.log.segment import SegmentSizes
 from fusee.testing.world.coverage import Marks
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.disk import Disk
-from fusee.testing.world.fault_plan import FaultPlan, Peace
+from fusee.testing.world.fault_plan import FaultPlan, NoFaults
 from fusee.testing.world.host_loop import HostLoop
 from fusee.testing.world.outcome import Endless, Stuck
 from fusee.testing.world.process import Process
@@ -69,7 +69,7 @@ class Settings:
     drift_ppm: int = 0
 
 
-class Watcher:
+class WorldWatcher:
     """Callbacks through which checkers observe a world. The defaults do nothing."""
 
     def on_boot(self, process: Process) -> None:
@@ -108,14 +108,14 @@ class World:
         plan: FaultPlan | None = None,
         settings: Settings | None = None,
         disk: Disk | None = None,
-        watcher: Watcher | None = None,
+        watcher: WorldWatcher | None = None,
         events_max: int = EVENTS_MAX,
         beside: World | None = None,
     ) -> None:
         """Create a machine. It shares time, outside loop and trace with `beside`, if given."""
         self.seed = seed
         self.settings = settings or Settings()
-        self.plan: FaultPlan = plan or Peace()
+        self.plan: FaultPlan = plan or NoFaults()
         self.random = stream(seed, "world")
         tie_break = stream(seed, "ties") if self.settings.shuffles_ties else None
         self.scheduler: Scheduler = Scheduler(tie_break) if beside is None else beside.scheduler
@@ -123,7 +123,7 @@ class World:
         self.marks: Marks = Marks() if beside is None else beside.marks
         self.disk = disk or Disk()
         self.stores = StoreDisks()
-        self.watcher = watcher or Watcher()
+        self.watcher = watcher or WorldWatcher()
         self.function_of: Callable[[Process, StepSpec], Callable[..., Any]] = _its_own
         """Returns the function that a process calls for a step."""
         self.wall_offset_us = 0
@@ -174,7 +174,7 @@ class World:
         """Capture Fusee's log records in `self.log`, and keep them from the real handlers."""
 
         def keep(record: logging.LogRecord) -> bool:
-            if not self.is_unwinding and not _is_of_the_dead(record):
+            if not self.is_unwinding and not _reports_crash(record):
                 self.log.append(f"{moment(self.now_us)} {record.levelname} {record.getMessage()}")
             return False
 
@@ -268,7 +268,7 @@ class World:
 
     def heal(self) -> None:
         """Stop injecting faults."""
-        self.plan = Peace()
+        self.plan = NoFaults()
 
     def abandon(self) -> None:
         """Kill the process and tear everything down, without a clean close."""
@@ -370,7 +370,7 @@ class World:
         self.on_error(f"outside: {context.get('message')}", error)
 
 
-def _is_of_the_dead(record: logging.LogRecord) -> bool:
+def _reports_crash(record: logging.LogRecord) -> bool:
     """Whether a log record only reports that an engine stopped because of a simulated crash."""
     return isinstance(record.args, tuple) and repr(PowerLost()) in record.args
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from contextlib import suppress
 
 from sim.harness.store_files import StoreFileHarness
-from sim.store.world import Broken
+from sim.store.world import Violation
 
 
 def play(play: StoreFileHarness) -> None:
     play.at("sync", ".db")
-    with suppress(Broken):
+    with suppress(Violation):
         play.open()
 
     play.restart()

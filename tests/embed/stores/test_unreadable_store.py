@@ -20,8 +20,8 @@ from fusee.log.segment import SegmentSizes
 from fusee.runtime.backends.standalone import Assembly, assemble_on
 from fusee.sdk.registry import Registry
 from fusee.store.location import FILE, OLD
-from sim.files.locations import VfsPlace
-from sim.files.volume import NEW, Remains, Volume
+from sim.files.locations import VfsLocation
+from sim.files.volume import NEW, SurvivingFiles, Volume
 from tests.support.aio import in_loop
 from tests.support.counter_app import count_up
 from tests.support.descriptors import no_descriptors_left
@@ -31,20 +31,20 @@ from tests.support.unsupported import skipped_if_not_here
 SIZES = SegmentSizes(first_bytes=128 * 1024, next_bytes=128 * 1024)
 
 
-def volume_of(remains: Remains) -> Volume:
+def volume_of(remains: SurvivingFiles) -> Volume:
     with skipped_if_not_here():
         return Volume(Random(0), remains)
 
 
 def engine_on(log: Path, volume: Volume) -> Engine:
     def assemble(clock: Any, wake: Any) -> Assembly:
-        directory, place = Directory.acquire(log), VfsPlace(volume.directory, FILE)
+        directory, place = Directory.acquire(log), VfsLocation(volume.directory, FILE)
         return assemble_on(open_device(log), directory, clock, wake, sizes=SIZES, place=place)
 
     return Engine(assemble, Registry([count_up]), has_admin=False)
 
 
-async def killed(log: Path, copy: Path) -> Remains:
+async def killed(log: Path, copy: Path) -> SurvivingFiles:
     """Leave a store that has one run, and a log that has another."""
     volume = volume_of(NEW)
     async with engine_on(log, volume) as engine:
