@@ -32,6 +32,7 @@ from sim.files.stores import file_chances
 from sim.full.coverage import HAPPENINGS, happened
 from sim.protocol.convergence import StableViewChecker
 from sim.store_faults import STORE_MARKS
+from sim.tracebacks import portable_tracebacks
 from sim.verdicts import is_cut_short
 from sim.workloads.clients import Client
 from sim.workloads.programs import ProgramGenerator
@@ -239,6 +240,7 @@ class Seed:
 
     # ------------------------------------------------------------ the verdict
 
+    @portable_tracebacks()
     def run(self) -> SeedOutcome:
         """Run it all."""
         verdict, violations, where = SeedVerdict.CLEAN, [], []

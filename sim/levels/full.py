@@ -27,6 +27,7 @@ from sim.full.observer import EngineObserver, is_settled
 from sim.full.service import LoggingService
 from sim.full.stores import StoreFaultInjector
 from sim.store_faults import COMMIT_POINTS, STORE_MARKS, StoreWorld
+from sim.tracebacks import portable_tracebacks
 from sim.verdicts import is_cut_short
 from sim.workloads.clients import Client
 from sim.workloads.interpreter import workflows
@@ -174,6 +175,7 @@ class Seed:
                 self.world.marks.hit("fault:close")
                 process.close()
 
+    @portable_tracebacks()
     def run(self) -> SeedOutcome:
         """Run it all."""
         verdict, violations = SeedVerdict.CLEAN, []

@@ -6,6 +6,7 @@ import os
 import subprocess
 import sys
 from itertools import count
+from pathlib import Path
 from random import Random
 
 import pytest
@@ -18,6 +19,7 @@ from sim.cluster.sockets import PORT, SILENT_US, Network, host_of
 from sim.cluster.uptime import Uptime
 from sim.levels import cluster
 
+ROOT = Path(__file__).parents[2]
 TRACES = """
 from sim.levels import cluster
 print([cluster.run_seed(seed).trace_hash for seed in range(4)])
@@ -55,6 +57,19 @@ def test_a_seed_leaves_the_same_trace_whatever_strings_hash_to():
         return subprocess.check_output([sys.executable, "-c", TRACES], env=around)
 
     assert traces("1") == traces("2")
+
+
+@pytest.mark.slow
+@pytest.mark.real
+def test_a_seed_leaves_the_same_trace_in_a_checkout_with_another_path(tmp_path):
+    for package in ("fusee", "sim"):
+        (tmp_path / package).symlink_to(ROOT / package)
+
+    def traces(checkout: Path) -> bytes:
+        code = f"import sys; sys.path.insert(0, {str(checkout)!r})\n{TRACES}"
+        return subprocess.check_output([sys.executable, "-B", "-c", code])
+
+    assert traces(tmp_path) == traces(ROOT)
 
 
 # ---------------------------------------------------------------- the network
