@@ -3,7 +3,7 @@
 A bug lives in the folder of the package that it changes, and is named by its file name alone. It
 defines:
 
-    DESCRIPTION     the mistake, in one sentence
+    DESCRIPTION     the mistake in one sentence, then the ids of the rules that it breaks
     MODULE          the module to change, such as "fusee.engine.turns"
     FRAGMENT        source text that occurs there exactly once, and
     INSTEAD         its replacement
@@ -12,7 +12,6 @@ defines:
     REPLACEMENT     the function's source with the bug
     LEVEL           the simulator level that reaches the code (a module of sim/levels)
     SCENARIO        the directed scenario that catches the bug every time
-    RULES           optional: ids of the rules in docs/internals that the bug breaks
     FAILURE         optional: the failure of a replicated log that the bug reproduces
     EQUIVALENT      only if no random seed can catch the bug: why it breaks no guarantee
     NOTICED         only for a bug in a checker: how it is detected (sim/README.md)
@@ -47,6 +46,7 @@ class Bug:
     function: str = ""
     equivalent: str = ""
     noticed: str = ""
+    failure: str = ""
 
 
 class UnknownBug(Exception):
@@ -86,6 +86,7 @@ def load(name: str) -> Bug:
             function=function,
             equivalent=getattr(module, "EQUIVALENT", "").strip(),
             noticed=getattr(module, "NOTICED", ""),
+            failure=getattr(module, "FAILURE", ""),
         )
     except AttributeError as error:
         raise UnknownBug(f"{module.__file__}: {error}") from None

@@ -1,47 +1,30 @@
-"""The page of scenarios tells the truth: what it names exists, and it leaves out no rule."""
+"""The generated page of scenarios is current, and it leaves out no rule."""
 
 from __future__ import annotations
 
 import re
 from pathlib import Path
 
-import pytest
-
 import sim.bugs
-import sim.scenarios
+from sim.scenario_index import PAGE, RULES_WITHOUT_A_BUG, bugs_by_rule, render
 
-PAGES = Path(__file__).parents[2] / "docs" / "internals"
-TEXT = (PAGES / "scenarios.md").read_text()
-ROW = re.compile(r"^\| (\d+) \| (.+) \| (.+) \| (.*)\|$", re.MULTILINE)
-RULE_ROW = re.compile(r"^\| (none|`\w+`) \| ([A-Z]+-\d+): (.+) \|$", re.MULTILINE)
-RULE = re.compile(r"^\| ([A-Z]+-\d+) \|", re.MULTILINE)
-
-SCENARIOS = {int(row[0]): (row[2].strip("`"), row[3].strip(" `")) for row in ROW.findall(TEXT)}
-RULES = [(bug.strip("`"), rule, why) for bug, rule, why in RULE_ROW.findall(TEXT)]
+RULE_DEFINED = re.compile(r"^\| ([A-Z]+-\d+) \|", re.MULTILINE)
+RULES_WITH_A_BUG = set(bugs_by_rule(map(sim.bugs.load, sim.bugs.names())))
 
 
-def test_every_row_is_there():
-    assert list(SCENARIOS) == list(range(1, 74))
+def rules_of(*pages: Path) -> set[str]:
+    return {rule for page in pages for rule in RULE_DEFINED.findall(page.read_text())}
 
 
-@pytest.mark.parametrize("number", SCENARIOS)
-def test_a_row_names_a_scenario_and_the_bug_that_it_catches(number):
-    scenario, bug = SCENARIOS[number]
-
-    assert scenario in sim.scenarios.names()
-    assert sim.bugs.load(bug).scenario == scenario
+def test_the_page_is_current():
+    assert PAGE.read_text(encoding="utf-8") == render(), "run python -m sim.scenario_index"
 
 
-def test_every_rule_is_there():
-    rules = {
-        rule
-        for page in ("replication.md", "node.md", "log.md")
-        for rule in RULE.findall((PAGES / page).read_text())
-    }
+def test_every_rule_has_a_bug_or_a_reason_for_having_none():
+    rules = rules_of(*(PAGE.with_name(name) for name in ("replication.md", "node.md", "log.md")))
 
-    assert {rule for _, rule, _ in RULES} == rules
+    assert rules - RULES_WITH_A_BUG == set(RULES_WITHOUT_A_BUG)
 
 
-@pytest.mark.parametrize(("bug", "rule", "why"), RULES)
-def test_a_rule_names_its_bug_or_says_what_notices_instead(bug, rule, why):
-    assert bug in sim.bugs.names() if bug != "none" else len(why) > 40
+def test_bugs_name_only_rules_that_exist():
+    assert RULES_WITH_A_BUG - rules_of(*PAGE.parent.glob("*.md")) == set()

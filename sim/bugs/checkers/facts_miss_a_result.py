@@ -1,4 +1,4 @@
-DESCRIPTION = "The checker of steps does not read the results of second positions."
+DESCRIPTION = "The fact index skips results at position 2."
 MODULE = "fusee.testing.checkers.facts"
 FRAGMENT = "            case Completed():"
 INSTEAD = "            case Completed() if record.position != 2:"

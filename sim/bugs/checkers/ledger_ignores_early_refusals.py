@@ -1,4 +1,4 @@
-DESCRIPTION = "The ledger counts refusals, and does not ask what they rest on."
+DESCRIPTION = "The ledger counts rejections without checking that their reason is durable."
 MODULE = "fusee.testing.checkers.ledger"
 FRAGMENT = "        if run not in rests_on:"
 INSTEAD = "        if run not in rests_on and not self.refusals:"

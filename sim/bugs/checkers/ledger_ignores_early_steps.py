@@ -1,4 +1,4 @@
-DESCRIPTION = "The ledger does not mind a step whose scheduled record is not durable."
+DESCRIPTION = "The ledger accepts a step whose scheduled record is not durable."
 MODULE = "fusee.testing.checkers.ledger"
 FRAGMENT = """\
         if scheduled is None:

@@ -1,4 +1,4 @@
-DESCRIPTION = "Every armed timer is taken for one of the engine itself."
+DESCRIPTION = "The checker treats every armed timer as the engine's own."
 MODULE = "fusee.testing.checkers.stale_timers"
 FRAGMENT = "key.position == LOOK_POSITION:"
 INSTEAD = "key.position >= 0 or key.position == LOOK_POSITION:"

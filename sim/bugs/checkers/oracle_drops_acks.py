@@ -1,4 +1,4 @@
-DESCRIPTION = "The oracle does not hear that writes have ended."
+DESCRIPTION = "The oracle does not record that writes have completed."
 MODULE = "fusee.testing.checkers.written_frames"
 FRAGMENT = """\
         if frame is not None:

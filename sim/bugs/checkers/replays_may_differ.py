@@ -1,4 +1,4 @@
-DESCRIPTION = "A replay may give a step whatever it likes."
+DESCRIPTION = "The checker accepts any step input from a replay."
 MODULE = "fusee.testing.checkers.replay_inputs"
 FRAGMENT = "given = step.task.call.given"
 INSTEAD = "given = None"

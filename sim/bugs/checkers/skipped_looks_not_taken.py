@@ -1,4 +1,4 @@
-DESCRIPTION = "The simulator does not take the full look that a steady replica has skipped."
+DESCRIPTION = "The simulator does not run the full check that a steady replica has skipped."
 MODULE = "sim.protocol.short_path"
 FRAGMENT = "    if state.is_steady:\n"
 INSTEAD = "    if False:\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Two lives may write in one view."
+DESCRIPTION = "The checker lets two processes write in one view."
 MODULE = "fusee.testing.checkers.views"
 FRAGMENT = "view > self._before"
 INSTEAD = "view >= self._before"

@@ -1,5 +1,5 @@
 DESCRIPTION = (
-    "An engine that leads, as far as it knows, answers questions without asking the others."
+    "An engine that believes it is primary answers reads without confirming with a quorum."
 )
 MODULE = "fusee.client.local"
 FRAGMENT = "        if self._confirm is None:"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Somebody is told that a run is deleted before that is durable."
+DESCRIPTION = "A deletion is acknowledged before it is durable."
 MODULE = "fusee.client.local"
 FRAGMENT = "        await self.committed(ticket)"
 INSTEAD = ""

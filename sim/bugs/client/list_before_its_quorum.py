@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary lists what its engine has heard of, and asks nobody (FR-2, Q-1)."
+DESCRIPTION = "A primary answers a list request without confirming with a quorum (FR-2, Q-1)."
 MODULE = "fusee.client.local"
 FRAGMENT = """decided (FR-2).
         await self._confirmed()

@@ -1,4 +1,4 @@
-DESCRIPTION = "When the connection to the primary breaks, calls that were on it go on waiting."
+DESCRIPTION = "When the connection to the primary breaks, its pending calls keep waiting."
 MODULE = "fusee.client.forwarding"
 FRAGMENT = " if is_lost(call.slot)]"
 INSTEAD = " if call.is_unlimited and is_lost(call.slot)]"

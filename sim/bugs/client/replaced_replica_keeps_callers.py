@@ -1,4 +1,4 @@
-DESCRIPTION = "Calls at a replica that was replaced go on looking for a primary (CA-11)."
+DESCRIPTION = "Calls at a replaced replica keep searching for a primary (CA-11)."
 MODULE = "fusee.client.router"
 FRAGMENT = "        return not self._roles.is_replaced\n"
 INSTEAD = "        return True\n"

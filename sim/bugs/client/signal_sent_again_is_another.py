@@ -1,4 +1,4 @@
-DESCRIPTION = "A signal that is sent again after a failover gets a new id, and counts twice."
+DESCRIPTION = "A signal that is retried after a failover gets a new ID, and counts twice."
 MODULE = "fusee.client.router"
 FRAGMENT = "again=replace(request, since=newest)"
 INSTEAD = "again=replace(request, since=newest, signal_id=f'{given}{newest}')"

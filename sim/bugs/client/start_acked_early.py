@@ -7,3 +7,4 @@ FRAGMENT = """\
 INSTEAD = ""
 LEVEL = "full"
 SCENARIO = "outputs_wait_for_the_disk"
+FAILURE = "A standalone engine acknowledges before its own disk has the data."

@@ -1,4 +1,4 @@
-DESCRIPTION = "A start that has travelled to the primary gets an identity of its own there."
+DESCRIPTION = "A forwarded start gets a new request ID on the primary."
 MODULE = "fusee.client.forwarded_handler"
 FRAGMENT = "replace(sent, retention_s=retention_s, is_acknowledged=True)"
 INSTEAD = "replace(sent, retention_s=retention_s, request_id=self._local.entropy(16))"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Whoever waits for a run is told of its end, though another one continues it."
+DESCRIPTION = "A caller that waits for a run gets its end, although a successor continues it."
 MODULE = "fusee.client.local"
 FRAGMENT = "            if found.closed_status is not _CONTINUED:"
 INSTEAD = "            if found.closed_status is not None:"

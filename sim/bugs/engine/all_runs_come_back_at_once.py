@@ -1,4 +1,4 @@
-DESCRIPTION = "A new primary replays all its runs at once, and new work waits its turn among them."
+DESCRIPTION = "A new primary replays all its runs at once, and new work has to wait among them."
 MODULE = "fusee.engine.residency.takeover"
 FRAGMENT = "while len(replaying) < REPLAYS_MAX and"
 INSTEAD = "while"

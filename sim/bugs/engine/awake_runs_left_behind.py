@@ -1,4 +1,4 @@
-DESCRIPTION = "Runs that were at work when an engine ended are not brought back from the store."
+DESCRIPTION = "Runs that were active when an engine ended are not reloaded from the store."
 MODULE = "fusee.engine.residency.resume"
 FRAGMENT = """\
                 yield run

@@ -1,4 +1,4 @@
-DESCRIPTION = "The store takes every open run for one that waits."
+DESCRIPTION = "The store treats every open run as parked."
 MODULE = "fusee.engine.projection.fold"
 FRAGMENT = """\
         awake=int(not marks & (CLOSES | PARKS)),

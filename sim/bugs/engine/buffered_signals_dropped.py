@@ -1,4 +1,4 @@
-DESCRIPTION = "A recovered run takes its signals for read."
+DESCRIPTION = "A recovered run treats its unread signals as read."
 MODULE = "fusee.engine.turns"
 FRAGMENT = "            signals.add(signal, unread=number not in history.consumed)"
 INSTEAD = "            signals.add(signal, unread=False)"

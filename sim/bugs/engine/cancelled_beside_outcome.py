@@ -1,4 +1,4 @@
-DESCRIPTION = "A step that is cancelled gets an outcome for that, beside one that waits to be seen."
+DESCRIPTION = "A cancelled step records its cancellation although it has an undelivered outcome."
 MODULE = "fusee.engine.ops.step"
 FRAGMENT = """\
         if has_arrived(run, op.position):

@@ -1,4 +1,4 @@
-DESCRIPTION = "An outcome that follows an undecided cancellation is sent on (LD-6)."
+DESCRIPTION = "An outcome that follows an uncommitted cancellation is forwarded (LD-6)."
 MODULE = "fusee.engine.outcome_transfer"
 FRAGMENT = (
     "    if run.interrupted is not None and (result.position, result.attempt) in run.interrupted:"

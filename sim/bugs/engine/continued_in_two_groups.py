@@ -1,4 +1,4 @@
-DESCRIPTION = "A run ends, and the one that continues it begins in a group of its own."
+DESCRIPTION = "The end of a run and the start of its successor are in separate record groups."
 MODULE = "fusee.engine.ops.continue_as_new"
 FRAGMENT = """\
     core.append_together([(run, [end], CLOSES), (fresh, [started, continues], marks)])

@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary accepts an outcome and lets its own copy run on (LD-7)."
+DESCRIPTION = "A primary accepts a forwarded outcome but lets its own attempt keep running (LD-7)."
 MODULE = "fusee.engine.outcome_transfer"
 FRAGMENT = "        cancel_attempt(core, own_copy)"
 INSTEAD = "        pass"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Memory believes the run store about a run that it has not deleted yet."
+DESCRIPTION = "The engine loads a deleted run from a store that has not applied the deletion yet."
 MODULE = "fusee.engine.run_table"
 FRAGMENT = "        return ordinal in self._gone.get(workflow_id, ())"
 INSTEAD = "        return False"

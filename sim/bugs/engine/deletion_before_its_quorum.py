@@ -1,4 +1,6 @@
-DESCRIPTION = "Memory forgets a run when its deletion is appended, and nothing brings it back."
+DESCRIPTION = (
+    "The engine drops a run when its deletion is appended, and cannot restore it if that is undone."
+)
 MODULE = "fusee.engine.commands.delete"
 FRAGMENT = "    core.gate.when(ticket, _is_committed, (core, run))"
 INSTEAD = "    _is_committed((core, run))"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Nobody asks the functions of a deposed primary to stop."
+DESCRIPTION = "The running steps of a deposed primary are not asked to stop."
 MODULE = "fusee.engine.roles"
 FRAGMENT = "        core.steps.cut_off()"
 INSTEAD = ""

@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "What waits at the gate stays there when the lead is lost, for tickets of another reign."
-)
+DESCRIPTION = "Outputs stay at the gate after the primary is deposed, and are released by a later reign's tickets."
 MODULE = "fusee.engine.gate"
 FRAGMENT = '''is not ours to say (LD-1)."""
         self.shut = True

@@ -1,4 +1,4 @@
-DESCRIPTION = "A result that waits for its turn is lost with a planned handover."
+DESCRIPTION = "A planned handover loses a result that waits for its turn."
 MODULE = "fusee.engine.roles"
 FRAGMENT = "                keep_arrived(self._core, run)"
 INSTEAD = "                pass"

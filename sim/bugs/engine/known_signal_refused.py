@@ -1,4 +1,4 @@
-DESCRIPTION = "A run that has ended refuses its own signals when they are sent again."
+DESCRIPTION = "A finished run rejects the retry of a signal that it has already received."
 MODULE = "fusee.engine.commands.signal"
 FRAGMENT = """\
         if ended is None or past is None:

@@ -1,4 +1,4 @@
-DESCRIPTION = "Attempts of a lost reign are still known, so that their late results count."
+DESCRIPTION = "Attempts from an earlier reign stay registered, so their late results count."
 MODULE = "fusee.engine.roles"
 FRAGMENT = "    run.in_flight = {}  # Whatever"
 INSTEAD = "    # Whatever"

@@ -1,4 +1,4 @@
-DESCRIPTION = "What a run sends is appended beside its own records, not with them."
+DESCRIPTION = "A message to another run is appended separately from the sender's records."
 MODULE = "fusee.engine.core"
 FRAGMENT = """\
                 self.append_together(parts)

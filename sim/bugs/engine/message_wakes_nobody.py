@@ -1,4 +1,4 @@
-DESCRIPTION = "A message to another run is recorded, and the run that waits for it is not told."
+DESCRIPTION = "A message to another run is recorded, but the waiting run is not woken."
 MODULE = "fusee.engine.ops.message"
 FRAGMENT = "        offer(core, receiver, message.name)"
 INSTEAD = "        pass"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A step starts as soon as it is called: nobody waits for its scheduled record."
+DESCRIPTION = "A step starts as soon as it is called, before its scheduled record is durable (E-1)."
 MODULE = "fusee.engine.ops.step"
 FRAGMENT = "elif ticket > core.gate.committed and"
 INSTEAD = "elif ticket > core.log.appended and"

@@ -1,4 +1,6 @@
-DESCRIPTION = "A primary accepts an outcome beside one that waits for its turn (J-10)."
+DESCRIPTION = (
+    "A primary accepts a forwarded outcome although another one waits for its turn (J-10)."
+)
 MODULE = "fusee.engine.outcome_transfer"
 FRAGMENT = "    if has_arrived(run, position):"
 INSTEAD = "    if False:"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary accepts an outcome without a look at its input digest (LD-7)."
+DESCRIPTION = "A primary accepts a forwarded outcome without checking its input digest (LD-7)."
 MODULE = "fusee.engine.outcome_transfer"
 FRAGMENT = "pending.get(position) == outcome.step and"
 INSTEAD = "position in pending and pending[position].attempt == outcome.step.attempt and"

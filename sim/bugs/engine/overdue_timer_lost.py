@@ -1,4 +1,4 @@
-DESCRIPTION = "A timer that became due while no process lived is not armed."
+DESCRIPTION = "A timer that became due while no process was running is not armed."
 MODULE = "fusee.engine.ops.sleep"
 FRAGMENT = "    if op.due_us:"
 INSTEAD = "    if op.due_us > core.log.now_us():"

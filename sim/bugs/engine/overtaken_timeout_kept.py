@@ -1,5 +1,5 @@
 DESCRIPTION = (
-    "A wait that is given its signal leaves its timeout, which has fired, among what arrived."
+    "A wait that receives its signal keeps its fired timeout among the undelivered outcomes."
 )
 MODULE = "fusee.engine.ops.wait"
 FRAGMENT = """\

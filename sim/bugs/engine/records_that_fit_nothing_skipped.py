@@ -8,3 +8,4 @@ INSTEAD = """\
 """
 LEVEL = "cluster"
 SCENARIO = "what_does_not_fit_stops_a_backup"
+FAILURE = "A committed batch fits the primary's state but not that of its backups, which skip it or guess."

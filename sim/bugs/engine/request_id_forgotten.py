@@ -1,4 +1,4 @@
-DESCRIPTION = "Which request began an older run of an ID is kept in memory only."
+DESCRIPTION = "The request ID of an older run of a workflow ID is kept only in memory (K-1)."
 MODULE = "fusee.engine.run_table"
 FRAGMENT = """\
                 chain = self._requests.setdefault((workflow_id, before.facts().request_id), {})

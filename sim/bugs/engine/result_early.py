@@ -1,4 +1,4 @@
-DESCRIPTION = "Whoever waits for the end of a run hears of it when the code has returned."
+DESCRIPTION = "A run's result is returned as soon as the code ends, before it is durable."
 MODULE = "fusee.engine.turns"
 FRAGMENT = "        core.gate.when(run.last_ticket, action, run)"
 INSTEAD = "        action(run)"

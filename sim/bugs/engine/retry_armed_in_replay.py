@@ -1,4 +1,4 @@
-DESCRIPTION = "An attempt that fails in a replay has its retry armed then and at the end (J-10)."
+DESCRIPTION = "An attempt that fails during a replay has its retry armed twice (J-10)."
 MODULE = "fusee.engine.ops.step"
 FRAGMENT = "    if program is None or program.machine.replaying:"
 INSTEAD = "    if program is None:"

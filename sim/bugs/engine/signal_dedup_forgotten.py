@@ -1,4 +1,4 @@
-DESCRIPTION = "The ids of signals that were read are not known any more after a recovery."
+DESCRIPTION = "The IDs of signals that were already read are forgotten in a recovery."
 MODULE = "fusee.engine.run_state"
 FRAGMENT = """\
         self.ids[record.signal_id] = record.payload

@@ -1,4 +1,6 @@
-DESCRIPTION = "A member's store applies what others have on their disks, and its own has not (C-2)."
+DESCRIPTION = (
+    "A replica's store applies batches that are durable on others but not on its own disk (C-2)."
+)
 MODULE = "fusee.engine.roles"
 FRAGMENT = "min(known_op, self._log.whole_op)"
 INSTEAD = "known_op"

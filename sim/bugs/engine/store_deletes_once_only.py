@@ -1,4 +1,4 @@
-DESCRIPTION = "The store takes the deletion of a run that a mark has deleted for damage."
+DESCRIPTION = "The store reports corruption when a run that a mark has deleted is deleted again."
 MODULE = "fusee.engine.projection.fold"
 FRAGMENT = "                continue  # A mark or another deletion came first."
 INSTEAD = '                raise RunStoreDamaged("nothing to delete")'

@@ -1,4 +1,4 @@
-DESCRIPTION = "An engine whose store was exchanged goes on with the runs that it knew (C-13)."
+DESCRIPTION = "An engine whose store was exchanged keeps its old runs in memory (C-13)."
 MODULE = "fusee.engine.scheduler"
 FRAGMENT = "        self.core.table.begin_anew(index)\n"
 INSTEAD = ""

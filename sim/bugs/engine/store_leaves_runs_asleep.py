@@ -1,4 +1,4 @@
-DESCRIPTION = "A parked run that got a signal is taken for parked."
+DESCRIPTION = "A parked run that receives a signal is still stored as parked."
 MODULE = "fusee.engine.projection.fold"
 FRAGMENT = "awake=int(not marks & (CLOSES | PARKS)),"
 INSTEAD = "awake=int(row.awake and not marks & (CLOSES | PARKS)),"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A parked run is filed without the time at which it is due."
+DESCRIPTION = "A parked run is stored without its due time."
 MODULE = "fusee.engine.projection.fold"
 FRAGMENT = "due_us = parked.due_us"
 INSTEAD = "due_us = 0"

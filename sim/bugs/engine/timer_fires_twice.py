@@ -1,4 +1,4 @@
-DESCRIPTION = "A timer whose firing is recorded, and not seen yet, is armed again by the replay."
+DESCRIPTION = "A replay arms a timer again whose firing is recorded but not yet delivered."
 MODULE = "fusee.engine.turns"
 FRAGMENT = """\
         program.called = [op for op in program.called if op.position not in arrived]"""

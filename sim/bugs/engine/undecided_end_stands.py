@@ -1,4 +1,4 @@
-DESCRIPTION = "A run whose end was not decided stays ended on the deposed primary."
+DESCRIPTION = "A run whose end was not committed stays ended on the deposed primary."
 MODULE = "fusee.engine.projection.undo"
 FRAGMENT = "    if group.marks & CLOSES:"
 INSTEAD = "    if group.marks & CLOSES and group.marks & STARTS:"

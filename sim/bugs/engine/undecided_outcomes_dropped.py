@@ -1,4 +1,4 @@
-DESCRIPTION = "A deposed primary forgets the outcomes in its undecided records (LD-6)."
+DESCRIPTION = "A deposed primary forgets the outcomes in its uncommitted records (LD-6)."
 MODULE = "fusee.engine.outcome_transfer"
 FRAGMENT = "(*_in_records(core, undecided), *_in_inboxes(core))"
 INSTEAD = "_in_inboxes(core)"

@@ -1,4 +1,4 @@
-DESCRIPTION = "The outcome of a step whose scheduled record is undecided is sent on (LD-6)."
+DESCRIPTION = "The outcome of a step whose scheduled record is uncommitted is forwarded (LD-6)."
 MODULE = "fusee.engine.outcome_transfer"
 FRAGMENT = """\
             found[run].append(result)

@@ -1,4 +1,4 @@
-DESCRIPTION = "A result that was recorded and not yet handed over is not taken up by a replay."
+DESCRIPTION = "A replay skips a result that was recorded but not yet delivered."
 MODULE = "fusee.engine.turns"
 FRAGMENT = "    for record in history.undelivered.values():"
 INSTEAD = "    for record in ():"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Results that came in one batch are handed over in one turn."
+DESCRIPTION = "Results that arrived in one batch are delivered in one turn."
 MODULE = "fusee.engine.turns"
 FRAGMENT = """\
     program.deliver(arrival)

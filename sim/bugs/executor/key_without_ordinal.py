@@ -1,4 +1,4 @@
-DESCRIPTION = "The idempotency key of a step leaves out which run of the ID it is."
+DESCRIPTION = "A step's idempotency key omits the run's ordinal."
 MODULE = "fusee.engine.step_task"
 FRAGMENT = """\
         return f"{self.workflow_id}/{self.ordinal}/{self.position}"

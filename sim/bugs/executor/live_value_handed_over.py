@@ -1,4 +1,4 @@
-DESCRIPTION = "The code is given the object that the step returned, not what its bytes say."
+DESCRIPTION = "The workflow gets the object that the step returned, not the decoded recorded value."
 MODULE = "fusee.executor.runner"
 FRAGMENT = "            payload, value = codec.roundtrip(value)"
 INSTEAD = "            payload = codec.encode(value)"

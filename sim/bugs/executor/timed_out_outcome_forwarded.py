@@ -1,4 +1,4 @@
-DESCRIPTION = "A deposed primary sends what a function brings after its timeout (ST-7)."
+DESCRIPTION = "A deposed primary forwards a result that came after the step's timeout (ST-7)."
 MODULE = "fusee.executor.runner"
 FRAGMENT = "        attempt.is_partial = True\n        if not attempt.is_lost"
 INSTEAD = "        if not attempt.is_lost"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Frames say that nothing was durable before them."
+DESCRIPTION = "Every frame records that nothing was durable before it (S-1)."
 MODULE = "fusee.io.wal.standalone"
 FRAGMENT = """\
             durable_op=durable_op,

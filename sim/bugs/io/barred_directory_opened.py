@@ -1,4 +1,4 @@
-DESCRIPTION = "A directory that was found to be a copy opens again (L-5)."
+DESCRIPTION = "A directory that was detected as a restored copy opens again (L-5)."
 MODULE = "fusee.io.wal.replica_open"
 FRAGMENT = "    if superblock.role is Role.BARRED:\n"
 INSTEAD = "    if superblock.role is Role.BLANK:\n"

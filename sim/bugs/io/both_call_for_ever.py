@@ -1,4 +1,6 @@
-DESCRIPTION = "Who is the one to call does so again, though the other has called meanwhile."
+DESCRIPTION = (
+    "A replica connects to its peer again, although the peer has connected in the meantime."
+)
 MODULE = "fusee.io.net.peers"
 FRAGMENT = "            if not agreed:\n"
 INSTEAD = "            if not agreed or slot > self.me.slot:\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "The superblock does not keep which batch a log begins behind (C-9)."
+DESCRIPTION = "The superblock does not record the batch after which the log begins (C-9)."
 MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
         bracket.begins_at = LogBase(*place, base.op, base.hash, *after, log_gen + 1)

@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "A repaired batch is written behind the log, and nothing says what was last before it."
-)
+DESCRIPTION = "A repaired batch is appended without a seal that records the log's last batch."
 MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
         yield from self._write_frames([frame, self._new_seal()], places)

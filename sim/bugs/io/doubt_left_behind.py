@@ -1,4 +1,6 @@
-DESCRIPTION = "A log whose end was in doubt goes on in the next segment, and what lay there stays."
+DESCRIPTION = (
+    "A log whose end is in doubt continues in the next segment without overwriting that end (S-13)."
+)
 MODULE = "fusee.io.wal.standalone"
 FRAGMENT = "            if writer.would_skip_uncertain_frame:"
 INSTEAD = "            if writer.would_skip_uncertain_frame and False:"

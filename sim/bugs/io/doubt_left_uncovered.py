@@ -1,4 +1,6 @@
-DESCRIPTION = "What is in doubt at the end of a member's log stays there once it is noted."
+DESCRIPTION = (
+    "A replica records that the end of its log is in doubt, but does not overwrite that end."
+)
 MODULE = "fusee.io.wal.replica_open"
 FRAGMENT = """\
     if not end.is_certain:

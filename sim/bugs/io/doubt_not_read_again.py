@@ -1,4 +1,4 @@
-DESCRIPTION = "An end in doubt is overwritten without a second look."
+DESCRIPTION = "An end that is in doubt is overwritten without being read again."
 MODULE = "fusee.io.wal.standalone"
 FRAGMENT = "        end = scan.confirm(device.read)"
 INSTEAD = "        end = scan.end"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A member that finds no superblock makes itself a new one (L-1)."
+DESCRIPTION = "A replica that finds no superblock creates a new one (L-1)."
 MODULE = "fusee.io.wal.replica_open"
 FRAGMENT = """\
     loaded = load_superblock(device)
@@ -16,3 +16,4 @@ INSTEAD = """\
 """
 LEVEL = "group"
 SCENARIO = "empty_directories_are_nobodys"
+FAILURE = "A member is started on an empty volume, and formats it."

@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "An application hears of the end of a connection only when something else is said to it."
-)
+DESCRIPTION = "The application learns of a closed connection only with the next message."
 MODULE = "fusee.io.net.rpc"
 FRAGMENT = """\
         channel.has_ended = True

@@ -1,4 +1,4 @@
-DESCRIPTION = "Who restarts before its epoch has begun lets the replaced in no more (M-6)."
+DESCRIPTION = "A replica that restarts before its epoch has begun no longer admits the replaced members (M-6)."
 MODULE = "fusee.io.wal.replica"
 FRAGMENT = "outside=dropped if is_member else own,"
 INSTEAD = "outside=() if is_member else own,"

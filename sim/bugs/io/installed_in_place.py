@@ -11,3 +11,6 @@ INSTEAD = """\
 """
 LEVEL = "group"
 SCENARIO = "logs_are_replaced_beside_themselves"
+FAILURE = (
+    "The log of a new view is written over the old one. Power fails halfway, and both are lost."
+)

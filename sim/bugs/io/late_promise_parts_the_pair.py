@@ -1,4 +1,6 @@
-DESCRIPTION = "A promise that waited behind a bracket brings the old log view back."
+DESCRIPTION = (
+    "A superblock write that was queued behind a bracket restores the old log view (S-16)."
+)
 MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
         if content.view > log_view:

@@ -1,5 +1,5 @@
 DESCRIPTION = (
-    "The log begins at a checkpoint in one write, and its store is named in the next (C-3)."
+    "One superblock write starts the log at a checkpoint, and only the next names its store (C-3)."
 )
 MODULE = "fusee.io.wal.replica"
 FRAGMENT = """\
@@ -18,3 +18,6 @@ INSTEAD = """\
 """
 LEVEL = "group"
 SCENARIO = "a_store_and_its_log_change_together"
+FAILURE = (
+    "State and position are saved separately. After a crash in between, a batch is applied twice."
+)

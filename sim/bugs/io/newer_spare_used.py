@@ -1,4 +1,6 @@
-DESCRIPTION = "A spare is used though a boot made it ready that the superblock does not know."
+DESCRIPTION = (
+    "A spare segment is used although it is from a boot that the superblock does not know."
+)
 MODULE = "fusee.io.wal.files"
 FRAGMENT = "    if header.first_seq > superblock.seq_floor:"
 INSTEAD = "    if header.first_seq > superblock.seq_floor and not is_ours:"

@@ -9,3 +9,4 @@ INSTEAD = """\
 """
 LEVEL = "group"
 SCENARIO = "a_checkpoint_ends_the_old_log"
+FAILURE = "A checkpoint is installed, but the old log after it is kept and replayed after a crash."

@@ -1,4 +1,4 @@
-DESCRIPTION = "A directory that knows another one in its slot does not open again (M-6)."
+DESCRIPTION = "A directory that knows it has been replaced does not open again (M-6)."
 MODULE = "fusee.io.wal.replica"
 FRAGMENT = "outside=dropped if is_member else own,"
 INSTEAD = "outside=dropped if is_member else superblock.outside,"

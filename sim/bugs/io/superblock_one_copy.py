@@ -1,4 +1,4 @@
-DESCRIPTION = "An update of the superblock is done when one copy is written."
+DESCRIPTION = "An update of the superblock is done when one copy is written (R-4)."
 MODULE = "fusee.io.wal.files"
 FRAGMENT = """\
     verified = yield from _copies(device, stored, range(sb.COPY_COUNT))

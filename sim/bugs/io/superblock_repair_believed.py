@@ -1,4 +1,4 @@
-DESCRIPTION = "A copy of the superblock that was written is believed, and not read back."
+DESCRIPTION = "A repaired superblock copy is not read back."
 MODULE = "fusee.io.wal.files"
 FRAGMENT = "        bad = sb.not_as_written(read_copies(device), stored)\n"
 INSTEAD = "        bad = []\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A write that failed is tried again, and the second answer is believed."
+DESCRIPTION = "A failed write is retried, and the second result is trusted (S-8)."
 MODULE = "fusee.io.wal.standalone"
 FRAGMENT = """\
         self._submitter.submit(writer.file, offset, buffer, self._written)
@@ -14,3 +14,4 @@ INSTEAD = """\
 """
 LEVEL = "full"
 SCENARIO = "a_failed_write_is_the_end"
+FAILURE = "A flush fails and its retry succeeds, but the data is lost anyway."

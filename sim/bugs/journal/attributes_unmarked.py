@@ -1,5 +1,5 @@
 DESCRIPTION = (
-    "A group that changes search attributes does not say so, and the run store passes over it."
+    "A record group that changes search attributes is not marked, so the run store skips it."
 )
 MODULE = "fusee.journal.machine"
 FRAGMENT = "            self.marks |= record.marks"

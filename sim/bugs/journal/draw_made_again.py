@@ -1,4 +1,4 @@
-DESCRIPTION = "A replay draws anew what is by chance."
+DESCRIPTION = "A replay draws new random values instead of using the recorded ones."
 MODULE = "fusee.journal.machine"
 FRAGMENT = '        record = cast("ImmediateT", history.scheduled[position])'
 INSTEAD = "        pass"

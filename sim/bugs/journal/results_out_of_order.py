@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "A replay hands outcomes over by position, not in the order in which the code saw them."
-)
+DESCRIPTION = "A replay delivers outcomes by position, not in the order in which the code saw them."
 MODULE = "fusee.journal.machine"
 FRAGMENT = """\
         record = self.history.deliveries.popleft()

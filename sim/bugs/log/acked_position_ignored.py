@@ -1,4 +1,4 @@
-DESCRIPTION = "What a later frame says of how far the disk was durable is not looked at."
+DESCRIPTION = "Recovery ignores the durable position that a later frame records (S-12)."
 MODULE = "fusee.log.recovery.damage"
 FRAGMENT = "        if envelope.durable_op > chain.op:"
 INSTEAD = "        if envelope.durable_op > envelope.op:"

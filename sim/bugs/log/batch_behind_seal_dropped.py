@@ -1,4 +1,4 @@
-DESCRIPTION = "A damaged seal ends the log, also if the next batch lies whole behind it."
+DESCRIPTION = "A damaged seal ends the log, even if the next batch is intact."
 MODULE = "fusee.log.recovery.damage"
 FRAGMENT = "    if evidence.next_batch is not None and may_be_seal:"
 INSTEAD = "    if evidence.next_batch is not None and evidence.witness is not None:"

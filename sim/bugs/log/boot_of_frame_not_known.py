@@ -1,4 +1,4 @@
-DESCRIPTION = "A frame of a boot that the superblock does not know is taken for stale."
+DESCRIPTION = "A frame from a boot that the superblock does not know is treated as stale."
 MODULE = "fusee.log.recovery.damage"
 FRAGMENT = """\
     if envelope.boot_count > chain.boot_count_max or envelope.accept_view > chain.view_max:

@@ -1,4 +1,4 @@
-DESCRIPTION = "A member learns what is decided from a bracket that is not in force."
+DESCRIPTION = "A replica takes its commit position from a bracket that is not in force (S-17)."
 MODULE = "fusee.log.recovery.assembler"
 FRAGMENT = """\
         stretch.commit_op = max(stretch.commit_op, batch.commit_op)

@@ -1,4 +1,6 @@
-DESCRIPTION = "A bracket whose beginning is lost is put on the last log that could be read whole."
+DESCRIPTION = (
+    "A bracket whose start is lost is applied to the last log that was fully readable (S-19)."
+)
 MODULE = "fusee.log.recovery.assembler"
 FRAGMENT = """\
             self.settle(note.log_gen, note.base)

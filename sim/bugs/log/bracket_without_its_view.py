@@ -1,4 +1,6 @@
-DESCRIPTION = "A bracket that a crash left without its promise is in force under the old log view."
+DESCRIPTION = (
+    "After a crash before the superblock write, a bracket is in force under the old log view."
+)
 MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
             log_view=content.view,

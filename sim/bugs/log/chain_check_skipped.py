@@ -1,4 +1,6 @@
-DESCRIPTION = "A frame counts as the next one if its batch fits, whoever wrote it."
+DESCRIPTION = (
+    "A frame counts as the next one if its batch fits, without checking the frame chain (S-2)."
+)
 MODULE = "fusee.log.recovery.chain"
 FUNCTION = "Chain.is_continued_by"
 REPLACEMENT = """\
@@ -7,3 +9,6 @@ def is_continued_by(self, envelope: Envelope) -> bool:
 """
 LEVEL = "byte"
 SCENARIO = "dropped_frames_stay_dropped"
+FAILURE = (
+    "A crashed process's second write fits the log again once its predecessor has been rewritten."
+)

@@ -1,4 +1,4 @@
-DESCRIPTION = "A frame with a bad checksum and nothing behind it is taken for torn."
+DESCRIPTION = "A last frame with a bad checksum is treated as a torn write (S-9)."
 MODULE = "fusee.log.recovery.damage"
 FRAGMENT = "    known = EndClass.FAULTY if finding.case == 4 else EndClass.UNKNOWN"
 INSTEAD = "    known = EndClass.TORN"

@@ -1,4 +1,4 @@
-DESCRIPTION = "What follows a damaged last batch is written over it (S-15, B-4)."
+DESCRIPTION = "The next write overwrites a damaged last batch (S-15, B-4)."
 MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
         self._offset += size_bytes
@@ -8,3 +8,4 @@ INSTEAD = """\
 """
 LEVEL = "group"
 SCENARIO = "damage_is_never_overwritten"
+FAILURE = "The next write overwrites a damaged batch and is torn, so it looks as if nothing had ever been written there."

@@ -1,4 +1,4 @@
-DESCRIPTION = "A damaged place is taken for a seal, though its header says that it is a batch."
+DESCRIPTION = "A damaged frame is treated as a seal, although its header says that it is a batch."
 MODULE = "fusee.log.recovery.damage"
 FRAGMENT = "    may_be_seal = finding.identity is None and not finding.has_older_unit"
 INSTEAD = "    may_be_seal = not finding.has_older_unit"

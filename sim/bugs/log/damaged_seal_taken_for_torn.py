@@ -1,5 +1,5 @@
 DESCRIPTION = (
-    "A damaged seal is taken for torn: it carries no batch, and what follows is forgotten."
+    "A damaged seal is treated as torn because it carries no batch, so later frames are dropped."
 )
 MODULE = "fusee.log.recovery.damage"
 FRAGMENT = """\

@@ -1,4 +1,6 @@
-DESCRIPTION = "A boot that drops a damaged batch does not note that it may have acknowledged it."
+DESCRIPTION = (
+    "A boot that drops a damaged batch does not note that it may have acknowledged it (S-11)."
+)
 MODULE = "fusee.log.boot"
 FRAGMENT = "    if not end.is_certain:"
 INSTEAD = "    if not end.is_certain and unknown is not None:"

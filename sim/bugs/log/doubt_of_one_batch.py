@@ -1,4 +1,6 @@
-DESCRIPTION = "A member is in doubt about one batch, however long the damage at its end is."
+DESCRIPTION = (
+    "A replica doubts only one batch, however long the damage at the end of its log is (S-20)."
+)
 MODULE = "fusee.log.boot"
 FRAGMENT = """\
         last_op = max(end.doubt_op, 0 if unknown is None else unknown.last_op)

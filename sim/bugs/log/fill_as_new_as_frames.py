@@ -1,4 +1,4 @@
-DESCRIPTION = "A new segment is filled with tags that are as new as its first frame."
+DESCRIPTION = "A new segment is prefilled with tags that are as new as its first frame (S-6)."
 MODULE = "fusee.log.segment"
 FRAGMENT = "    base = tag_base(header.first_seq - 1, header.file_key)"
 INSTEAD = "    base = tag_base(header.first_seq, header.file_key)"

@@ -1,4 +1,6 @@
-DESCRIPTION = "The log of a member ends where a batch cannot be read, whatever lies behind."
+DESCRIPTION = (
+    "A replica's log ends at the first unreadable batch, even if intact batches follow (S-14)."
+)
 MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
         if later is None and (is_torn or envelope is None):
@@ -8,3 +10,4 @@ INSTEAD = """\
 """
 LEVEL = "group"
 SCENARIO = "damage_inside_a_log_is_kept"
+FAILURE = "A bit flips in the middle of a log, and recovery treats that as the end of the log."

@@ -1,4 +1,4 @@
-DESCRIPTION = "A log may begin with any segment, also within what a later view replaced (I-1, C-9)."
+DESCRIPTION = "A log may be trimmed to any segment, even inside a part that a later view replaced (I-1, C-9, I-7)."
 MODULE = "fusee.log.content"
 FRAGMENT = """\
         shared = [base for base in before if base.op <= bracket.stretch.base.op]
@@ -8,3 +8,4 @@ INSTEAD = """\
 """
 LEVEL = "group"
 SCENARIO = "logs_begin_where_they_still_count"
+FAILURE = "A log was truncated below a checkpoint. Recovery skips the truncation, and the dropped batches come back."

@@ -1,4 +1,4 @@
-DESCRIPTION = "A log is cut where its successor will begin, before that is written (I-1)."
+DESCRIPTION = "A log is truncated before its replacement has been written (I-1)."
 MODULE = "fusee.log.recovery.assembler"
 FRAGMENT = """\
                 self.content.bracket = Bracket(envelope.log_gen, note.base, place.segment)
@@ -9,3 +9,4 @@ INSTEAD = """\
                 self._may"""
 LEVEL = "group"
 SCENARIO = "logs_are_not_cut_first"
+FAILURE = "The end of a log is first truncated and then rewritten, and power fails in between."

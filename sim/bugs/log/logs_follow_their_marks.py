@@ -1,4 +1,4 @@
-DESCRIPTION = "A log goes up to the last mark but one, however little that is (C-15)."
+DESCRIPTION = "A log is trimmed to the second-last mark, however little of it that leaves (C-15)."
 MODULE = "fusee.log.retained_length"
 FRAGMENT = "    left_bytes = kept_bytes // 2"
 INSTEAD = "    left_bytes = 0"

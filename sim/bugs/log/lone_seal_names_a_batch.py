@@ -1,4 +1,4 @@
-DESCRIPTION = "A log begins behind the batch that a lone engine's seal names, which names none."
+DESCRIPTION = "A log is trimmed to a standalone engine's seal, which names no batch."
 MODULE = "fusee.log.start_points"
 FRAGMENT = "before = content.log.head  #"
 INSTEAD = "before = batch if kind == FrameKind.SEAL else content.log.head  #"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A rebuilt log ends for certain at its last whole batch (S-22)."
+DESCRIPTION = "A rebuilt log claims to end for certain at its last intact batch (S-22)."
 MODULE = "fusee.log.recovery.salvage"
 FRAGMENT = "                self.last_op += 1\n"
 INSTEAD = "                pass\n"

@@ -1,4 +1,6 @@
-DESCRIPTION = "A log goes on where it can be read, though its checkpoint is ahead of that (C-2)."
+DESCRIPTION = (
+    "A log continues from its last readable batch, although its checkpoint is ahead of that (C-2)."
+)
 MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
         if content.log.head.op < checkpoint.op and not is_certain:

@@ -1,4 +1,4 @@
-DESCRIPTION = "An old unit ends the log of a member, though later frames prove that it was durable."
+DESCRIPTION = "A stale unit ends a replica's log, although later frames prove that it was durable."
 MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
             if not proves or begins_write(envelope) or envelope.durable_op >= first_op:

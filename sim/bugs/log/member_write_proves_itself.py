@@ -1,4 +1,4 @@
-DESCRIPTION = "A batch is taken for proof that those before it in the same write were durable."
+DESCRIPTION = "A batch counts as proof that earlier batches of the same write were durable."
 MODULE = "fusee.log.bracket"
 FRAGMENT = "        return envelope.log_gen % 2 == 0 and envelope.durable_op == envelope.op - 1"
 INSTEAD = "        return envelope.log_gen % 2 == 0"

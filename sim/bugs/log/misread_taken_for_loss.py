@@ -1,4 +1,4 @@
-DESCRIPTION = "A durable batch that is not found at the first look is called lost."
+DESCRIPTION = "A durable batch that fails on the first read is reported as lost."
 MODULE = "fusee.log.index"
 FRAGMENT = "            frame = _retry_read(read, walk)"
 INSTEAD = """\

@@ -1,4 +1,4 @@
-DESCRIPTION = "A bracket is in force though its end was never written."
+DESCRIPTION = "A bracket is in force though its end was never written (I-1)."
 MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = """\
         if content.log_gen == superblock.log_gen:

@@ -1,4 +1,4 @@
-DESCRIPTION = "A write that ends takes those before it for written."
+DESCRIPTION = "A completed write makes all earlier writes count as durable (S-3)."
 MODULE = "fusee.log.standalone_writer"
 FRAGMENT = "                if write.local_seq == local_seq:"
 INSTEAD = "                if write.local_seq <= local_seq:"
@@ -8,3 +8,4 @@ EQUIVALENT = (
     "The driver ships one write at a time, so there is none before it. The writer and "
     "the format allow two; the day a driver ships two, seeds will catch this. "
 )
+FAILURE = "The second of two writes completes first and is acknowledged, and then power fails."

@@ -1,4 +1,6 @@
-DESCRIPTION = "A frame behind one that came back is taken for stale, though it is newer (S-18)."
+DESCRIPTION = (
+    "When an overwritten frame reappears, the newer frame after it is treated as stale (S-18)."
+)
 MODULE = "fusee.log.recovery.chain"
 FRAGMENT = "return is_later and follows_another and begins_write(envelope)"
 INSTEAD = "return False"

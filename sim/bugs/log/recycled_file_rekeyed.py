@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "A segment that is used again gets a new key, and its old tags prove nothing any more."
-)
+DESCRIPTION = "A recycled segment gets a new key, so its old tags no longer prove anything."
 MODULE = "fusee.log.segment"
 FRAGMENT = """\
     return msgspec.structs.replace(header, number=number, life=header.life + 1, first_seq=first_seq)
@@ -13,3 +11,4 @@ INSTEAD = """\
 """
 LEVEL = "byte"
 SCENARIO = "recycled_files_are_told_apart"
+FAILURE = "A file is recycled, and its old content is still readable."

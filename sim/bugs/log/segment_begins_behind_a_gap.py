@@ -1,4 +1,4 @@
-DESCRIPTION = "A log may begin with a segment before which an unnamed batch is missing."
+DESCRIPTION = "A log may be trimmed to a segment whose preceding batch is unknown."
 MODULE = "fusee.log.recovery.replica_scan"
 FRAGMENT = "is_clear = not self._assembly.may_miss_batch"
 INSTEAD = "is_clear = True"

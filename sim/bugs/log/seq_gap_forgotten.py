@@ -1,4 +1,4 @@
-DESCRIPTION = "A boot goes on with the number after the last frame that it found."
+DESCRIPTION = "A boot continues numbering frames right after the last frame that it found."
 MODULE = "fusee.log.boot"
 FRAGMENT = """\
         seq_floor=max(superblock.seq_floor, end.local_seq, end.seq_max) + SEQ_GAP,

@@ -1,4 +1,4 @@
-DESCRIPTION = "A trim lets go of the segment whose last batch is the first that is needed."
+DESCRIPTION = "A trim removes the segment whose last batch is still needed."
 MODULE = "fusee.log.standalone_writer"
 FRAGMENT = "            is_needed = after.base.op >= before_op or"
 INSTEAD = "            is_needed = after.base.op > before_op or"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A tag is believed without its check, so that garbage may prove that a unit is old."
+DESCRIPTION = "A tag is trusted without its checksum, so garbage can prove that a unit is stale."
 MODULE = "fusee.log.tags"
 FRAGMENT = "        self.is_valid = tag != 0 and difference in (0, FIRST_MARK)"
 INSTEAD = "        self.is_valid = tag != 0"

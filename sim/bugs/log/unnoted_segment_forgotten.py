@@ -1,4 +1,4 @@
-DESCRIPTION = "A segment that a crash left unnoted stays so: only the one that is written is noted."
+DESCRIPTION = "A segment that a crash left out of the superblock is not added at the next boot."
 MODULE = "fusee.log.boot"
 FRAGMENT = "        segment_max = max(segment_max, newest_segment)"
 INSTEAD = "        segment_max = max(segment_max, end.write_segment)"

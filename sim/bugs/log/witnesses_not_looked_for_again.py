@@ -1,4 +1,6 @@
-DESCRIPTION = "The second look at an end in doubt reads its place again, and looks for no witness."
+DESCRIPTION = (
+    "The second read of an end in doubt does not search for later frames that prove it durable."
+)
 MODULE = "fusee.log.recovery.standalone_scan"
 FRAGMENT = """\
             second = self._close(again)

@@ -1,4 +1,4 @@
-DESCRIPTION = "The directory of a learner begins at the time of its own clock (TM-2)."
+DESCRIPTION = "A learner's new directory takes its group time from the learner's own clock (TM-2)."
 MODULE = "fusee.node.admin.bootstrap"
 FRAGMENT = "format_directory(self._device, new, now_us=0)"
 INSTEAD = "format_directory(self._device, new, now_us=self._environment.clock.wall_us())"

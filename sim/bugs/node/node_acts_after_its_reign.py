@@ -1,4 +1,4 @@
-DESCRIPTION = "Who has lost the lead may go on acting for T_quorum (GN-4)."
+DESCRIPTION = "A deposed primary may keep acting for T_quorum (GN-4)."
 MODULE = "fusee.node.group_node"
 FRAGMENT = """\
         self.may_act = NO_RIGHT_TO_ACT

@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "An engine that is slow to listen never hears of the last commits of its reign (GN-3)."
-)
+DESCRIPTION = "A slow engine is never notified of the last commits of its reign (GN-3)."
 MODULE = "fusee.node.replicated_commit_log"
 FRAGMENT = "        for reached in (snapshot.before, snapshot.reached):\n"
 INSTEAD = "        for reached in (snapshot.reached,):\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary whose disk is full refuses starts, and keeps the lead (GN-10)."
+DESCRIPTION = "A primary whose disk is full rejects starts but stays primary (GN-10)."
 MODULE = "fusee.node.admin.handover"
 FRAGMENT = "        slot = self._node.handover_policy.healthier_successor()\n"
 INSTEAD = "        slot = None\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Who inherits nothing undecided leads before anybody has answered (GN-1, GN-4)."
+DESCRIPTION = "An engine with no uncommitted inherited batches becomes primary before a quorum has replied (GN-1, GN-4)."
 MODULE = "fusee.node.group_node"
 FRAGMENT = " and is_followed(state)\n"
 INSTEAD = "\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary keeps the lead while it waits for the store of another replica (GN-10)."
+DESCRIPTION = "A replica stays primary while it waits for another replica's store (GN-10)."
 MODULE = "fusee.node.handover_policy"
 FRAGMENT = "        if self._state.checkpoints.fetch is not None:"
 INSTEAD = "        if False:"

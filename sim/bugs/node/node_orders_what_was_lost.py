@@ -1,4 +1,6 @@
-DESCRIPTION = "Groups that waited when a reign ended are ordered in the next one (GN-2)."
+DESCRIPTION = (
+    "Record groups that were queued when a reign ended are ordered in the next one (GN-2)."
+)
 MODULE = "fusee.node.group_node"
 FRAGMENT = """\
             self._next = replace(self._next, before=self._next.reached)

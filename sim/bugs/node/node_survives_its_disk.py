@@ -1,4 +1,4 @@
-DESCRIPTION = "A duty that has failed is taken for done (GN-5)."
+DESCRIPTION = "A failed disk operation is treated as done (GN-5, SD-6)."
 MODULE = "fusee.node.group_node"
 FRAGMENT = """\
         if error is not None:

@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "Nobody tells the engine that its quorum is back, and what waits for that goes on waiting."
-)
+DESCRIPTION = "The engine is not notified that its quorum is back, so waiting work never starts."
 MODULE = "fusee.node.replicated_commit_log"
 FRAGMENT = "snapshot.is_halted != before.is_halted or snapshot.renewals != before.renewals:"
 INSTEAD = "snapshot.is_halted and not before.is_halted:"

@@ -1,4 +1,6 @@
-DESCRIPTION = "An operator is told that a replica is a member as soon as that is wished (M-11)."
+DESCRIPTION = (
+    "An operator is told that a replica is a member as soon as the change is requested (M-11)."
+)
 MODULE = "fusee.node.admin.reconfig"
 FRAGMENT = "        self._node.change(members, resolve, level)\n"
 INSTEAD = "        self._node.change(members, resolve, level)\n        resolve(True)\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "The end of a seal is taken for the end of a batch."
+DESCRIPTION = "The completion of a seal's write is treated as the completion of a batch."
 MODULE = "fusee.node.local_node"
 FRAGMENT = """\
         if not self.storage.submit_seal(durable_op, self._sealed):

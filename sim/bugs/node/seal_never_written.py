@@ -1,4 +1,4 @@
-DESCRIPTION = "An idle log is not sealed, so nothing proves its last batch."
+DESCRIPTION = "An idle log is not sealed, so nothing proves its last batch (S-7)."
 MODULE = "fusee.node.local_node"
 FRAGMENT = "        if self.busy or not self.needs_seal:"
 INSTEAD = "        if self.busy or self._witnessed_op <= self._durable_op:"

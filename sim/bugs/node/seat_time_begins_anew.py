@@ -1,4 +1,4 @@
-DESCRIPTION = "An engine goes by its own clock, also where that is behind the time of the log."
+DESCRIPTION = "An engine uses its own clock, even where that is behind the log's time."
 MODULE = "fusee.node.commit_log_base"
 FRAGMENT = """\
         if now_us > self.recent_us:

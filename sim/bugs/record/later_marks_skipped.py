@@ -1,4 +1,4 @@
-DESCRIPTION = "A backup skips marks of groups that only a later release knows (K-4)."
+DESCRIPTION = "A backup skips record group marks that only a later release knows (K-4)."
 MODULE = "fusee.record.group"
 FRAGMENT = "    marks: Annotated[int, msgspec.Meta(ge=0, le=MARKS_MAX)]\n"
 INSTEAD = "    marks: int\n"

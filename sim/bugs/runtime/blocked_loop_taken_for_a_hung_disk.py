@@ -1,4 +1,6 @@
-DESCRIPTION = "A close gives up on its disk for time in which the application kept the loop (DR-1)."
+DESCRIPTION = (
+    "A close counts time in which the application blocked the loop as a disk timeout (DR-1)."
+)
 MODULE = "fusee.runtime.lifecycle"
 FRAGMENT = "WAITS = 20"
 INSTEAD = "WAITS = 1"

@@ -1,4 +1,6 @@
-DESCRIPTION = "A replica is whoever its directory says, whatever its code calls it (L-1)."
+DESCRIPTION = (
+    "A replica takes its identity from the directory, even if it is configured as another (L-1)."
+)
 MODULE = "fusee.runtime.backends.replicated"
 FRAGMENT = "    if own.name != cluster.me:\n"
 INSTEAD = "    if not own.name:\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A deposed primary drops what its functions have finished, or still finish (LD-6)."
+DESCRIPTION = "A deposed primary drops the outcomes of its finished and still running steps (LD-6)."
 MODULE = "fusee.runtime.backends.roles"
 FRAGMENT = "            self.forwarder.deposed(ended, running)\n"
 INSTEAD = ""

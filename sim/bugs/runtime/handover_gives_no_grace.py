@@ -1,4 +1,4 @@
-DESCRIPTION = "A planned handover cuts off the functions that run."
+DESCRIPTION = "A planned handover interrupts the running steps."
 MODULE = "fusee.runtime.backends.handover"
 FRAGMENT = "await self._runner.idle(grace_s)"
 INSTEAD = "pass"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A new primary runs again what it finished in an earlier reign (LD-8)."
+DESCRIPTION = "A new primary reruns steps that it finished in an earlier reign (LD-8)."
 MODULE = "fusee.runtime.backends.roles"
 FRAGMENT = "            self.forwarder.deliver()\n"
 INSTEAD = ""

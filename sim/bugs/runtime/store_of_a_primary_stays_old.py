@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary goes on with its old store when it has taken another one (RS-20)."
+DESCRIPTION = "A primary keeps using its old store after it has installed another one (RS-20)."
 MODULE = "fusee.runtime.backends.roles"
 FRAGMENT = "        if self.roles.takes_calls:"
 INSTEAD = "        if False:"

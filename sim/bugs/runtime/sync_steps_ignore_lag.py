@@ -1,4 +1,4 @@
-DESCRIPTION = "Sync steps start however late the node's thread is (ST-10)."
+DESCRIPTION = "Sync steps start however far the node's thread lags (ST-10)."
 MODULE = "fusee.runtime.backends.roles"
 FRAGMENT = "            runner.admit_by_lag(membership.measure_lag)"
 INSTEAD = "            pass"

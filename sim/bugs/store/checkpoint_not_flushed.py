@@ -1,4 +1,4 @@
-DESCRIPTION = "A store tells its group of a checkpoint that it has not flushed (RS-5)."
+DESCRIPTION = "A store reports a checkpoint to the group before flushing it (RS-5)."
 MODULE = "fusee.store.applier"
 FRAGMENT = "        is_savepoint = is_savepoint or is_mark\n"
 INSTEAD = ""

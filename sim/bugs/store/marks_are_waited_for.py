@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "A checkpoint that another replica needs is made at a mark, if ever there is one (C-14)."
-)
+DESCRIPTION = "A checkpoint that another replica needs is made only at the next mark, which may never come (C-14)."
 MODULE = "fusee.store.applier"
 FRAGMENT = "MARK_S = 5.0"
 INSTEAD = "MARK_S = 5e8"

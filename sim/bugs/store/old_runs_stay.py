@@ -1,4 +1,4 @@
-DESCRIPTION = "A mark deletes by the time of the batch before it (RS-9)."
+DESCRIPTION = "A retention mark deletes by the time of the previous batch (RS-9)."
 MODULE = "fusee.store.database"
 FRAGMENT = """\
                 fold.add((mark,))

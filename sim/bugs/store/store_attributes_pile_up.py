@@ -1,4 +1,4 @@
-DESCRIPTION = "A list still finds a run by what its code has taken back."
+DESCRIPTION = "A list still finds a run by search attributes that the run has removed."
 MODULE = "fusee.store.search.attribute_index"
 FRAGMENT = "        connection.execute(_DELETE, (rows,))"
 INSTEAD = "        pass"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Only the WAL of a store that was marked as damaged is written anew (RS-29)."
+DESCRIPTION = "An opening rewrites the WAL only if the store was marked as damaged (RS-29)."
 MODULE = "fusee.store.validation"
 FRAGMENT = "place.renew_wal()"
 INSTEAD = "place.is_condemned and place.renew_wal()"

@@ -1,5 +1,5 @@
 DESCRIPTION = (
-    "Behind a failed flush the next process goes on with the WAL as the cache shows it (RS-29)."
+    "After a failed flush, the next process uses the WAL as the page cache shows it (RS-29)."
 )
 MODULE = "fusee.store.validation"
 FRAGMENT = "place.renew_wal()"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Behind a failed flush a close copies the WAL into the file (RS-29)."
+DESCRIPTION = "After a failed flush, a close copies the WAL into the database file (RS-29)."
 MODULE = "fusee.store.location"
 FRAGMENT = "if self.is_condemned and not self.is_empty:"
 INSTEAD = "if False:"

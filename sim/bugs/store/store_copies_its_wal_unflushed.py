@@ -1,4 +1,4 @@
-DESCRIPTION = "The WAL is copied into the file without a flush, as only the log is the truth."
+DESCRIPTION = "The WAL is copied into the database file without a flush."
 MODULE = "fusee.store.database"
 FRAGMENT = '            found = self.connection.execute("PRAGMA wal_'
 INSTEAD = '            self.connection.execute("PRAGMA synchronous = OFF")\n            found = self.connection.execute("PRAGMA wal_'

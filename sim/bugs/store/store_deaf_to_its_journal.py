@@ -1,4 +1,4 @@
-DESCRIPTION = "That a store could not be given its WAL is not heard."
+DESCRIPTION = "A failure to switch a store to WAL mode is ignored."
 MODULE = "fusee.store.validation"
 FRAGMENT = '{mode}").fetchall()'
 INSTEAD = '{mode}")'

@@ -1,4 +1,4 @@
-DESCRIPTION = "Runs are deleted an hour before their time is over."
+DESCRIPTION = "Runs are deleted an hour before their retention ends."
 MODULE = "fusee.store.database"
 FRAGMENT = "read_expired(self.connection, state.ts_us,"
 INSTEAD = "read_expired(self.connection, state.ts_us + 3_600_000_000,"

@@ -1,4 +1,4 @@
-DESCRIPTION = "With the last run of an ID its ordinal is forgotten, and old keys come again."
+DESCRIPTION = "Deleting the last run of an ID also deletes its ordinal, so old keys are reused."
 MODULE = "fusee.store.database"
 FRAGMENT = "        if left:"
 INSTEAD = "        if not left:"

@@ -1,4 +1,4 @@
-DESCRIPTION = "The row of an old run is deleted, and the rest of its journal is not."
+DESCRIPTION = "An expired run's row is deleted, but the rest of its journal is not."
 MODULE = "fusee.store.rows"
 FRAGMENT = 'for table in ("runs", "chunks"):'
 INSTEAD = 'for table in ("runs",):'

@@ -1,4 +1,4 @@
-DESCRIPTION = "Look-ups go on behind a failed flush, which may have taken back rows (RS-30)."
+DESCRIPTION = "Reads continue after a failed flush, which may have lost rows (RS-30)."
 MODULE = "fusee.store.reader"
 FRAGMENT = "if self.has_flush_failed:"
 INSTEAD = "if False:"

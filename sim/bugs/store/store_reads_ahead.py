@@ -1,4 +1,4 @@
-DESCRIPTION = "The store takes from the log what the run table does not know yet."
+DESCRIPTION = "The store applies batches from the log that the run table has not seen yet."
 MODULE = "fusee.store.applier"
 FRAGMENT = "if batch.op <= self._fed_op"
 INSTEAD = "if batch.op"

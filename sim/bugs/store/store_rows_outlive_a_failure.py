@@ -1,4 +1,4 @@
-DESCRIPTION = "Rows that a failed transaction has changed are taken for those in the store."
+DESCRIPTION = "Rows that a failed transaction changed are treated as stored."
 MODULE = "fusee.store.database"
 FRAGMENT = """\
             self._hot.clear()

@@ -1,4 +1,4 @@
-DESCRIPTION = "The log lets go of what is only in a page cache."
+DESCRIPTION = "The log is trimmed to a savepoint that is only in the page cache."
 MODULE = "fusee.store.database"
 FRAGMENT = "'FULL' if is_savepoint else 'NORMAL'"
 INSTEAD = "'NORMAL'"

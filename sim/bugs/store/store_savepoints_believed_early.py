@@ -1,4 +1,4 @@
-DESCRIPTION = "The log is told of each transaction as if it had been flushed (RS-5)."
+DESCRIPTION = "Every transaction is reported to the log as if it had been flushed (RS-5)."
 MODULE = "fusee.store.applier"
 FRAGMENT = "        if done.is_savepoint:"
 INSTEAD = "        if done.batches:"

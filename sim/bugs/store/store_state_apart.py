@@ -1,4 +1,4 @@
-DESCRIPTION = "A store says where it is after the transaction that brought it there."
+DESCRIPTION = "A store saves its position in a separate, later transaction."
 MODULE = "fusee.store.database"
 FRAGMENT = """\
             execute(_WRITE_STATE, (_encode(state), checksum_of(digest_of(state)), self._file_op))

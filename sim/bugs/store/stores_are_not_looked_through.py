@@ -1,4 +1,4 @@
-DESCRIPTION = "Damage in a run store waits for somebody who asks for that run (RS-22)."
+DESCRIPTION = "Corruption in a run store is found only when the affected run is requested (RS-22)."
 MODULE = "fusee.store.scrubber"
 FRAGMENT = "        if self._is_over or now_ns < self._due_ns:\n"
 INSTEAD = "        if now_ns >= 0:\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "What has rotted in a log that is open stays so until it is opened again (H-5)."
+DESCRIPTION = "Corruption in an open log is not found until the log is opened again (H-5)."
 MODULE = "fusee.vr.repair"
 FRAGMENT = "        if state.others:\n"
 INSTEAD = "        if not state.others:\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A batch is cut at its size, also between two groups of one ticket."
+DESCRIPTION = "A batch is cut at its size limit, even between two record groups of one ticket."
 MODULE = "fusee.vr.tickets"
 FRAGMENT = "                return start, size"
 INSTEAD = "                return index, size + ticket_size - len(group)"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Who was replaced hands on only what a primary has called decided to it (M-6)."
+DESCRIPTION = "A replaced member serves only the batches that it knows to be committed (M-6)."
 MODULE = "fusee.vr.catch_up"
 FRAGMENT = "else _decided_op(state)\n"
 INSTEAD = "else state.commit_op\n"

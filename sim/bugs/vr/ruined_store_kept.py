@@ -1,4 +1,4 @@
-DESCRIPTION = "A replica goes on with a run store that is damaged, or with none (C-17)."
+DESCRIPTION = "A replica continues with a corrupt or missing run store (C-17)."
 MODULE = "fusee.vr.checkpoint.dispatch"
 FRAGMENT = "            state.checkpoints.damaged_store_op = outcome.store_op\n"
 INSTEAD = "            pass\n"

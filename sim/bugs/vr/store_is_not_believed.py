@@ -1,4 +1,6 @@
-DESCRIPTION = "A checkpoint waits until a quorum says again that its batches are decided (C-14)."
+DESCRIPTION = (
+    "A checkpoint waits until a quorum confirms again that its batches are committed (C-14)."
+)
 MODULE = "fusee.vr.checkpoint.quorum_checkpoints"
 FRAGMENT = "        set_commit(state, known.made.op)\n"
 INSTEAD = "        pass\n"

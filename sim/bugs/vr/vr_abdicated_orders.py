@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary that no quorum answers goes on ordering batches (SD-1)."
+DESCRIPTION = "A primary without a quorum keeps ordering batches (SD-1)."
 MODULE = "fusee.vr.normal"
 FRAGMENT = """\
         and not state.is_abdicated

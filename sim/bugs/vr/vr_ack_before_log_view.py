@@ -1,4 +1,4 @@
-DESCRIPTION = "A member acknowledges in a view before the superblock says whose log it holds (G-2)."
+DESCRIPTION = "A member acknowledges in a view before its log view is durable (G-2)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
         _adopt(state, job, (), ready)  # The local log is already identical to the new one.
@@ -11,3 +11,6 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "acks_wait_for_the_log_view"
+FAILURE = (
+    "A member acknowledges in a view, crashes, and has forgotten that its log belongs to that view."
+)

@@ -1,4 +1,4 @@
-DESCRIPTION = "Only the primary knows who has acknowledged what (RM-1)."
+DESCRIPTION = "Only the primary knows what each member has acknowledged (RM-1)."
 MODULE = "fusee.vr.commit"
 FRAGMENT = """\
         acked=tuple(state.durable.get(slot, 0) for slot in range(state.member_count)),

@@ -1,4 +1,6 @@
-DESCRIPTION = "Each view change writes all that is undecided again, though it is there (I-5)."
+DESCRIPTION = (
+    "Each view change rewrites all uncommitted batches, although the disk has them (I-5, H-7)."
+)
 MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
         if entry is None or entry.hash != link.hash or entry.place is not BodyState.DURABLE:

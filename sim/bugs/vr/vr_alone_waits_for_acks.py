@@ -1,4 +1,4 @@
-DESCRIPTION = "A group of one waits for acks of what its log holds, and nobody gives any (N-2)."
+DESCRIPTION = "A group of one waits for acks of its own log, which never come (N-2)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = "    decide(state)  # In a group of one, no ack will arrive to trigger the commit.\n"
 INSTEAD = ""

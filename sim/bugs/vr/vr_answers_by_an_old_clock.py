@@ -1,4 +1,6 @@
-DESCRIPTION = "A backup answers its new primary for the last one's heartbeats, by that one's clock."
+DESCRIPTION = (
+    "A backup replies to its new primary with the timestamp of the old primary's heartbeat."
+)
 MODULE = "fusee.vr.view_change"
 FRAGMENT = "    state.echo_ns = 0  # It was a time on the previous primary's clock.\n"
 INSTEAD = ""

@@ -1,4 +1,4 @@
-DESCRIPTION = "Each question that is repeated is answered with another megabyte (H-6)."
+DESCRIPTION = "Each repeated request for batches is answered with another megabyte (H-6)."
 MODULE = "fusee.vr.resend_limit"
 FRAGMENT = "    if now_ns < until_ns:\n"
 INSTEAD = "    if False:\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A broken connection to any member is taken for the death of the primary (N-11)."
+DESCRIPTION = "A broken connection to any member is treated as the death of the primary (N-11)."
 MODULE = "fusee.vr.replica"
 FRAGMENT = "        is_suspect = slot == state.primary and not state.is_primary\n"
 INSTEAD = "        is_suspect = not state.is_primary\n"

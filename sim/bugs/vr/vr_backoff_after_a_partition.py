@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary takes the time without a quorum for a pause of its own (N-14)."
+DESCRIPTION = "A primary treats the time without a quorum as a pause of its own (N-14)."
 MODULE = "fusee.vr.backoff"
 FRAGMENT = "max(state.beat_ns, state.view_since_ns)"
 INSTEAD = "max(answered_ns, state.view_since_ns)"

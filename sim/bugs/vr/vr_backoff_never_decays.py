@@ -1,4 +1,4 @@
-DESCRIPTION = "The back-off lasts for ever (N-14)."
+DESCRIPTION = "The back-off lasts forever (N-14)."
 MODULE = "fusee.vr.backoff"
 FRAGMENT = "min(now_ns - backoff.decayed_ns, timing.silence_ns)"
 INSTEAD = "0"

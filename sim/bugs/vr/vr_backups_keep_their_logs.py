@@ -1,4 +1,6 @@
-DESCRIPTION = "A backup does not hear which checkpoint a quorum has, and keeps all its log (C-4)."
+DESCRIPTION = (
+    "A backup does not learn which checkpoint a quorum has, and never trims its log (C-4)."
+)
 MODULE = "fusee.vr.backup"
 FRAGMENT = """\
     state.checkpoints.settled_op = max(state.checkpoints.settled_op, message.settled_op)

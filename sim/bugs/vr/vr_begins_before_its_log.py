@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary begins its view while the log of it is still being written (V-7)."
+DESCRIPTION = "A primary starts its view while the view's log is still being written (V-7)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
     ready.install = Install(job.view, job.base, staged, batches, job.start, head, job.checkpoint)

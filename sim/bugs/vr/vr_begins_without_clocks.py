@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary compares clocks with its first heartbeats, when it leads already (TM-2)."
+DESCRIPTION = "A new primary starts to act before it has compared clocks with the others (TM-2)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = "        clocks.on_report(state, slot, message.clock_us, now_ns)\n"
 INSTEAD = ""

@@ -1,4 +1,4 @@
-DESCRIPTION = "A view goes on with a log that is not installed yet, after any superblock write."
+DESCRIPTION = "Any superblock write starts the view, even if its log is not installed yet."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = "or not job.is_installed"
 INSTEAD = "or False"

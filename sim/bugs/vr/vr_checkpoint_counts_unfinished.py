@@ -1,4 +1,4 @@
-DESCRIPTION = "A member reports the checkpoint that it is about to take (C-5)."
+DESCRIPTION = "A member reports a checkpoint that it has not finished installing (C-5)."
 MODULE = "fusee.vr.backup"
 FRAGMENT = "        checkpoint=state.checkpoints.own,\n"
 INSTEAD = """\

@@ -1,4 +1,6 @@
-DESCRIPTION = "A checkpoint takes the place of the whole log, and what followed it is gone (C-6)."
+DESCRIPTION = (
+    "Installing a checkpoint replaces the whole log, including the batches after it (C-6)."
+)
 MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = """\
         known.keeping = ready.keep = Keep(checkpoint, known.floor_op, is_fetched=True)
@@ -11,3 +13,6 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "a_checkpoint_leaves_what_follows"
+FAILURE = (
+    "A member acknowledges batches and then installs an earlier checkpoint, with an empty log."
+)

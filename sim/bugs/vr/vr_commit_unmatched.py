@@ -1,4 +1,4 @@
-DESCRIPTION = "A backup of an older log takes over a commit position (N-6)."
+DESCRIPTION = "A backup with an older view's log adopts the primary's commit position (N-6)."
 MODULE = "fusee.vr.replica"
 FRAGMENT = """\
         if isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns)):
@@ -10,3 +10,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "stale_logs_are_replaced"
+FAILURE = "A member with a different batch at op 8 hears that op 9 is committed, and applies its own op 8."

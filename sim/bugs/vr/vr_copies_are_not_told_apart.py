@@ -1,4 +1,4 @@
-DESCRIPTION = "A directory may speak that is a copy of another one which speaks, too (L-5)."
+DESCRIPTION = "Two copies of one directory may take part at the same time (L-5)."
 MODULE = "fusee.vr.rollback_detection"
 FRAGMENT = "said.boot > state.boot or not _is_own_start(state, said)"
 INSTEAD = "False"

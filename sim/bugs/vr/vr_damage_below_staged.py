@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "A log is staged behind what is decided, and a batch damaged before that is forgotten."
-)
+DESCRIPTION = "Staging a log after the commit position forgets a damaged batch before it."
 MODULE = "fusee.vr.log_stage"
 FRAGMENT = "min(state.commit_op, damaged, "
 INSTEAD = "min(state.commit_op, "

@@ -1,4 +1,4 @@
-DESCRIPTION = "Nobody is asked for batches that are damaged (H-1)."
+DESCRIPTION = "Damaged batches are not requested from other members (H-1)."
 MODULE = "fusee.vr.batch_requests"
 FRAGMENT = """\
     if damaged:

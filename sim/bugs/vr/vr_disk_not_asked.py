@@ -1,4 +1,4 @@
-DESCRIPTION = "A batch that is not in memory, though the log's end is, is never answered with."
+DESCRIPTION = "A member does not serve batches that are only on its disk (H-3)."
 MODULE = "fusee.vr.tail"
 FRAGMENT = """\
         return self.batch is None and self.place is BodyState.DURABLE

@@ -1,4 +1,4 @@
-DESCRIPTION = "Batches that came early are still waited with when their view has ended (N-4)."
+DESCRIPTION = "Out-of-order batches are still buffered after their view has ended (N-4)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = "    state.early.clear()\n"
 INSTEAD = ""

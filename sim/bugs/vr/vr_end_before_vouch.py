@@ -1,4 +1,6 @@
-DESCRIPTION = "What an older log view holds below the start of the newest is dropped (8.3 step 3)."
+DESCRIPTION = (
+    "A view change drops batches of an older log view that precede the start of the newest one."
+)
 MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
             _note(hashes, change.vouch.op, change.vouch.hash)

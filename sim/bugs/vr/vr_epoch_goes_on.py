@@ -1,4 +1,4 @@
-DESCRIPTION = "Batches are ordered behind the one that ends the epoch (M-2)."
+DESCRIPTION = "Batches are ordered after the one that ends the epoch (M-2)."
 MODULE = "fusee.vr.normal"
 FRAGMENT = "        and state.ending is None\n"
 INSTEAD = ""

@@ -1,4 +1,4 @@
-DESCRIPTION = "A damaged batch that was asked for counts as missing when the view ends (V-13)."
+DESCRIPTION = "A damaged batch that was requested counts as missing when the view ends (V-13)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = """\
     if state.job is not None and not state.job.is_under_way:
@@ -10,3 +10,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "damage_ends_with_the_body"
+FAILURE = "A member learns the identity of a batch that it cannot read, never gets the body, and reports that it never had it."

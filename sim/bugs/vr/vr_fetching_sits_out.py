@@ -1,4 +1,4 @@
-DESCRIPTION = "Who takes a checkpoint does not vote (C-8)."
+DESCRIPTION = "A member does not vote while it fetches a checkpoint (C-8)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = """\
         and state.job is None

@@ -1,4 +1,4 @@
-DESCRIPTION = "A batch that comes again when it is long forgotten is taken for another one (N-5)."
+DESCRIPTION = "A duplicate of a batch that has left memory is treated as a different batch (N-5)."
 MODULE = "fusee.vr.backup"
 FRAGMENT = "        if mine is not None and mine != batch.hash:\n"
 INSTEAD = "        if mine != batch.hash:\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A repaired batch does not name the one before it (H-9)."
+DESCRIPTION = "A repaired batch does not identify its predecessor in the gap (H-9)."
 MODULE = "fusee.vr.tail"
 FRAGMENT = "        self.name(BatchId(batch.op - 1, batch.prev))\n"
 INSTEAD = ""

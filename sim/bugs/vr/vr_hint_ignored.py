@@ -1,4 +1,4 @@
-DESCRIPTION = "A broken connection to the primary is nothing to a member (N-11)."
+DESCRIPTION = "A member ignores a broken connection to the primary (N-11)."
 MODULE = "fusee.vr.replica"
 FRAGMENT = "        is_suspect = slot == state.primary and not state.is_primary"
 INSTEAD = "        is_suspect = False"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Only batches are a sign of life, heartbeats are none (N-11)."
+DESCRIPTION = "Only batches count as a sign of life from the primary, not heartbeats (N-11)."
 MODULE = "fusee.vr.backup"
 FRAGMENT = "    state.heard_ns[state.primary] = now_ns\n    state.told_op = "
 INSTEAD = "    state.told_op = "

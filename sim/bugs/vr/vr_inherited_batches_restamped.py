@@ -23,3 +23,4 @@ INSTEAD = """\
     if not job.links"""
 LEVEL = "protocol"
 SCENARIO = "inherited_batches_stay_the_same"
+FAILURE = "A new primary orders inherited batches again as its own, so two versions of them exist."

@@ -1,4 +1,4 @@
-DESCRIPTION = "A member that hears twice how a view begins installs its log twice (V-10)."
+DESCRIPTION = "A member that receives a StartView twice installs its log twice (V-10)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
     if state.job is not None:

@@ -1,4 +1,4 @@
-DESCRIPTION = "A backup becomes normal in a later view on hearing its primary (V-2)."
+DESCRIPTION = "A backup enters normal status in a later view on any message from its primary (V-2)."
 MODULE = "fusee.vr.replica"
 FRAGMENT = """\
         if isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns)):
@@ -15,3 +15,6 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "stale_logs_are_replaced"
+FAILURE = (
+    "A member hears from the primary of a later view and follows it with the log of its own view."
+)

@@ -13,3 +13,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "reported_logs_take_nothing"
+FAILURE = "A member reports its log for the next view, then acknowledges a late batch of the previous view."

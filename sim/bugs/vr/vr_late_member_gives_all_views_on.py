@@ -1,4 +1,4 @@
-DESCRIPTION = "A member that is far behind hands on views that cannot go on without it (V-15)."
+DESCRIPTION = "A lagging member passes on views that cannot make progress without it (V-15)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = "    if state.slot in near or len(near) < state.quorum:"
 INSTEAD = "    if state.slot in near or not near:"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A member that is far behind has all others wait until it can lead (V-15)."
+DESCRIPTION = "A lagging member makes all others wait until it can be primary (V-15)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = "        view = _next_up_to_date_view(state, believed, choice.commit)"
 INSTEAD = "        view = None"

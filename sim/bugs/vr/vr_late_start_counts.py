@@ -1,4 +1,4 @@
-DESCRIPTION = "A member that waits for a view takes the log of an earlier one for it (V-10)."
+DESCRIPTION = "A member that waits for a view to start accepts the log of an earlier view (V-10)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = "    if message.view != state.view or state.status is not ReplicaStatus.VIEW_CHANGE:\n"
 INSTEAD = "    if state.status is not ReplicaStatus.VIEW_CHANGE:\n"

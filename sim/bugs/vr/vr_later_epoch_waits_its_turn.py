@@ -1,4 +1,4 @@
-DESCRIPTION = "Who asks for batches all the time never comes to ask for a later table (M-5)."
+DESCRIPTION = "A member that keeps requesting batches never requests a later member table (M-5)."
 MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "not isinstance(message, Prepare) or may_ask(state, now_ns)"
 INSTEAD = "may_ask(state, now_ns)"

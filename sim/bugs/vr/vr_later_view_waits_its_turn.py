@@ -1,4 +1,4 @@
-DESCRIPTION = "Who asks for batches all the time never gets round to asking for a later view (V-2)."
+DESCRIPTION = "A member that keeps requesting batches never requests a later view (V-2)."
 MODULE = "fusee.vr.replica"
 FRAGMENT = (
     "isinstance(message, Commit) or (isinstance(message, Prepare) and may_ask(state, now_ns))"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary orders batches before the superblock says that it leads (G-4)."
+DESCRIPTION = "A primary orders batches before its log view is durable (G-4)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
         _adopt(state, job, (), ready)  # The local log is already identical to the new one.
@@ -11,3 +11,6 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "a_reign_is_promised_first"
+FAILURE = (
+    "A new primary orders batches, crashes, forgets that it was primary, and leads that view again."
+)

@@ -1,4 +1,4 @@
-DESCRIPTION = "Acks of a learner decide batches (M-8)."
+DESCRIPTION = "A learner's acks count towards the quorum (M-8)."
 MODULE = "fusee.vr.normal"
 FRAGMENT = "    if slot < state.member_count and durable.op >"
 INSTEAD = "    if durable.op >"

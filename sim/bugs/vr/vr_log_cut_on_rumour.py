@@ -1,4 +1,4 @@
-DESCRIPTION = "On hearing of a later view a replica cuts its log to what is decided (V-4)."
+DESCRIPTION = "A replica truncates its log to the commit position on hearing of a later view (V-4)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = "    state.leaving.clear()\n"
 INSTEAD = """\
@@ -9,3 +9,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "logs_are_kept_until_they_are_replaced"
+FAILURE = "A member hears of a later view and truncates its log to its commit position. The later view never starts."

@@ -7,3 +7,4 @@ INSTEAD = """\
     batches = tuple(body for link"""
 LEVEL = "protocol"
 SCENARIO = "a_log_view_follows_its_log"
+FAILURE = "The superblock records the new log view before the log is written. After a crash between the two, an empty log wins the view change."

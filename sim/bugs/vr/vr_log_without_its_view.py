@@ -9,3 +9,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "log_and_log_view_change_together"
+FAILURE = "A new log is complete only after its member has entered a later view, and is reported under the old log view."

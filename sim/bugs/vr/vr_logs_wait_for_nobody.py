@@ -1,4 +1,6 @@
-DESCRIPTION = "The log behind a checkpoint goes while a member makes its store of that (C-16)."
+DESCRIPTION = (
+    "The log after a checkpoint is trimmed while a member still builds its store from it (C-16)."
+)
 MODULE = "fusee.vr.checkpoint.quorum_checkpoints"
 FRAGMENT = "        is_awaited = (known.is_awaited or known.was_awaited) and not state.is_full"
 INSTEAD = "        is_awaited = False"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Checkpoints are counted only when somebody reports or makes one (C-4)."
+DESCRIPTION = "Checkpoints are counted only when a member reports or makes one (C-4)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = "    quorum_checkpoints.count_reports(state)  # Nor will a checkpoint report.\n"
 INSTEAD = ""

@@ -1,4 +1,4 @@
-DESCRIPTION = "The longest log is chosen, whatever view it is of (8.3 step 1)."
+DESCRIPTION = "A view change chooses the longest log, regardless of its log view."
 MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
     log_view = max(change.log_view for change in said.values())
@@ -8,3 +8,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "the_newest_log_view_wins"
+FAILURE = "C has a long log of view 1 that was never committed, and B a short one of view 2."

@@ -1,4 +1,4 @@
-DESCRIPTION = "Answers to heartbeats say what is decided, not what this disk holds (N-5)."
+DESCRIPTION = "Heartbeat replies report the commit position instead of the durable position (N-5)."
 MODULE = "fusee.vr.backup"
 FRAGMENT = """\
     adopt(state, message.silence_ns)

@@ -1,4 +1,6 @@
-DESCRIPTION = "Whoever was made for a slot takes itself for its member (M-10)."
+DESCRIPTION = (
+    "Any directory that was created for a slot considers itself that slot's member (M-10)."
+)
 MODULE = "fusee.vr.reconfig.members"
 FRAGMENT = "            if member.incarnation == incarnation:\n"
 INSTEAD = "            if member.slot == slot:\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Decided batches leave memory only for their size, never for their number (J15)."
+DESCRIPTION = "Committed batches leave memory only because of their size, never their number (J15)."
 MODULE = "fusee.vr.commit"
 FRAGMENT = "kept_batches=kept_batches"
 INSTEAD = "kept_batches=op"

@@ -1,4 +1,4 @@
-DESCRIPTION = "What is known of other members ends with the process (RM-1)."
+DESCRIPTION = "A replica does not save what it knows about the other members (RM-1)."
 MODULE = "fusee.vr.promises"
 FRAGMENT = "        remembered = tuple(state.remembered.values())\n"
 INSTEAD = "        remembered = ()\n"

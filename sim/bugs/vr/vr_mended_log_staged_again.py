@@ -1,4 +1,6 @@
-DESCRIPTION = "A member waits for batches that it has itself, since one before them was damaged."
+DESCRIPTION = (
+    "A member waits for batches that it already has, because an earlier one was damaged (I-6)."
+)
 MODULE = "fusee.vr.log_stage"
 FRAGMENT = """\
         staged = state.staged = StagedRange(own, own)

@@ -1,4 +1,4 @@
-DESCRIPTION = "A backup that hears of batches it misses waits for the next one to come (N-4)."
+DESCRIPTION = "A backup that learns of missing batches waits for the next one instead of requesting them (N-4)."
 MODULE = "fusee.vr.backup"
 FRAGMENT = """\
     if message.head_op > state.head_op:

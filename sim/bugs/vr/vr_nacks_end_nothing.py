@@ -1,4 +1,4 @@
-DESCRIPTION = "A damaged batch that nobody else ever had keeps the log open for ever (8.3 step 8)."
+DESCRIPTION = "A damaged batch that no other member ever had blocks the view change forever."
 MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
             if not haves and (nacks >= quorum or given_up == UndecidedBatch(op, known)):
@@ -7,3 +7,4 @@ FRAGMENT = """\
 INSTEAD = ""
 LEVEL = "protocol"
 SCENARIO = "what_nobody_acknowledged_is_let_go"
+FAILURE = "A batch that only one member ever had is corrupted. Each new primary waits for it."

@@ -1,4 +1,4 @@
-DESCRIPTION = "Whoever is to be a member helps to decide about that (M-4)."
+DESCRIPTION = "A new member counts in the quorum that commits its own admission (M-4)."
 MODULE = "fusee.vr.reconfig.learners"
 FRAGMENT = "        state.wish.durable[guest] = message.durable.op\n"
 INSTEAD = """\
@@ -11,3 +11,6 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "two_changes_at_once_are_one"
+FAILURE = (
+    "Two primaries each change one member at the same time, and their quorums do not intersect."
+)

@@ -1,4 +1,6 @@
-DESCRIPTION = "A checkpoint is taken while the superblock is told of the one before it (C-7)."
+DESCRIPTION = (
+    "A checkpoint is installed while the superblock write for the previous one is in flight (C-7)."
+)
 MODULE = "fusee.vr.checkpoint.fetch"
 FRAGMENT = "    if keeping is not None and keeping.is_fetched:\n"
 INSTEAD = "    if False:\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Who speaks of an old epoch gets no answer (M-5)."
+DESCRIPTION = "A message from an old epoch gets no reply (M-5)."
 MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "        if table.start.op and is_view_saved(state):\n"
 INSTEAD = "        if False:\n"

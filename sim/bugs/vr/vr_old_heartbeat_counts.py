@@ -1,4 +1,4 @@
-DESCRIPTION = "A member answers its primary for a heartbeat of the one before (Q-2)."
+DESCRIPTION = "A member replies to its primary with a heartbeat of the previous primary (Q-2)."
 MODULE = "fusee.vr.backup"
 FRAGMENT = '''\
     """Handle the primary's heartbeat: adopt its commit position and timeouts, then reply."""

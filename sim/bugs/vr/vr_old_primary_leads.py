@@ -10,3 +10,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "a_restarted_primary_steps_back"
+FAILURE = "B and C commit a batch without the disk of their primary A. A restarts and leads the same view again."

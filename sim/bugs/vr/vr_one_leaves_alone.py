@@ -8,3 +8,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "one_member_deposes_nobody"
+FAILURE = "A member that receives nothing keeps asking for the next view, and gets it."

@@ -1,4 +1,4 @@
-DESCRIPTION = "One member without a batch is enough to drop it (8.3 step 8)."
+DESCRIPTION = "One member without a batch is enough to drop it."
 MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
             if not haves and (nacks >= quorum or given_up == UndecidedBatch(op, known)):

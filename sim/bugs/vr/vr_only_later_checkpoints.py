@@ -1,4 +1,4 @@
-DESCRIPTION = "A checkpoint that nobody gives any more is given up for a later one only (N-9)."
+DESCRIPTION = "A checkpoint that is no longer served is abandoned only for a later one (N-9)."
 MODULE = "fusee.vr.checkpoint.fetch"
 FRAGMENT = "    return is_of_use and not"
 INSTEAD = "    return False and not"

@@ -1,4 +1,4 @@
-DESCRIPTION = "What a member of another epoch says counts in this one (M-5)."
+DESCRIPTION = "A message from a member of another epoch counts in this one (M-5)."
 MODULE = "fusee.vr.replica"
 FRAGMENT = "        if message.epoch != state.epoch and"
 INSTEAD = "        if isinstance(message, EpochBegun) and"

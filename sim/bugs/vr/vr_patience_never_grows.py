@@ -1,4 +1,4 @@
-DESCRIPTION = "Members wait equally long for every view, however many have failed to begin (V-5)."
+DESCRIPTION = "The view change timeout does not grow after views that failed to start (V-5)."
 MODULE = "fusee.vr.exit_view"
 FRAGMENT = " << failed)"
 INSTEAD = ")"

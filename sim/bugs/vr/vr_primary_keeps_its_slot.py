@@ -7,3 +7,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "a_replaced_primary_steps_back"
+FAILURE = "A primary removes itself, and the new members wait for its ack."

@@ -1,4 +1,4 @@
-DESCRIPTION = "Decided is only what the own disk of the primary holds, too (N-2)."
+DESCRIPTION = "A batch is committed only once the primary's own disk has it too (N-2)."
 MODULE = "fusee.vr.commit"
 FRAGMENT = "    decided = quorum_op(state.durable.values(), state.quorum)"
 INSTEAD = "    decided = min(quorum_op(state.durable.values(), state.quorum), state.durable_op)"

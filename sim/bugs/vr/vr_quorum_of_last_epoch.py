@@ -1,4 +1,4 @@
-DESCRIPTION = "A larger group decides by the quorum of the smaller one (M-4)."
+DESCRIPTION = "A group that has grown commits with its old, smaller quorum (M-4)."
 MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "    state.quorum = quorum_size(state.member_count)\n"
 INSTEAD = ""

@@ -1,4 +1,4 @@
-DESCRIPTION = "A batch is decided with one member too few (N-2)."
+DESCRIPTION = "A batch is committed with one member too few (N-2)."
 MODULE = "fusee.vr.commit"
 FRAGMENT = """\
     decided = quorum_op(state.durable.values(), state.quorum)

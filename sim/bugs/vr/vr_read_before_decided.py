@@ -1,4 +1,4 @@
-DESCRIPTION = "A read is answered though what it rests on is not decided yet (Q-1)."
+DESCRIPTION = "A read is answered before the batches that it depends on are committed (Q-1)."
 MODULE = "fusee.vr.reads"
 FRAGMENT = "        if read.asked_ns <= followed_ns and read.head_op <= state.commit_op:"
 INSTEAD = "        if read.asked_ns <= followed_ns:"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Any answer counts for the newest heartbeat (Q-2)."
+DESCRIPTION = "Any heartbeat reply counts for the newest heartbeat (Q-2)."
 MODULE = "fusee.vr.normal"
 FRAGMENT = (
     "    state.heard_ns[slot] = max(message.echo_ns, state.heard_ns.get(slot, state.view_since_ns))"

@@ -1,4 +1,6 @@
-DESCRIPTION = "A heartbeat for a read puts off the primary's own, and all that it does then (H-1)."
+DESCRIPTION = (
+    "A heartbeat for a read postpones the regular heartbeat and its periodic work (H-1, N-13)."
+)
 MODULE = "fusee.vr.commit"
 FRAGMENT = "    message = Commit(\n"
 INSTEAD = "    state.beat_ns = now_ns\n    message = Commit(\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A damaged batch that is decided is never asked for during a view change (H-7)."
+DESCRIPTION = "A damaged batch that is committed is never asked for during a view change (H-7)."
 MODULE = "fusee.vr.gaps"
 FRAGMENT = "    is_stalled = now_ns - state.view_since_ns > state.silence_ns\n"
 INSTEAD = "    is_stalled = False\n"

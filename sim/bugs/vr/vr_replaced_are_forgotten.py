@@ -1,4 +1,4 @@
-DESCRIPTION = "Nobody asks the replaced members for the end of their epoch (M-6)."
+DESCRIPTION = "The replaced members are not asked for the end of their epoch (M-6)."
 MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "    state.guests = before.without(state.table)\n"
 INSTEAD = ""

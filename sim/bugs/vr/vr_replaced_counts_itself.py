@@ -1,4 +1,4 @@
-DESCRIPTION = "A member that was replaced goes on counting its own vote (M-7)."
+DESCRIPTION = "A member that was replaced keeps counting its own vote (M-7)."
 MODULE = "fusee.vr.reconfig.epochs"
 FRAGMENT = "    state.slot = table.place_of(state.incarnation, state.slot)\n"
 INSTEAD = """\
@@ -7,3 +7,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "who_was_replaced_has_no_vote"
+FAILURE = "The removal of a member is committed with that member's own vote."

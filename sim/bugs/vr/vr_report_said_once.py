@@ -1,4 +1,4 @@
-DESCRIPTION = "A member reports its log for a view once (V-6)."
+DESCRIPTION = "A member reports its log for a view change only once (V-6)."
 MODULE = "fusee.vr.deadlines"
 FRAGMENT = """\
     report(state, now_ns, ready)

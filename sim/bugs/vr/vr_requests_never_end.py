@@ -1,4 +1,4 @@
-DESCRIPTION = "A member that would once have left a view would still do so hours later (V-1)."
+DESCRIPTION = "A request to leave a view never expires (V-1)."
 MODULE = "fusee.vr.exit_view"
 FRAGMENT = " and asked_ns >= now_ns - state.silence_ns\n"
 INSTEAD = "\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "No checkpoint is offered for a batch that has rotted before it (N-9)."
+DESCRIPTION = "No checkpoint is offered for a corrupt batch that precedes it (N-9)."
 MODULE = "fusee.vr.checkpoint.serve"
 FRAGMENT = "    if min(ops) <= state.checkpoints.own.op:\n"
 INSTEAD = "    if min(ops) <= state.checkpoints.floor_op:\n"

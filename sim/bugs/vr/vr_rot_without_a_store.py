@@ -1,4 +1,4 @@
-DESCRIPTION = "A store waits for ever for a batch that has rotted and is in no log any more (H-5)."
+DESCRIPTION = "A store waits forever for a corrupt batch that no log has any more (H-5)."
 MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = " or is_gone(state, known.fetch.checkpoint.op)\n"
 INSTEAD = "\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "Who hears that it has said more than it knows of goes on all the same (L-5)."
+DESCRIPTION = "A replica continues after learning that it has forgotten earlier promises (L-5)."
 MODULE = "fusee.vr.rollback_detection"
 FRAGMENT = "            _check_own_row(state, row)\n"
 INSTEAD = "            pass\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A member that woke late judges its primary by its own sleep (N-12)."
+DESCRIPTION = "A member counts its own pause as silence of its primary (N-12)."
 MODULE = "fusee.vr.deadlines"
 FRAGMENT = "state.heard_ns.get(state.primary, now_ns) + late_ns"
 INSTEAD = "state.heard_ns.get(state.primary, now_ns)"

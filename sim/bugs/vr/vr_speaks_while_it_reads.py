@@ -1,6 +1,7 @@
-DESCRIPTION = "A replica answers the others before it has come back (R-3)."
+DESCRIPTION = "A restarted replica answers the others before it has read its log (R-3)."
 MODULE = "fusee.vr.replica"
 FRAGMENT = "        if state.status in _DEAF:\n            return ready\n"
 INSTEAD = ""
 LEVEL = "protocol"
 SCENARIO = "who_comes_back_reads_first"
+FAILURE = "A member votes in a view change before it has read its log."

@@ -1,6 +1,4 @@
-DESCRIPTION = (
-    "A member that leads with a log that was staged goes on from the time of its older one."
-)
+DESCRIPTION = "A primary with a staged log continues from the time of its older log."
 MODULE = "fusee.vr.log_stage"
 FRAGMENT = "        state.head_ts_us = max(state.head_ts_us, batches[-1].ts_us)\n"
 INSTEAD = ""

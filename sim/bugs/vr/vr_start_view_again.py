@@ -1,4 +1,4 @@
-DESCRIPTION = "A StartView that comes again cuts what was acknowledged since (V-10)."
+DESCRIPTION = "A duplicate StartView truncates batches that were acknowledged since (V-10)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = """\
     if message.view != state.view or state.status is not ReplicaStatus.VIEW_CHANGE:
@@ -13,3 +13,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "a_view_starts_once"
+FAILURE = "A duplicate StartView truncates what was acknowledged since the first one."

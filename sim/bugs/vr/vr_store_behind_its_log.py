@@ -1,4 +1,4 @@
-DESCRIPTION = "A store takes the place of a ruined one though the log no longer follows it (C-17)."
+DESCRIPTION = "A store replaces a corrupt one although the log has been trimmed past it (C-17)."
 MODULE = "fusee.vr.checkpoint.install"
 FRAGMENT = "known.fetch.checkpoint.op < known.floor_op:"
 INSTEAD = "False:"

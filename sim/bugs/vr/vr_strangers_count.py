@@ -1,4 +1,4 @@
-DESCRIPTION = "Acks of a process count that has not heard yet what is known of it (RM-2)."
+DESCRIPTION = "A process's acks count before it has heard what the others remember of it (RM-2)."
 MODULE = "fusee.vr.rollback_detection"
 FRAGMENT = "    state.strangers.add(slot)\n"
 INSTEAD = ""

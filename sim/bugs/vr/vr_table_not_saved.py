@@ -1,4 +1,4 @@
-DESCRIPTION = "The table of members is not kept with the other promises (M-9)."
+DESCRIPTION = "The member table is not saved in the superblock (M-9)."
 MODULE = "fusee.vr.promises"
 FRAGMENT = "            state.table,\n"
 INSTEAD = "            type(state.table)(),\n"

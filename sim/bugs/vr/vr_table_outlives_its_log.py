@@ -1,4 +1,4 @@
-DESCRIPTION = "A log that begins at a checkpoint leaves the old one's table of members (C-11)."
+DESCRIPTION = "A log that restarts at a checkpoint keeps the old log's member table (C-11)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = "    epoch_end.rescan_tail(state)\n"
 INSTEAD = """\
@@ -7,3 +7,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "a_checkpoint_supersedes_a_table"
+FAILURE = "A checkpoint replaces an uncommitted member table, but that table stays in force."

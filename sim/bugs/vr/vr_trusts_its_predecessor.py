@@ -1,4 +1,4 @@
-DESCRIPTION = "A new primary takes the patience of the last one for known to all (N-13)."
+DESCRIPTION = "A new primary assumes that all members know its predecessor's longer timeout (N-13)."
 MODULE = "fusee.vr.log_install"
 FRAGMENT = "    state.barrier_op = state.head_op\n"
 INSTEAD = FRAGMENT + "    state.quorum_ns = 2 * state.silence_ns // 3\n"

@@ -1,4 +1,4 @@
-DESCRIPTION = "A second wish for members takes the place of the first (M-11)."
+DESCRIPTION = "A second membership request replaces the first (M-11)."
 MODULE = "fusee.vr.reconfig.learners"
 FRAGMENT = "        return state.wish.members == members and state.wish.format_level == level\n"
 INSTEAD = """\

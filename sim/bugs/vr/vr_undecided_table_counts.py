@@ -4,3 +4,6 @@ FRAGMENT = "    if ending is not None and state.commit_op >= ending.start.op:\n"
 INSTEAD = "    if ending is not None:\n"
 LEVEL = "protocol"
 SCENARIO = "only_decided_tables_count"
+FAILURE = (
+    "A member restarts, reads an uncommitted member table in which it is alone, and elects itself."
+)

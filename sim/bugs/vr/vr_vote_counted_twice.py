@@ -8,3 +8,4 @@ INSTEAD = """\
 """
 LEVEL = "protocol"
 SCENARIO = "votes_count_once"
+FAILURE = "The network duplicates one member's request to leave a view, and it counts twice."

@@ -1,4 +1,4 @@
-DESCRIPTION = "What members said for an earlier view counts for a later one (VOL-1)."
+DESCRIPTION = "Votes for an earlier view count for a later one (VOL-1)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = """\
     state.changes.clear()

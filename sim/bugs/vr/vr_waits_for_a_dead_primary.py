@@ -1,4 +1,4 @@
-DESCRIPTION = "Members wait for a view to begin for as long as it takes (V-5)."
+DESCRIPTION = "Members wait without limit for a view to start (V-5)."
 MODULE = "fusee.vr.deadlines"
 FRAGMENT = """\
     if now_ns - state.view_since_ns > view_wait_ns(state) and ask_to_leave(state, now_ns, ready):

@@ -1,4 +1,4 @@
-DESCRIPTION = "A primary orders on and on though nothing is decided (N-7)."
+DESCRIPTION = "A primary keeps ordering batches although none is committed (N-7)."
 MODULE = "fusee.vr.normal"
 FRAGMENT = """\
         and state.head_op - state.commit_op < state.limits.window_batches

@@ -1,4 +1,4 @@
-DESCRIPTION = "The group goes on waiting for members that nobody waits for any more (M-12)."
+DESCRIPTION = "A membership request stays in force after its operator has stopped waiting (M-12)."
 MODULE = "fusee.vr.reconfig.learners"
 FRAGMENT = (
     "    if state.wish is not None and state.wish.members == members and state.ending is None:\n"

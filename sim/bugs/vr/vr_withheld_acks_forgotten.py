@@ -1,4 +1,4 @@
-DESCRIPTION = "What a checkpoint makes whole is not counted again (C-5)."
+DESCRIPTION = "Batches that a checkpoint makes usable again are not acknowledged (C-5)."
 MODULE = "fusee.vr.checkpoint.dispatch"
 FRAGMENT = """\
     if quorum_checkpoints.cover(state):
@@ -7,3 +7,4 @@ FRAGMENT = """\
 INSTEAD = "    quorum_checkpoints.cover(state)\n"
 LEVEL = "protocol"
 SCENARIO = "withheld_acks_are_given"
+FAILURE = "A member withholds its acks while it installs a checkpoint, and never sends them."

@@ -1,4 +1,4 @@
-DESCRIPTION = "An operator's word counts for a batch of a view that began after it (V-14)."
+DESCRIPTION = "An operator's decision to drop a batch applies to a batch of a later view (V-14)."
 MODULE = "fusee.vr.view_change"
 FRAGMENT = """\
         state.newest_reported_log_view, state.given_up = message.log_view, None

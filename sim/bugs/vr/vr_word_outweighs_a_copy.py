@@ -1,4 +1,4 @@
-DESCRIPTION = "What an operator has given up is dropped though somebody has it (V-14)."
+DESCRIPTION = "A batch that an operator has given up is dropped although a member has it (V-14)."
 MODULE = "fusee.vr.log_selection"
 FRAGMENT = """\
             if not haves and (nacks >= quorum or given_up == UndecidedBatch(op, known)):

@@ -1,4 +1,4 @@
-"""After an orderly close the last batch has a witness: damaged, it is missed and not skipped."""
+"""After a clean close a seal proves the last batch, so damage to that batch is detected."""
 
 from __future__ import annotations
 

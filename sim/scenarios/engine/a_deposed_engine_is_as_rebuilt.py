@@ -1,4 +1,4 @@
-"""LD-2: an engine that has lost the lead, at whatever moment, is what the committed log says."""
+"""A primary that is deposed at any moment returns to the state of the committed log (LD-2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""After one write has failed nothing is acknowledged any more, whatever the disk says later."""
+"""After a failed write nothing more is acknowledged, even if the disk recovers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A learner for a smaller slot than its primary's calls and is called; one connection stays."""
+"""When a learner and its primary connect to each other at once, one connection stays."""
 
 from __future__ import annotations
 

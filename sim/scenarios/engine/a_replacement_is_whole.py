@@ -1,4 +1,4 @@
-"""A run and the one that replaces it share a batch, however long: no crash comes between them."""
+"""A run's end and its replacement's start share one batch, so no crash separates them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-4, C-6, C-13: who was away until all logs had let go of what it lacks takes a checkpoint."""
+"""A replica that is behind every trimmed log installs a checkpoint (C-4, C-6, C-13)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-2: a member's store does not know what its own log cannot say after a crash."""
+"""A replica's store never gets ahead of its own durable log (C-2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A timer has fired, and its run leaves memory unseen: it fires once, or not at all."""
+"""A timer that fired just before its run was evicted does not fire again."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Q-1: an engine that has lost the lead and does not know it yet tells nobody what is."""
+"""A deposed primary that does not know it yet answers no reads (Q-1)."""
 
 from __future__ import annotations
 

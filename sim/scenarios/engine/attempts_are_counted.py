@@ -1,4 +1,4 @@
-"""A crash behind a failed attempt resets neither the count nor what was durable of it."""
+"""A crash after a failed attempt does not reset the attempt count."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run that was at work when its process died goes on with the next one, though nobody asks."""
+"""A run that was active at a crash resumes in the next process without a request."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""CA-1: a call whose primary is lost, whenever that is, is carried out once by the next one."""
+"""A call whose primary fails at any moment is applied once by the next primary (CA-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""DR-1: the application blocks its loop while the last results are written; they are sealed."""
+"""A close seals the last results even if the application blocks its loop meanwhile (DR-1)."""
 
 from __future__ import annotations
 

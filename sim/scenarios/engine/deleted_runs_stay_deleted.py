@@ -1,4 +1,4 @@
-"""A run that was deleted is gone at once and for good, and the next one of its ID knows nothing."""
+"""A deleted run is gone at once and for good, and the next run of its ID starts fresh."""
 
 from __future__ import annotations
 

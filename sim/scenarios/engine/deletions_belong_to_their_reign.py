@@ -1,4 +1,4 @@
-"""RS-15: a deletion that no quorum has decided leaves the run as it was."""
+"""A deletion that is not committed leaves the run unchanged (RS-15)."""
 
 from __future__ import annotations
 

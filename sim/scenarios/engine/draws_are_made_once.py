@@ -1,4 +1,4 @@
-"""What a run has drawn by chance is the same after a crash."""
+"""A run's random values are the same after a crash."""
 
 from __future__ import annotations
 

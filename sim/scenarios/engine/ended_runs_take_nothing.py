@@ -1,4 +1,4 @@
-"""Between the end of a run and the disk's word of it, a signal is refused and not recorded."""
+"""A run whose end is not yet durable rejects signals and does not record them."""
 
 from __future__ import annotations
 

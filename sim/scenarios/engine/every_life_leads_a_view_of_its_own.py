@@ -1,4 +1,4 @@
-"""No two lives write in one view, or a batch that was forgotten could be taken for a new one."""
+"""No two processes write in one view, so a forgotten batch cannot pass for a new one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""LD-6: a function that ends on a deposed primary gives its step the outcome, wherever that is."""
+"""A step that finishes on a deposed primary keeps its outcome (LD-6)."""
 
 from __future__ import annotations
 

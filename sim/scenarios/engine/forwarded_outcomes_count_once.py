@@ -1,4 +1,4 @@
-"""LD-7: a primary accepts a forwarded outcome only for the current attempt of a pending step."""
+"""A primary accepts a forwarded outcome only for the current attempt of a pending step (LD-7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""HO-2: a planned handover lets functions end, and none runs again whose result was there."""
+"""A planned handover lets running steps finish, and reruns none that had a result (HO-2)."""
 
 from __future__ import annotations
 

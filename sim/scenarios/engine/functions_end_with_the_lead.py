@@ -1,4 +1,4 @@
-"""LD-3: functions of a deposed primary are asked to stop, and what they bring then is dropped."""
+"""A deposed primary asks its steps to stop, and drops what they return after that (LD-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""E-2: no step function starts without proof of a quorum; it starts when there is one again."""
+"""No step function starts without proof of a quorum; it starts when there is one again (E-2)."""
 
 from __future__ import annotations
 

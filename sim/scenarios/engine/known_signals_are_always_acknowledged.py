@@ -1,4 +1,4 @@
-"""A signal whose answer was lost is sent again after its run has ended, and is acknowledged."""
+"""A signal that is retried after its run has ended is still acknowledged."""
 
 from __future__ import annotations
 

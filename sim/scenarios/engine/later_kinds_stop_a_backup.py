@@ -1,4 +1,4 @@
-"""K-4: a backup that cannot read what a later release has written stops, and applies none of it.
+"""A backup that cannot read what a later release has written stops, and applies none of it (K-4).
 
 Once it is a kind of record, and once a mark of a group.
 """

@@ -1,4 +1,4 @@
-"""A run that leaves memory compensates nothing: its handlers for errors do not run."""
+"""Evicting a run does not run its exception handlers."""
 
 from __future__ import annotations
 

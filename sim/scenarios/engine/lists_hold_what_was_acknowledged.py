@@ -1,4 +1,4 @@
-"""What was acknowledged is in the next list, and a run is found by what its code said."""
+"""A list shows everything acknowledged before it, with the current search attributes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-15: old runs have the log marked again and again. Who was away for a moment needs no store."""
+"""Frequent retention marks do not force a briefly absent replica to fetch a checkpoint (C-15)."""
 
 from __future__ import annotations
 

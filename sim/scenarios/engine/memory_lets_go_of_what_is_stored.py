@@ -1,4 +1,4 @@
-"""A run leaves memory only when the store has all of it: whoever asks next finds it as it was."""
+"""A run leaves memory only when the store has all its records."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A message too long to share a batch is in the log with its sender's record, or not at all."""
+"""A large message is in the log together with its sender's record, or not at all."""
 
 from __future__ import annotations
 

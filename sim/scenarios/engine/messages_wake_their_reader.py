@@ -1,4 +1,4 @@
-"""A run that waits for a message of another run goes on when it comes, in the same process."""
+"""A message from another run wakes the waiting run without a restart."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""LD-4: a new primary takes new work at once; its old runs come back a few at a time."""
+"""A new primary takes new work at once; its old runs come back a few at a time (LD-4)."""
 
 from __future__ import annotations
 

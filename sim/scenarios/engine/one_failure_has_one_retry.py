@@ -1,4 +1,4 @@
-"""J-10: an attempt fails while its run is replayed, and the next one is made once."""
+"""An attempt fails while its run is replayed, and the next one is made once (J-10)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Two results that come in one batch are handed over in two turns, live as on replay."""
+"""Two results in one batch are delivered in two turns, both live and in a replay."""
 
 from __future__ import annotations
 

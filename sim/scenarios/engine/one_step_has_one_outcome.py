@@ -1,4 +1,4 @@
-"""A step that was given up ends all the same, unseen: its run records no second outcome."""
+"""A cancelled step that finishes anyway does not get a second outcome."""
 
 from __future__ import annotations
 

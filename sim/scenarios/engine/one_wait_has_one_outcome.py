@@ -1,4 +1,4 @@
-"""A wait times out in the very moment in which its signal comes: one of them counts."""
+"""If a wait times out just as its signal arrives, only one of the two counts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The later step ends first; a replay hands both over in the order in which the code saw them."""
+"""A replay delivers outcomes in the order in which the code first saw them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""On a disk that is slow to write, nothing leaves before it is durable: not one kind of output."""
+"""On a slow disk, no kind of output leaves before its records are durable."""
 
 from __future__ import annotations
 

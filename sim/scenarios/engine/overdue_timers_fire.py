@@ -1,4 +1,4 @@
-"""A timer that became due while no process lived fires in the next one."""
+"""A timer that became due while no process was running fires in the next process."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""LD-5: what fell due while nobody led fires in order, however long each run takes to return."""
+"""Timers that became due without a primary fire in order, however slowly their runs load (LD-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run that sleeps for long is in no memory, and goes on when it is due, also in another life."""
+"""A parked run wakes when it is due, even in a later process."""
 
 from __future__ import annotations
 

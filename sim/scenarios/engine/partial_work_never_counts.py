@@ -1,4 +1,7 @@
-"""LD-6: a deposed primary sends no value that may be partial or that rests on undecided records."""
+"""A deposed primary forwards no value that may be partial or rests on uncommitted records.
+
+See LD-6.
+"""
 
 from __future__ import annotations
 

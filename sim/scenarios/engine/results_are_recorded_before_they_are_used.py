@@ -1,4 +1,4 @@
-"""What a call was made from is in the log with that call: a crash finds both or neither."""
+"""A result is recorded together with the call that uses it: a crash keeps both or neither."""
 
 from __future__ import annotations
 

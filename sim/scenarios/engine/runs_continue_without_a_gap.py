@@ -1,4 +1,4 @@
-"""CN-1 to CN-4: runs that continue one another lose nothing between them, and are one to others."""
+"""Continue-as-new loses nothing between runs, and callers see one run (CN-1 to CN-4)."""
 
 from __future__ import annotations
 

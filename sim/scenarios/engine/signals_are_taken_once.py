@@ -1,4 +1,4 @@
-"""A signal that was read before a crash and is sent again by a careful client counts once."""
+"""A signal that was read before a crash and is then retried counts once."""
 
 from __future__ import annotations
 

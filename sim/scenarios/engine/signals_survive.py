@@ -1,4 +1,4 @@
-"""A signal that nobody has read is there after a crash, and the oldest one is read first."""
+"""Unread signals survive a crash, and the oldest is read first."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The code sees what a replay will see: the value that the recorded bytes stand for."""
+"""The code gets the decoded recorded value, which is what a replay will see."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""E-4: a batch is decided whose records fit no run: whoever reads it stops, and guesses nothing."""
+"""A backup stops at a committed batch whose records fit no run (E-4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run that could have left memory a moment ago stays there once it has something to do."""
+"""A run that was chosen for eviction stays in memory if it has become busy."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-2, S-11: a log has lost its last batch, and its checkpoint holds it. The log goes on."""
+"""A log that has lost its last batch continues if its checkpoint holds that batch (C-2, S-11)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-6: a member had batches that were never decided. Behind a checkpoint they do not come back."""
+"""A replica's uncommitted batches do not come back after it installs a checkpoint (C-6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-3: power is lost in each of the calls that install a checkpoint: the old state, or the new."""
+"""A power cut at any call of a checkpoint install leaves the old state or the new (C-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A seal is damaged and the next batch lies whole behind it: that batch is not dropped."""
+"""An intact batch after a damaged seal is not dropped."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Another block of the log has landed on the last batch: that is damage, and no older content."""
+"""A misdirected block on top of the last batch counts as damage, not as older content."""
 
 from __future__ import annotations
 

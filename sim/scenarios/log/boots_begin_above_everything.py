@@ -1,4 +1,4 @@
-"""A boot numbers its frames above all that were ever written, also those that left no trace."""
+"""A boot numbers its frames above all earlier ones, even those that left no trace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""I-3: a log that is in force after a crash is reported under its own view."""
+"""A log that is in force after a crash is reported under its own view (I-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""I-1: what is laid beside a log is not the log until its bracket is closed."""
+"""A replacement log is not in force until its bracket is closed (I-1)."""
 
 from __future__ import annotations
 

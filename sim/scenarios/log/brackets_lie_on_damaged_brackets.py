@@ -1,4 +1,4 @@
-"""S-19: a bracket whose beginning is lost is put on the right log, though that is damaged."""
+"""A bracket whose start is lost is applied to the right log, even if that is damaged (S-19)."""
 
 from __future__ import annotations
 

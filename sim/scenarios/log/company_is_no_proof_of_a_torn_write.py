@@ -1,4 +1,4 @@
-"""Two batches were in flight together, the first is garbage now: it may have been acknowledged."""
+"""If the first of two concurrent writes is corrupt, it may still have been acknowledged."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A disk only says that it has written a copy of the superblock: it is written once more."""
+"""A superblock copy whose write the disk lost is written again."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""S-15: behind the copy of a repaired batch it can still be told which batch was the last."""
+"""After a repaired batch is appended, the log's last batch can still be identified (S-15)."""
 
 from __future__ import annotations
 

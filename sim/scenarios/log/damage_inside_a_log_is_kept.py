@@ -1,4 +1,4 @@
-"""S-14: a batch that cannot be read keeps its place, and so does all behind it."""
+"""An unreadable batch keeps its place in the log, and so do all later batches (S-14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""S-15: a crash in the write behind a damaged batch does not turn it into one never written."""
+"""A crash in the write after a damaged batch does not make that batch look unwritten (S-15)."""
 
 from __future__ import annotations
 

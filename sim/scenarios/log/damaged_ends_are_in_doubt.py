@@ -1,4 +1,4 @@
-"""The last batch was acknowledged and is garbage now: the log may end, and never silently."""
+"""If the last acknowledged batch is corrupt, the log may end before it, but never silently."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""S-20: a member whose last three batches are garbage denies none of them, in no later life."""
+"""A replica whose last three batches are corrupt denies none of them, even after restarts.
+
+See S-20.
+"""
 
 from __future__ import annotations
 

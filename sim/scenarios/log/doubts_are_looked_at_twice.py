@@ -1,4 +1,4 @@
-"""An end in doubt is read again before it is overwritten: its place, and what may be a witness."""
+"""An end in doubt, and any frame that could prove it, is read again before it is overwritten."""
 
 from __future__ import annotations
 

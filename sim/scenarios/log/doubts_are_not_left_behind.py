@@ -1,4 +1,4 @@
-"""S-13: what an end in doubt left in a segment that was left then may read well again."""
+"""An end in doubt stays dropped if it becomes readable after the log left its segment (S-13)."""
 
 from __future__ import annotations
 

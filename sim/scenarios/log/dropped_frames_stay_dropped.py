@@ -1,4 +1,4 @@
-"""A frame that one boot did not see, and that reads well later, is not taken up again."""
+"""A frame that one boot could not read stays dropped if it becomes readable later."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""L-1: a member starts on an empty volume: it says so, and formats nothing."""
+"""A replica that starts on an empty volume reports this and formats nothing (L-1)."""
 
 from __future__ import annotations
 

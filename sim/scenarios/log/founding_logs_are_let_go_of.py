@@ -1,4 +1,4 @@
-"""C-4, L-3: a group was founded on the log of a lone engine, and begins it at one of its seals."""
+"""A group that was founded on a standalone log can trim it at one of its seals (C-4, L-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""I-3, S-16: a promise that was asked for before a bracket ended does not part it from its view."""
+"""A superblock write requested during a bracket does not restore the old log view (I-3, S-16)."""
 
 from __future__ import annotations
 

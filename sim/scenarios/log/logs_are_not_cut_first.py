@@ -1,4 +1,4 @@
-"""I-1: power is lost at any call of a log's replacement: the old log is there, or the new one."""
+"""Power is lost at any call of a log's replacement: the old log is there, or the new one (I-1)."""
 
 from __future__ import annotations
 

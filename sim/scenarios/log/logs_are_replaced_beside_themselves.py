@@ -1,4 +1,4 @@
-"""I-1: what a new log will replace stays whole until the last frame of the new one is there."""
+"""The old log stays intact until the last frame of its replacement is written (I-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""S-15, C-4: a segment begins with a copy, and the batch before it rots. No log begins there."""
+"""A log is not trimmed to a segment that starts with a copy and follows a corrupt batch.
+
+See S-15, C-4.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""I-1, C-9: a segment begins in a log that was replaced. The log does not begin there."""
+"""A log is not trimmed to a segment that starts inside a replaced part (I-1, C-9)."""
 
 from __future__ import annotations
 

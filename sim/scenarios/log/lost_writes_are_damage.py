@@ -1,4 +1,4 @@
-"""S-9: where a later frame proves that a batch was durable, an old unit is no torn end."""
+"""A stale unit is not a torn end if a later frame proves that its batch was durable (S-9)."""
 
 from __future__ import annotations
 

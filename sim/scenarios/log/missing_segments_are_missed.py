@@ -1,4 +1,4 @@
-"""The newest segment's file is gone: what it held cannot be told, and nothing is opened."""
+"""A log whose newest segment file is missing refuses to open."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A directory that was only made holds nothing, and nothing is in doubt."""
+"""A new directory holds no batches, and nothing is in doubt."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an end in doubt left behind, and reads well again, is no reason to refuse a later log."""
+"""A dropped batch that becomes readable again does not make a later opening refuse."""
 
 from __future__ import annotations
 

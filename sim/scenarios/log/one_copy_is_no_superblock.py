@@ -1,4 +1,4 @@
-"""Three copies of the superblock are gone: the one that is left is not believed."""
+"""A single remaining copy of the superblock is not trusted."""
 
 from __future__ import annotations
 

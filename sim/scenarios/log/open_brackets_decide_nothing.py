@@ -1,4 +1,4 @@
-"""S-17: what a bracket says of decided batches is not true of the log that it has not replaced."""
+"""The commit position in an unclosed bracket does not apply to the old log (S-17)."""
 
 from __future__ import annotations
 

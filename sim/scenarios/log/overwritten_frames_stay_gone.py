@@ -1,4 +1,4 @@
-"""S-18: the disk shows a frame that was given up, whole, where two acknowledged ones begin."""
+"""A dropped frame that reappears in place of two acknowledged ones is detected (S-18)."""
 
 from __future__ import annotations
 

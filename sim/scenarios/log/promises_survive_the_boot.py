@@ -1,4 +1,4 @@
-"""What a boot has saved in the superblock is what the next one finds, also if no frame tells."""
+"""The next boot finds what a boot saved in the superblock, even if no frame confirms it."""
 
 from __future__ import annotations
 

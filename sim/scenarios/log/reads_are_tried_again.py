@@ -1,4 +1,4 @@
-"""A block of an open log is read wrongly once, or not at all: that is no loss."""
+"""One wrong or failed read of an open log does not count as data loss."""
 
 from __future__ import annotations
 

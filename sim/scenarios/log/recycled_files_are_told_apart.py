@@ -1,4 +1,4 @@
-"""A segment that was another one before: its old frames are no damage and no data."""
+"""The old frames in a recycled segment count neither as damage nor as data."""
 
 from __future__ import annotations
 

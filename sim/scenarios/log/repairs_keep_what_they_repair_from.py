@@ -1,4 +1,4 @@
-"""Two copies of the superblock are new: power is lost in their repair, and both are there still."""
+"""A power cut during a superblock repair keeps the two good copies."""
 
 from __future__ import annotations
 

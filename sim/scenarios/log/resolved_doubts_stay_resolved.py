@@ -1,4 +1,4 @@
-"""V-11: a doubt that a later view has resolved does not come back with the next opening."""
+"""A doubt that a later view has resolved does not come back with the next opening (V-11)."""
 
 from __future__ import annotations
 

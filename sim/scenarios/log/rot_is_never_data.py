@@ -1,4 +1,4 @@
-"""One bit of a batch's content has rotted: it is not handed out."""
+"""A batch with a flipped bit is never returned."""
 
 from __future__ import annotations
 

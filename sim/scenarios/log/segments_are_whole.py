@@ -1,4 +1,4 @@
-"""A segment's file was cut short behind its first batch: in what is gone no witness is left."""
+"""A truncated segment is detected, although no later frame is left to prove the loss."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A spare was made ready by a boot that the superblock no longer knows: nothing is opened."""
+"""A log refuses to open if a spare is from a boot that the superblock does not know."""
 
 from __future__ import annotations
 

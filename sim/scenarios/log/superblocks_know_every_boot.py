@@ -1,4 +1,4 @@
-"""A superblock that went back by one boot does not know who wrote the last batch: it is refused."""
+"""A superblock that went back by one boot is refused."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A superblock that went back by one view does not know that of a torn frame: it is refused."""
+"""A superblock that went back by one view is refused, even if only a torn frame shows it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One copy of the superblock was never written, and three say more: those three count."""
+"""If one superblock copy missed an update, the three newer copies count."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""I-8: what is written behind a torn batch continues the last one that was accepted."""
+"""The frame after a torn batch links to the last accepted frame (I-8)."""
 
 from __future__ import annotations
 

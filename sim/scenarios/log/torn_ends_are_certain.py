@@ -1,4 +1,4 @@
-"""A write that power cut off ends the log, and nothing is in doubt, whatever part of it landed."""
+"""A torn write ends the log without doubt, whichever part of it landed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""S-9: where power cut off a write of several batches, the first that did not land is the end."""
+"""A torn write of several batches ends the log at the first one that did not land (S-9)."""
 
 from __future__ import annotations
 

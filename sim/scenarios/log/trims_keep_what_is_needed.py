@@ -1,4 +1,4 @@
-"""A trim lets go of what lies before a batch, and not of the batch."""
+"""A trim removes only what precedes the first needed batch."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A crash came between making a segment and noting it: the next boot does, and misses its file."""
+"""A segment that a crash left out of the superblock is added, so its loss is detected."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""S-9: a segment's file is used again, damage included. A log that ends right there is in doubt."""
+"""A log that ends at old damage in a recycled segment is in doubt (S-9)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The superblock says how far the log was durable when its view began: no log ends before that."""
+"""A log never ends before the position that the superblock recorded at the view's start."""
 
 from __future__ import annotations
 

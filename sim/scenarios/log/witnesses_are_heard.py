@@ -1,4 +1,4 @@
-"""A later frame proves that a batch was durable: without the batch nothing is opened."""
+"""A log refuses to open without a batch that a later frame proves durable."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Of two writes in flight the second ends first: nothing is durable before the first has."""
+"""If the second of two writes completes first, nothing is durable until the first does."""
 
 from __future__ import annotations
 

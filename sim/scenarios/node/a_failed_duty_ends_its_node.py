@@ -1,4 +1,4 @@
-"""GN-5: a node whose disk has failed stops, and says nothing more."""
+"""A node whose disk has failed stops, and sends nothing more (GN-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""N-16, SD-4: a handover that waits for a commit begins with that commit, not with a later tick."""
+"""A handover that waits for a commit begins with that commit, not with a later tick.
+
+See N-16, SD-4.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""GN-4: the last write before a view begins takes so long that another member leads meanwhile."""
+"""A primary does not act if it was replaced during the last write before its view (GN-4)."""
 
 from __future__ import annotations
 

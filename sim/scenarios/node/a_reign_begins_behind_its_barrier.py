@@ -1,4 +1,4 @@
-"""GN-1: an engine leads only once everything that it inherited is committed."""
+"""An engine becomes primary only once its inherited batches are committed (GN-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-1: the node ships a batch to the others before its own write begins."""
+"""The node ships a batch to the others before its own write begins (N-1)."""
 
 from __future__ import annotations
 

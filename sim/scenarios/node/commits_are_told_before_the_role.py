@@ -1,4 +1,4 @@
-"""GN-3: an engine that did not listen while it lost the lead hears first what was committed."""
+"""A slow engine learns of its last commits before it learns that it was deposed (GN-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""GN-2: what waited when a reign ended is not ordered in a later one."""
+"""Record groups that were queued when a reign ended are not ordered in a later one (GN-2)."""
 
 from __future__ import annotations
 

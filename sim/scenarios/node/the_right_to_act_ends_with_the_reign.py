@@ -1,4 +1,4 @@
-"""GN-4: who hands the lead over has no right to act from that moment on."""
+"""A primary loses its right to act at the moment of a handover (GN-4)."""
 
 from __future__ import annotations
 

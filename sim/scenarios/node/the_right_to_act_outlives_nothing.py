@@ -1,4 +1,4 @@
-"""GN-4: who comes back from a sleep, a handover or a restart does not act on what it had before."""
+"""The right to act does not survive a suspension, a handover or a restart (GN-4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""GN-2: how far an earlier reign was committed says nothing of this one's tickets."""
+"""An earlier reign's commit position does not commit this reign's tickets (GN-2)."""
 
 from __future__ import annotations
 

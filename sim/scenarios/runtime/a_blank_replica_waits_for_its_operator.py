@@ -1,4 +1,4 @@
-"""L-1, M-10: a replica whose disk is lost counts for nothing until an operator has it replaced."""
+"""A replica whose disk is lost counts for nothing until an operator has it replaced (L-1, M-10)."""
 
 from __future__ import annotations
 

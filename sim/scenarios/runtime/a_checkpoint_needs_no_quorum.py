@@ -1,4 +1,4 @@
-"""C-14: one of two replicas that are up is behind all logs, so no mark is decided for it."""
+"""A lagging replica gets a checkpoint even though no mark can be committed without it (C-14)."""
 
 from __future__ import annotations
 

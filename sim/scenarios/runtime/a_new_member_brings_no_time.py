@@ -1,4 +1,4 @@
-"""TM-2: a clock that was wrong when a replica was replaced does not count when that one leads."""
+"""A clock that was wrong during a replacement does not affect group time later (TM-2)."""
 
 from __future__ import annotations
 

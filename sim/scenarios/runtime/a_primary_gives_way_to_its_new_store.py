@@ -1,4 +1,4 @@
-"""RS-20: a primary that took the store of another replica lets that lead, and goes on with it."""
+"""A primary that installs another replica's store steps down, and then uses that store (RS-20)."""
 
 from __future__ import annotations
 

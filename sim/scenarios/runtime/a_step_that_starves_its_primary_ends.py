@@ -1,4 +1,4 @@
-"""LD-6: without back-off, a step that deposes every primary that calls it still ends its run."""
+"""Without back-off, a step that deposes every primary that calls it still ends its run (LD-6)."""
 
 from __future__ import annotations
 

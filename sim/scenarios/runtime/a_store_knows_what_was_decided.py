@@ -1,4 +1,4 @@
-"""C-14: who is to give a checkpoint has restarted, and its log alone calls less decided."""
+"""A restarted replica serves a checkpoint that is ahead of its log's commit position (C-14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""RS-5, C-13: what a superblock names was flushed before, be it made here or taken from others."""
+"""A store is flushed before the superblock names it, whether it was made or received.
+
+See RS-5, C-13.
+"""
 
 from __future__ import annotations
 

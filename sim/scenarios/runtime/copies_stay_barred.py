@@ -1,4 +1,4 @@
-"""L-5: a replica on an earlier copy of its disk ends, opens no more, and is replaced."""
+"""A replica on a restored disk stops, does not open again, and is replaced (L-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""L-1: a machine that is started on the directory of another member does not become that one."""
+"""A machine that is started on the directory of another member does not become that one (L-1)."""
 
 from __future__ import annotations
 

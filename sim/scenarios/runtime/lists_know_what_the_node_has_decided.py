@@ -1,4 +1,4 @@
-"""FR-2: a list is asked for when a batch is on its way, of which the engine hears only later.
+"""A list includes a batch that the node has committed and the engine has not yet seen (FR-2).
 
 Seed 750000962 of the cluster level: a run was listed as running whose end was decided.
 """

@@ -1,4 +1,4 @@
-"""RS-9: at a mark of the log all replicas delete the runs whose time is over, and no other."""
+"""At a retention mark all replicas delete the expired runs, and no others (RS-9)."""
 
 from __future__ import annotations
 

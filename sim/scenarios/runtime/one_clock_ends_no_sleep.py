@@ -1,4 +1,4 @@
-"""TM-2: a sleep lasts as long as the clocks of others say, not as that of its primary does."""
+"""A wrong clock on the primary does not end a sleep early (TM-2)."""
 
 from __future__ import annotations
 

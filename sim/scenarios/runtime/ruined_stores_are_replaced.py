@@ -1,4 +1,6 @@
-"""C-17: a replica whose store is gone or damaged takes another one, where its log is too short.
+"""A replica fetches another's store if its own is lost and its log is too short to rebuild it.
+
+See C-17.
 
 So it does when a row is damaged that nobody asks for (RS-22).
 """

@@ -1,4 +1,7 @@
-"""ST-10: of forty sync steps that starve the node only a few run at a time, and all of them end."""
+"""Of forty sync steps that starve the node only a few run at a time, and all of them end.
+
+See ST-10.
+"""
 
 from __future__ import annotations
 

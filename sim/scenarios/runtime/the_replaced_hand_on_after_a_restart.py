@@ -1,4 +1,4 @@
-"""M-6: only who was replaced has the end of its epoch, and restarts do not shut that away."""
+"""A replaced member that alone has the end of its epoch serves it even after restarts (M-6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""CA-11: somebody waits for a result at a replica that is replaced, and goes on running."""
+"""A caller that waits at a replaced replica does not wait forever (CA-11)."""
 
 from __future__ import annotations
 

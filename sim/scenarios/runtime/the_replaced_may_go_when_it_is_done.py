@@ -1,4 +1,4 @@
-"""M-6: once `fusee cluster replace` says that it is done, the group needs the old one no more."""
+"""Once `fusee cluster replace` is done, the group no longer needs the old member (M-6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""T-5, J13: a run does not see its time go back when a replica leads whose clock is behind."""
+"""A run's time does not go back when the new primary's clock is behind (T-5, J13)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""PL-4, CA-1: who waits on one replica for a run on another is told although their line breaks."""
+"""A caller on a backup gets its result although the connection to the primary breaks.
+
+See PL-4, CA-1.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""GN-10: a primary without room lets another one lead; where nobody has room the lead stays."""
+"""A primary with a full disk hands over, unless all disks are full (GN-10)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""GN-10: a primary that waits for the store of another replica orders nothing. Others can lead."""
+"""A primary that waits for another replica's store orders nothing and hands over (GN-10)."""
 
 from __future__ import annotations
 

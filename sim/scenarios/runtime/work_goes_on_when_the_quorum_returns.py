@@ -1,4 +1,4 @@
-"""E-2, SD-1: what waited while a primary had no quorum starts when it has one again."""
+"""Work that waited while a primary had no quorum starts when the quorum is back (E-2, SD-1)."""
 
 from __future__ import annotations
 

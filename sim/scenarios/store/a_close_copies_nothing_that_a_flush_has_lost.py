@@ -1,4 +1,4 @@
-"""RS-29: a flush fails, and the cache forgets the transactions before it. The savepoint stays."""
+"""The savepoint survives a failed flush after which the cache drops transactions (RS-29)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A transaction that a full disk has ended is repeated, from where the one before it was."""
+"""A transaction that failed on a full disk is repeated from the previous commit."""
 
 from __future__ import annotations
 

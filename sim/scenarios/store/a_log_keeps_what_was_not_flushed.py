@@ -1,4 +1,4 @@
-"""RS-5: what the store has only in the memory of its machine stays in the log."""
+"""The log keeps the batches that the store has only in the page cache (RS-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The disk fails while a new store is given its WAL: that is an error, and no other journal."""
+"""A disk error while enabling the WAL is an error, not a switch to another journal mode."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What found no room in memory is read from the log, but no more than the engine has taken in."""
+"""A store that catches up from the log reads no further than the engine has."""
 
 from __future__ import annotations
 

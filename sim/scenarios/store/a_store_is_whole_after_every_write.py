@@ -1,4 +1,4 @@
-"""RS-3, RS-5: power is cut at each write of a transaction, a savepoint, an export and a close."""
+"""Power is cut at each write of a transaction, a savepoint, an export and a close (RS-3, RS-5)."""
 
 from __future__ import annotations
 

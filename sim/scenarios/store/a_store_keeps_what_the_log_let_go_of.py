@@ -1,4 +1,4 @@
-"""The log lets go of a batch only when a power cut cannot take it from the store any more."""
+"""The log trims a batch only when the store would keep it through a power cut."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-13, RS-28: power is cut at each write of staging, building and exchanging a store."""
+"""Power is cut at each write of staging, building and exchanging a store (C-13, RS-28)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""RS-14: a run is deleted by a mark, by somebody, and once more, in whatever transactions."""
+"""A run may be deleted by a mark, by a caller and again, in any transactions (RS-14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""RS-29: a flush fails, and the cache shows the next process what is on no disk."""
+"""After a failed flush, the next process does not build on data that only the cache has (RS-29)."""
 
 from __future__ import annotations
 

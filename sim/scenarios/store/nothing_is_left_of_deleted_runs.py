@@ -1,4 +1,4 @@
-"""A run whose time is over goes whole, at a mark, not before. Its ordinal does not come again."""
+"""An expired run is deleted entirely, at a mark, and its ordinal is never reused."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""RS-30: a flush fails, and the cache shows the frames that the WAL had before it began anew."""
+"""Nothing is read after a failed flush, when the cache may show old WAL frames (RS-30)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run that waits costs no memory: the store alone knows when it is due, or that it is awake."""
+"""The store alone knows when a parked run is due, or that it has been woken."""
 
 from __future__ import annotations
 

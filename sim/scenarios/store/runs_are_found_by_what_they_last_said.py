@@ -1,4 +1,4 @@
-"""A run that changes what it can be found by is found by that alone, whatever crashes."""
+"""A run is found only by its latest search attributes, even after crashes."""
 
 from __future__ import annotations
 

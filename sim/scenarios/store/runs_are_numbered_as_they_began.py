@@ -1,4 +1,4 @@
-"""Numbers are given by time of start, not by where in the batch a run stands."""
+"""Runs are numbered by start time, not by their position in a batch."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run that continued as a new one is kept, however old, until that has its unread signals."""
+"""A continued run is kept past its retention until its successor has its unread signals."""
 
 from __future__ import annotations
 

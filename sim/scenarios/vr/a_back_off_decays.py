@@ -1,4 +1,4 @@
-"""N-14: without further pauses the group returns to its configured timeout."""
+"""Without further pauses the group returns to its configured timeout (N-14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-15: a backup that restarts during a back-off has forgotten it, and may help elect early."""
+"""A backup that restarts during a back-off has forgotten it, and may help elect early (N-15)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""SD-2, N-14: a quorum that returns does not wait out the back-off for an abdicated primary."""
+"""A quorum that returns does not wait out the back-off for an abdicated primary (SD-2, N-14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-11, N-14: a killed primary is replaced as quickly during a back-off as without one."""
+"""A killed primary is replaced as quickly during a back-off as without one (N-11, N-14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-11: members whose connection to the primary breaks move on at once, not after a silence."""
+"""Members whose connection to the primary breaks move on without waiting for a timeout (N-11)."""
 
 from __future__ import annotations
 

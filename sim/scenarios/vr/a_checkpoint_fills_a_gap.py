@@ -1,4 +1,4 @@
-"""H-9: the others have let go of the batches in a gap, and their checkpoint lies inside it."""
+"""A checkpoint inside a gap replaces the gap's batches that the others have trimmed (H-9)."""
 
 from __future__ import annotations
 

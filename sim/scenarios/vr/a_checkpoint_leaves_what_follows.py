@@ -1,4 +1,7 @@
-"""C-6, C-8: a member acknowledged batches behind a checkpoint. It takes that, and keeps them."""
+"""A member that installs a checkpoint keeps the batches that it acknowledged after it.
+
+See C-6, C-8.
+"""
 
 from __future__ import annotations
 

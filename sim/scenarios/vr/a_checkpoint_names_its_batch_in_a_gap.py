@@ -1,4 +1,4 @@
-"""H-9: a member asks only for batches that are gone, and the checkpoint lies in a later gap."""
+"""A member asks only for batches that are gone, and the checkpoint lies in a later gap (H-9)."""
 
 from __future__ import annotations
 

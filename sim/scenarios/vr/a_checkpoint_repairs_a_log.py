@@ -1,4 +1,4 @@
-"""H-1, C-4: the batch that a member cannot read is in no other log, but in the others' stores."""
+"""A checkpoint replaces an unreadable batch that no other log has (H-1, C-4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-9: what a member misses has rotted at the others, whose stores have it: nobody mends that."""
+"""A lagging member gets a checkpoint if the batches it needs are corrupt on the others (N-9)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-11, M-9: a member has a table in its log that was dropped, and takes a checkpoint behind it."""
+"""A checkpoint removes a dropped member table from a member's log (C-11, M-9)."""
 
 from __future__ import annotations
 

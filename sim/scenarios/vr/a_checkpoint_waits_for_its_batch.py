@@ -1,4 +1,4 @@
-"""C-5: a member holds the batch of a checkpoint in memory only. It counts once it is written."""
+"""A checkpoint counts only once its batch is on the member's disk (C-5)."""
 
 from __future__ import annotations
 

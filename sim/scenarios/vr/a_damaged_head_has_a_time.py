@@ -1,4 +1,4 @@
-"""TM-1: who leads with a head that is decided and damaged goes on from the time of that batch."""
+"""A primary whose last committed batch is damaged continues from that batch's time (TM-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-11: a backup dies, all others lose their connection to it, and the primary goes on."""
+"""A backup dies, all others lose their connection to it, and the primary goes on (N-11)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Q-1: a read is answered once a quorum has followed the primary since it was asked."""
+"""A read is answered once a quorum has followed the primary since it was asked (Q-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""H-12: a backup loses its segments and catches up. Then it helps to replace the primary."""
+"""A backup loses its segments and catches up. Then it helps to replace the primary (H-12)."""
 
 from __future__ import annotations
 

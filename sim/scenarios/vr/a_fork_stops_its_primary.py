@@ -1,4 +1,4 @@
-"""B-3: a member holds another batch of the same op and view: the group has forked, and stops."""
+"""A primary stops if a member holds a different batch for the same op and view (B-3)."""
 
 from __future__ import annotations
 

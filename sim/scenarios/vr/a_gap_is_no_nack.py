@@ -1,4 +1,4 @@
-"""H-10: the only member left that has acknowledged three batches cannot name the first one."""
+"""The only member left that has acknowledged three batches cannot name the first one (H-10)."""
 
 from __future__ import annotations
 

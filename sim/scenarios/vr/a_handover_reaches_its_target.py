@@ -1,4 +1,4 @@
-"""SD-4: a planned handover makes the chosen member the next primary."""
+"""A planned handover makes the chosen member the next primary (SD-4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-8: a primary whose disk hangs orders only so much more than it holds."""
+"""A primary whose disk hangs orders only so much more than it holds (N-8)."""
 
 from __future__ import annotations
 

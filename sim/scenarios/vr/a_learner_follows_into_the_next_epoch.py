@@ -1,4 +1,4 @@
-"""M-5: a learner still fetches the log of an epoch that is over, and only a stranger calls it."""
+"""A learner that fetches an ended epoch's log learns of the next from an unknown member (M-5)."""
 
 from __future__ import annotations
 

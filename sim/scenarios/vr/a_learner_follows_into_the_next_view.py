@@ -1,4 +1,4 @@
-"""V-2: a learner that still fetches the log of a view that is over hears of the next one.
+"""A learner that still fetches an ended view's log learns of the next view (V-2).
 
 A member would ask to leave its view, and be told. A learner has no say.
 """

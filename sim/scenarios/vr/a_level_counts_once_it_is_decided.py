@@ -1,4 +1,4 @@
-"""K-4: a raise that reached no quorum is dropped, and its primary has not used the level."""
+"""A raise that reached no quorum is dropped, and its primary has not used the level (K-4)."""
 
 from __future__ import annotations
 

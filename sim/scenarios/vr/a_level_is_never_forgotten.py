@@ -1,4 +1,4 @@
-"""K-4: a level reaches a member that was away, and outlives restarts and a replacement."""
+"""A level reaches a member that was away, and outlives restarts and a replacement (K-4)."""
 
 from __future__ import annotations
 

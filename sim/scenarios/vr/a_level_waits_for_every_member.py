@@ -1,4 +1,4 @@
-"""K-4: a quorum that reads a level is not enough, and neither is what an absent member said."""
+"""A level is raised only if all members read it and are connected; a quorum is not enough (K-4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""I-2, C-6: a log is to begin at a checkpoint while an earlier write of the superblock ends."""
+"""A checkpoint is installed once, even if an earlier superblock write completes meanwhile.
+
+See I-2, C-6.
+"""
 
 from __future__ import annotations
 

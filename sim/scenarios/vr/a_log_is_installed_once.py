@@ -1,4 +1,4 @@
-"""V-10: a slow disk installs the log of a view, and its beginning is told again meanwhile."""
+"""A duplicate StartView during a slow log install does not start a second install (V-10)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""I-2: the log is on disk before the log view that vouches for it."""
+"""The log is on disk before the log view that vouches for it (I-2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""SD-1: a primary that nobody answers stops its heartbeats, so that the others elect."""
+"""A primary without a quorum stops its heartbeats, so that the others elect a new one (SD-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""SD-1: a primary that nobody answers takes no new work; others may be doing it already."""
+"""A primary without a quorum takes no new work, because it may have been replaced (SD-1)."""
 
 from __future__ import annotations
 

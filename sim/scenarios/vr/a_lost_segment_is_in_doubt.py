@@ -1,4 +1,4 @@
-"""S-22: the only member left that has acknowledged a batch has lost all its segments."""
+"""The only member left that has acknowledged a batch has lost all its segments (S-22)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-14: a primary that was cut off has not paused, so the group waits no longer afterwards."""
+"""A primary that was cut off has not paused, so the group waits no longer afterwards (N-14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-14: the back-off does not decay while a primary is silent, and ends at its limit."""
+"""The back-off does not decay while a primary is silent, and ends at its limit (N-14)."""
 
 from __future__ import annotations
 

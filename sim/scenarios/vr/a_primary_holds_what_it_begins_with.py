@@ -1,4 +1,4 @@
-"""V-7: the next primary lacks batches; it leads once they are on its disk, and not before."""
+"""A new primary starts its view only once the missing batches are on its disk (V-7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-2: what less than a quorum holds is not decided."""
+"""A batch that less than a quorum holds is not committed (N-2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""S-23: a log is rebuilt around a long gap, and is then lost. Its doubt covers all that it had."""
+"""A log is rebuilt around a long gap, and is then lost. Its doubt covers all that it had (S-23)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""G-4: who leads has it on disk first, or it comes back and leads the same view a second time."""
+"""A primary makes its view durable first, so it cannot lead that view again after a crash (G-4)."""
 
 from __future__ import annotations
 

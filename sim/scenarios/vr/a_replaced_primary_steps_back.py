@@ -1,4 +1,7 @@
-"""M-7: a primary that is replaced leads until that is decided, and nobody waits for it then."""
+"""A replaced primary leads until that is committed, and then the group does not wait for it.
+
+See M-7.
+"""
 
 from __future__ import annotations
 

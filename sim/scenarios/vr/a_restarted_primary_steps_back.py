@@ -1,4 +1,4 @@
-"""R-1: a primary that comes back never leads its stored view again."""
+"""A primary that comes back never leads its stored view again (R-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-14: a primary that paused and came back makes the group wait out the next such pause."""
+"""A primary that paused and came back makes the group wait out the next such pause (N-14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""SD-2: two of three are left, one of them a primary that has abdicated: its vote is needed."""
+"""A primary that has abdicated still votes when its vote is needed for a quorum (SD-2)."""
 
 from __future__ import annotations
 

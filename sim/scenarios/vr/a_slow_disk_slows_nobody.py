@@ -1,4 +1,4 @@
-"""N-1, N-2: a batch is shipped before the primary's own write, and decided without it."""
+"""A batch is sent before the primary's own write, and can be committed without it (N-1, N-2)."""
 
 from __future__ import annotations
 

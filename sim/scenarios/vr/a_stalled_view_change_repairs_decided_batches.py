@@ -1,4 +1,4 @@
-"""H-7: while no view begins, a member still repairs a decided batch that others may need."""
+"""While no view begins, a member still repairs a committed batch that others may need (H-7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-10: a member waits for a view to begin, and hears how an earlier one began: that is not it."""
+"""A member that waits for a view to start ignores the StartView of an earlier view (V-10)."""
 
 from __future__ import annotations
 

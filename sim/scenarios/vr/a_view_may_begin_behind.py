@@ -1,4 +1,4 @@
-"""I-6: who is to lead and does not know what led to the commit position learns it first.
+"""A new primary first fetches the batches up to the commit position that it lacks (I-6).
 
 Whoever answers tells only what it knows to be decided: here one member holds other batches.
 """

@@ -1,4 +1,4 @@
-"""V-10: a StartView that comes again changes nothing."""
+"""A StartView that comes again changes nothing (V-10)."""
 
 from __future__ import annotations
 

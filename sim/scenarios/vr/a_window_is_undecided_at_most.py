@@ -1,4 +1,4 @@
-"""N-7: a primary that nobody answers orders a window of batches, and no more."""
+"""A primary without acks orders at most one window of batches (N-7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-14: an operator ends a log where no copy can be read, and nowhere else."""
+"""An operator's decision ends a log only at a batch of which no copy can be read (V-14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-14: a word does not outlive a view that began without the member who still keeps it."""
+"""An operator's decision expires with the next view, even on a member that missed it (V-14)."""
 
 from __future__ import annotations
 

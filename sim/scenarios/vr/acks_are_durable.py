@@ -1,4 +1,4 @@
-"""G-3: a member acknowledges what its disk holds, and nothing that is only in memory."""
+"""A member acknowledges what its disk holds, and nothing that is only in memory (G-3)."""
 
 from __future__ import annotations
 

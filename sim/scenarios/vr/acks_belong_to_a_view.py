@@ -1,4 +1,4 @@
-"""V-8: what was acknowledged in an earlier view does not count in a later one."""
+"""What was acknowledged in an earlier view does not count in a later one (V-8)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""H-2: a member acknowledges up to its first damaged batch, and no further."""
+"""A member acknowledges up to its first damaged batch, and no further (H-2)."""
 
 from __future__ import annotations
 

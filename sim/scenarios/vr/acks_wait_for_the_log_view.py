@@ -1,4 +1,4 @@
-"""G-2: a member acknowledges in a view once its superblock says that its log is of that view.
+"""A member acknowledges in a view once its superblock says that its log is of that view (G-2).
 
 Otherwise the ack is forgotten by a crash, and an older log that is longer outvotes this one.
 """

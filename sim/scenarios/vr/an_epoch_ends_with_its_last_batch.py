@@ -1,4 +1,4 @@
-"""M-2: nothing is ordered behind the batch that names the next members."""
+"""Nothing is ordered after the batch that names the next members (M-2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-9: the only member that has the checkpoint which is on its way dies. Another has an older."""
+"""If the only donor of a checkpoint dies, another member's older checkpoint is used (N-9)."""
 
 from __future__ import annotations
 

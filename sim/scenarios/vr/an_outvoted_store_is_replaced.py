@@ -1,4 +1,4 @@
-"""C-18: one run store holds something else at a mark, a backup's or the primary's. Nobody stops."""
+"""A run store that differs from a quorum's is replaced, and the group keeps running (C-18)."""
 
 from __future__ import annotations
 

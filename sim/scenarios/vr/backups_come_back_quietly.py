@@ -1,4 +1,4 @@
-"""R-3: a backup that restarts in its view needs nobody's word, and deposes nobody."""
+"""A backup that restarts rejoins its view without causing a view change (R-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-4: the primary tells which checkpoint a quorum has, and every log goes up to the one before."""
+"""Backups learn which checkpoint a quorum has, and trim their logs to the previous one (C-4)."""
 
 from __future__ import annotations
 

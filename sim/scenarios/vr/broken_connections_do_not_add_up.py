@@ -1,4 +1,4 @@
-"""V-1: every backup loses its connection to the primary once, and the primary stays."""
+"""Every backup loses its connection to the primary once, and the primary stays (V-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-2, C-12: a checkpoint holds no more than the log below it, whoever has decided that."""
+"""A checkpoint never holds more than the member's own durable log (C-2, C-12)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-13: a member learns again which batch it cannot read; without the body it denies nothing."""
+"""A member that knows a damaged batch's hash, but lacks its body, does not deny it (V-13)."""
 
 from __future__ import annotations
 

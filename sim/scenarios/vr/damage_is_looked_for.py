@@ -1,4 +1,4 @@
-"""H-5: a batch that rots while its member is up is found, and taken from the others."""
+"""A batch that is corrupted while its member runs is found, and fetched from the others (H-5)."""
 
 from __future__ import annotations
 

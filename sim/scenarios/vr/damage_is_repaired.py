@@ -1,4 +1,4 @@
-"""H-1: a batch whose body has rotted keeps its place, and is whole again once somebody gave it."""
+"""A corrupt batch keeps its place, and is repaired with another member's copy (H-1)."""
 
 from __future__ import annotations
 

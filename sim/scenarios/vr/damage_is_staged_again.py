@@ -1,4 +1,4 @@
-"""V-13, I-6: what is damaged is not forgotten when a log that is far ahead is installed."""
+"""What is damaged is not forgotten when a log that is far ahead is installed (V-13, I-6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""8.2: a batch that cannot be read is not one that was never acknowledged."""
+"""An unreadable batch does not count as one that was never acknowledged."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-1: the run store of each member holds something else at a mark, and that is noticed there."""
+"""If all run stores differ at a mark, that is detected at this mark (C-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""8.2: who cannot say whether it had a batch has no say about it."""
+"""A member that cannot tell whether it had a batch does not vote on that batch."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-11: once a later view has dropped what a member was in doubt about, it has its say again."""
+"""A member's doubt ends once a later view has dropped the doubted batches (V-11)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""S-11: a member that is in doubt stays so, however often it starts."""
+"""A member that is in doubt stays so, however often it starts (S-11)."""
 
 from __future__ import annotations
 

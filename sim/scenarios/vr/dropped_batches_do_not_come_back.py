@@ -1,4 +1,4 @@
-"""I-1: a new view drops the last batch of a member, which restarts and does not have it again."""
+"""A new view drops the last batch of a member, which restarts and does not have it again (I-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""M-9: a table that a view change has dropped is not in force, whatever is decided instead."""
+"""A table that a view change has dropped is not in force, whatever is committed instead (M-9)."""
 
 from __future__ import annotations
 

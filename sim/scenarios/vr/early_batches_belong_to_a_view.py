@@ -1,4 +1,4 @@
-"""N-4: a batch that came before the one it follows is no part of what a later view orders."""
+"""A buffered out-of-order batch does not become part of a later view's log (N-4)."""
 
 from __future__ import annotations
 

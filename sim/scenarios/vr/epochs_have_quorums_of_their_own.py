@@ -1,4 +1,4 @@
-"""M-4: of five members two decide nothing, though of three they did."""
+"""After a group grows from three to five, two members no longer commit (M-4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""I-6, V-4: a member that is far behind takes nothing of its own for decided, and catches up."""
+"""A member that is far behind catches up without treating its own batches as committed.
+
+See I-6, V-4.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A new view names batches that a member no longer keeps in memory: that is no contradiction."""
+"""A new view may name batches that a member no longer keeps in memory."""
 
 from __future__ import annotations
 

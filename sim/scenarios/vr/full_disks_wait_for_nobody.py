@@ -1,4 +1,4 @@
-"""C-16: where the disk has become full the log is short again at once, though no mark follows."""
+"""A log is trimmed as soon as the disk is full, without waiting for a mark (C-16)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""H-9: every log has lost a run of batches, each a different one. The group recovers."""
+"""Every log has lost a run of batches, each a different one. The group recovers (H-9)."""
 
 from __future__ import annotations
 

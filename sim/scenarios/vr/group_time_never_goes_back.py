@@ -1,4 +1,4 @@
-"""J13: who leads with a log that it has only just got goes on from the time of that log."""
+"""A primary that has just received its log continues from that log's time (J13)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""F-4, L-3: the log that a group begins with was let go of, and its members take the store."""
+"""If the founding log was trimmed, the new members install the founder's store (F-4, L-3)."""
 
 from __future__ import annotations
 

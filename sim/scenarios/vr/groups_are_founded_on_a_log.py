@@ -1,4 +1,4 @@
-"""L-3: members that are new to a log never agree on an empty one, and take it over."""
+"""New members adopt the founding log, and never agree on an empty one (L-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""J14: nobody has anything to order for a while, and the same member leads."""
+"""An idle group keeps its primary (J14)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""B-1: a batch that a new primary inherits stays that batch, byte for byte."""
+"""A batch that a new primary inherits stays that batch, byte for byte (B-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""H-6: a backup is a megabyte behind, and what it asks for takes its time, or is lost."""
+"""A large catch-up reply is not sent again while it may still be in transit (H-6)."""
 
 from __future__ import annotations
 

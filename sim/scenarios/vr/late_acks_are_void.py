@@ -1,4 +1,4 @@
-"""V-8: what a member acknowledged in an earlier view has rotted since; its late ack is void."""
+"""A delayed ack from an earlier view does not count, since its batch may be corrupt now (V-8)."""
 
 from __future__ import annotations
 

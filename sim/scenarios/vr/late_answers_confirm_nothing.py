@@ -1,4 +1,4 @@
-"""Q-2: an answer to a heartbeat from before the question says nothing of now."""
+"""A reply to a heartbeat that was sent before a read does not confirm that read (Q-2)."""
 
 from __future__ import annotations
 

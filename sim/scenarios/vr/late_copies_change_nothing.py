@@ -1,4 +1,4 @@
-"""N-5: the network delivers a batch once more, when its member no longer keeps it in memory."""
+"""The network delivers a batch once more, when its member no longer keeps it in memory (N-5)."""
 
 from __future__ import annotations
 

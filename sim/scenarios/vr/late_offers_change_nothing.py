@@ -1,4 +1,4 @@
-"""C-7: an offer comes late. What it offers is in the member's own log already."""
+"""A late checkpoint offer is ignored if the member's log already covers it (C-7)."""
 
 from __future__ import annotations
 

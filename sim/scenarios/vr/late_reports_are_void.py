@@ -1,4 +1,4 @@
-"""VOL-1: a report that was on its way for long says nothing of what its member holds now."""
+"""A delayed log report does not count in a later view change (VOL-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""S-4: a repair that ends when its batch has been replaced makes nothing else durable."""
+"""A repair that ends when its batch has been replaced makes nothing else durable (S-4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""M-1: nobody is a member before it has the log."""
+"""A learner becomes a member only once it has the log (M-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""M-8: what a learner has acknowledged decides nothing."""
+"""A learner's acks commit nothing (M-8)."""
 
 from __future__ import annotations
 

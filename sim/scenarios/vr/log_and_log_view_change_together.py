@@ -1,4 +1,4 @@
-"""I-3: a bracket that ends late brings its log view, whatever view it meets."""
+"""A bracket that completes late sets its log view, whatever the current view is (I-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""M-3: a log that ends with its epoch loses to one that goes on, whatever view it is of."""
+"""A log that ends with its epoch loses to one in the next epoch, regardless of view (M-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-4: nothing is cut off on hearing of a later view."""
+"""Nothing is cut off on hearing of a later view (V-4)."""
 
 from __future__ import annotations
 

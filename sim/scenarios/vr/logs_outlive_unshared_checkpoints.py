@@ -1,4 +1,4 @@
-"""C-4, C-5: only the primary has a checkpoint, and then nobody. The log still holds everything."""
+"""The log is not trimmed to a checkpoint that only the primary has (C-4, C-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-16: the log is marked again and again while a late member makes a store of a checkpoint."""
+"""New marks do not trim the log that a member needs while it builds its store (C-16)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-5: an ack that is lost is said again with the next heartbeat, or nothing is ever decided."""
+"""A lost ack is repeated in the reply to the next heartbeat (N-5)."""
 
 from __future__ import annotations
 

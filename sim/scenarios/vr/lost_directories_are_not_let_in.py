@@ -1,4 +1,7 @@
-"""L-1, L-2: a member comes back with an empty directory, and helps nobody to forget with it."""
+"""A member that returns with an empty directory cannot help a quorum to forget batches.
+
+See L-1, L-2.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""M-11: who wants other members while some are on their way is refused."""
+"""A membership request is rejected while another change is in progress (M-11)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""8.2: two members cannot read their last batch, one can: all are heard, and it is kept."""
+"""Members that cannot read their last batch join the view change, and the batch is kept."""
 
 from __future__ import annotations
 

@@ -1,5 +1,4 @@
-"""RM-2: a member that was set back has forgotten that it went on to a later view. What it
-acknowledges does not count before it has heard what is remembered of it."""
+"""A restored member's acks do not count until it has heard what others remember of it (RM-2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""RM-1: power is lost everywhere. What a member knew of another one is in its superblock."""
+"""What a member remembers of the others survives a power cut on all machines (RM-1)."""
 
 from __future__ import annotations
 

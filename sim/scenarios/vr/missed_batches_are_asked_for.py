@@ -1,4 +1,4 @@
-"""N-4: the last batch before a silence is lost on its way to one member, which asks for it."""
+"""The last batch before a silence is lost on its way to one member, which asks for it (N-4)."""
 
 from __future__ import annotations
 

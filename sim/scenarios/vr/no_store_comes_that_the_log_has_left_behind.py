@@ -1,4 +1,4 @@
-"""C-17: a store is ruined while its log lets go. What is offered meanwhile may be too old then."""
+"""A replacement store is rejected if the log has been trimmed past it meanwhile (C-17)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Q-2: what a backup has last heard of one primary is no answer to the next one's heartbeats."""
+"""A backup does not reply to a new primary with the old primary's heartbeat time (Q-2)."""
 
 from __future__ import annotations
 

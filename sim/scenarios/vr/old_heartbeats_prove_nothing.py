@@ -1,4 +1,4 @@
-"""Q-2: a deposed primary's heartbeat, by a clock that is ahead, gives the next one no quorum."""
+"""A deposed primary's heartbeat with a fast clock does not give its successor a quorum (Q-2)."""
 
 from __future__ import annotations
 

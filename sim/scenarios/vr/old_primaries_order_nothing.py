@@ -1,4 +1,4 @@
-"""V-2: a deposed primary's batch comes late, to a member that follows the next one by then."""
+"""A member that follows a new primary ignores a late batch from the old one (V-2)."""
 
 from __future__ import annotations
 

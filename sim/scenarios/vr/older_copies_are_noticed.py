@@ -1,5 +1,4 @@
-"""L-5, RM-3: a member comes back on yesterday's copy of its disk, and denies what it has
-acknowledged since. The one that is to choose a log never had it, but knows who did."""
+"""A member restored from an old snapshot cannot deny what it has acknowledged since (L-5, RM-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-11, V-1: one member loses its connection to the primary, and only asks to leave."""
+"""One member loses its connection to the primary, and only asks to leave (N-11, V-1)."""
 
 from __future__ import annotations
 

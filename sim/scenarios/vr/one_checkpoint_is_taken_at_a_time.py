@@ -1,4 +1,4 @@
-"""C-7: a later checkpoint is offered while the superblock is told of the one in hand."""
+"""A later checkpoint waits while the superblock write for the current one is in flight (C-7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""M-4: a group of one decides alone, also that it is to be three, and then does no more."""
+"""A group of one commits its growth to three alone, and after that needs a quorum (M-4)."""
 
 from __future__ import annotations
 

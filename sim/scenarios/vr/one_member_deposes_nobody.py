@@ -1,4 +1,4 @@
-"""V-1: a member that hears nobody asks to leave, and stays."""
+"""A single isolated member asks to leave the view, but cannot end it (V-1)."""
 
 from __future__ import annotations
 

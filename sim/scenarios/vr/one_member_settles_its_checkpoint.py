@@ -1,4 +1,4 @@
-"""C-4: the member of a group of one comes back, and nobody reports the checkpoint that it has."""
+"""A restarted group of one counts its own checkpoint without any report (C-4)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-10: batches that come while one is being written wait for its end."""
+"""Batches that come while one is being written wait for its end (N-10)."""
 
 from __future__ import annotations
 

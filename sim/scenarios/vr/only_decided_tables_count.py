@@ -1,4 +1,4 @@
-"""M-9: a table that is in the log, and not decided, is not in force."""
+"""A table that is in the log, and not committed, is not in force (M-9)."""
 
 from __future__ import annotations
 

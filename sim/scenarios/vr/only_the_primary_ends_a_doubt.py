@@ -1,4 +1,4 @@
-"""H-12: a backup that lags tells a member in doubt nothing about what was ordered."""
+"""A lagging backup's head does not end another member's doubt (H-12)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""I-5: whose log is that of the new view already writes none of it again."""
+"""A member that already has the new view's log does not write it again (I-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-5: disks that take longer than a view may: members wait longer each time, and one begins."""
+"""The view change timeout grows until a view starts, even with very slow disks (V-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-13: a new primary has heard how long its group waits; who has not heard may lead sooner."""
+"""A new primary does not assume that all members know of a longer timeout (N-13)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""G-1: what shows a view leaves only once the view is durable."""
+"""A message in a view is sent only once that view is durable (G-1)."""
 
 from __future__ import annotations
 

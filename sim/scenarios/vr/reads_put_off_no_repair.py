@@ -1,4 +1,4 @@
-"""H-1, Q-1: a primary that is asked something before each of its heartbeats is mended, too.
+"""A primary repairs its log even if a read arrives before each heartbeat (H-1, Q-1).
 
 Seed 940002442 of the protocol level: it never asked for its damaged batches, and so, at the bound
 of N-8, ordered nothing any more.

@@ -1,4 +1,4 @@
-"""Q-1, barrier: what is ordered and not decided yet must be, before a read is answered."""
+"""A read is answered only once all batches ordered before it are committed (Q-1)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""H-4: a late answer with another batch of the same op does not repair a damaged one."""
+"""A late answer with another batch of the same op does not repair a damaged one (H-4)."""
 
 from __future__ import annotations
 

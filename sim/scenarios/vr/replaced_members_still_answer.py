@@ -1,4 +1,4 @@
-"""M-6: the end of an epoch may lie with somebody who is no member of the next."""
+"""A replaced member still serves the end of its epoch, which it alone may have (M-6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""V-3: a batch that comes after a member has reported its log is neither taken nor acknowledged."""
+"""A batch that comes after a member has reported its log is neither taken nor acknowledged.
+
+See V-3.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-6: a report of a view change that is lost is made again, and the view begins."""
+"""A report of a view change that is lost is made again, and the view begins (V-6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""G-2: a log is reported under a log view once the superblock holds that log view."""
+"""A log is reported under a log view once the superblock holds that log view (G-2)."""
 
 from __future__ import annotations
 

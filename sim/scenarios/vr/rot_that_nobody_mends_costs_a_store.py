@@ -1,4 +1,4 @@
-"""H-5: a late store misses a batch that has rotted here, and that others have let go of."""
+"""A lagging store is replaced if it needs a corrupt batch that the others have trimmed (H-5)."""
 
 from __future__ import annotations
 

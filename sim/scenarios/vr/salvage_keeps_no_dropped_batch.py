@@ -1,4 +1,7 @@
-"""S-21: the bracket that dropped a batch is destroyed, and the batch is whole. It stays dropped."""
+"""The bracket that dropped a batch is destroyed, and the batch is whole. It stays dropped.
+
+See S-21.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-12: a member that slept does not take that for the silence of its primary."""
+"""A member does not count its own pause as silence of its primary (N-12)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""I-6, C-7: a member that is mended while it stages needs nothing of what it holds itself."""
+"""A member that is repaired while it stages a log does not wait for batches it has (I-6, C-7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-6, V-2: a member of an older log takes neither commits nor batches into it."""
+"""A member of an older log takes neither commits nor batches into it (N-6, V-2)."""
 
 from __future__ import annotations
 

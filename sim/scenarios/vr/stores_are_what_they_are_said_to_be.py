@@ -1,4 +1,4 @@
-"""C-13: a store that was built of the right chunks, and holds something else, is not used."""
+"""A store that was built from the right chunks is rejected if its content differs (C-13)."""
 
 from __future__ import annotations
 

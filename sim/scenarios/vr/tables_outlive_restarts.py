@@ -1,4 +1,4 @@
-"""M-9: the table that a member goes by is on its disk."""
+"""The table that a member goes by is on its disk (M-9)."""
 
 from __future__ import annotations
 

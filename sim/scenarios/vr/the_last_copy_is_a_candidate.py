@@ -1,4 +1,4 @@
-"""H-11: the last copy of a batch lies on a disk that cannot prove it to be in the log."""
+"""The last copy of a batch lies on a disk that cannot prove it to be in the log (H-11)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""8.3: a log is chosen by the view that it is of, and not by its length."""
+"""A view change chooses a log by its log view, not by its length."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""N-16: work that waits for a commit takes a replica off the short path.
+"""Work that waits for a commit takes a replica off the short path (N-16).
 
 A later tick would find the work too, so only the check of each skipped look notices the delay.
 """

@@ -1,4 +1,4 @@
-"""N-15: a primary that is configured to wait long stops acting before impatient backups elect."""
+"""A primary that is configured to wait long stops acting before impatient backups elect (N-15)."""
 
 from __future__ import annotations
 

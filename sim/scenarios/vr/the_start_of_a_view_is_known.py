@@ -1,4 +1,4 @@
-"""8.3: what a view began with is known by its start, also if its only log is unreadable there."""
+"""The batches that a view started with are kept, even if its only log is unreadable there."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""M-4: of two primaries that change the members at once, one does: by a quorum of the old ones."""
+"""Of two concurrent membership changes, only one gets a quorum of the old members (M-4)."""
 
 from __future__ import annotations
 

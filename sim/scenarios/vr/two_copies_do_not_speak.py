@@ -1,4 +1,4 @@
-"""L-5, RM-2: a copy of a directory is started while its member lives. One of both ends."""
+"""If a copy of a directory starts while its member runs, one of the two stops (L-5, RM-2)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""H-9: every log has a gap above its commit position, so no view begins until one is filled."""
+"""Every log has a gap above its commit position, so no view begins until one is filled (H-9)."""
 
 from __future__ import annotations
 

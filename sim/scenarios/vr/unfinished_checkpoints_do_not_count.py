@@ -1,4 +1,4 @@
-"""C-5: a member takes the primary's checkpoint. Until it has it, there is one copy only."""
+"""A checkpoint that a member is still fetching does not count as a second copy (C-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-5: the member that is to lead next is dead, too: the others go on to the one after it."""
+"""If the next primary is dead too, the others move on to the one after it (V-5)."""
 
 from __future__ import annotations
 

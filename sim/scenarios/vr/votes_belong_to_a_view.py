@@ -1,4 +1,4 @@
-"""VOL-1: what a member said for one view is no word for a later one."""
+"""A vote for one view does not count for a later one (VOL-1)."""
 
 from __future__ import annotations
 

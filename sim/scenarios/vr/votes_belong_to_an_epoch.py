@@ -1,4 +1,4 @@
-"""M-5: who asks to leave a view by another table of members has no vote under this one."""
+"""A vote under another member table does not count under this one (M-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""VOL-1: what one member asks for twice is asked for by one member."""
+"""A duplicate vote counts once (VOL-1)."""
 
 from __future__ import annotations
 

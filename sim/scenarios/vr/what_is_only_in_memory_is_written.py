@@ -1,4 +1,4 @@
-"""V-7: a slow member has the log of the new view in memory, and the end of it not on its disk."""
+"""A slow member writes the part of the new view's log that it has only in memory (V-7)."""
 
 from __future__ import annotations
 

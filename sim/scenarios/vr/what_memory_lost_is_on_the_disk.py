@@ -1,4 +1,4 @@
-"""H-3: a member answers also with batches that it holds on its disk only."""
+"""A member also serves batches that it has only on its disk (H-3)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""8.3: a batch that only one member had, and cannot read, does not keep the group from going on."""
+"""An unreadable batch that only one member had does not block the group."""
 
 from __future__ import annotations
 

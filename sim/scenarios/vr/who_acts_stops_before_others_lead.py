@@ -1,4 +1,4 @@
-"""N-13: a slow loop makes the group wait longer; who has not heard of it is not waited for."""
+"""A primary stops acting before a member that missed a timeout increase can elect (N-13)."""
 
 from __future__ import annotations
 

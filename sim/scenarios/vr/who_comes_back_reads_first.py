@@ -1,4 +1,4 @@
-"""A member that has not read its log to the end hears of a view change, and has no say in it."""
+"""A member takes no part in a view change until it has read its whole log."""
 
 from __future__ import annotations
 

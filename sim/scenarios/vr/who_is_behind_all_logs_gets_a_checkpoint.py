@@ -1,4 +1,4 @@
-"""N-9, C-6: what a member misses is in nobody's log any more. It is given a checkpoint."""
+"""A member whose missing batches are in no log any more gets a checkpoint (N-9, C-6)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""V-15: next in line is a late member, and nothing can be decided before it has what it misses."""
+"""A lagging member that is next in line leads if nothing can be committed without it (V-15)."""
 
 from __future__ import annotations
 

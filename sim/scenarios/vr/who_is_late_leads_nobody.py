@@ -1,4 +1,4 @@
-"""V-15: next in line is a member that misses much of the log. The others go on without it."""
+"""A lagging member that is next in line is skipped if the others can go on without it (V-15)."""
 
 from __future__ import annotations
 

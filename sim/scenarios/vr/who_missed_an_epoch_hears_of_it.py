@@ -1,4 +1,4 @@
-"""M-5: a member that was away when the epoch ended is told by those who were not."""
+"""A member that missed the end of an epoch learns of it from the others (M-5)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""C-8: a member is taking a checkpoint when the primary dies. It votes with what it has."""
+"""A member that is fetching a checkpoint when the primary dies still votes (C-8)."""
 
 from __future__ import annotations
 

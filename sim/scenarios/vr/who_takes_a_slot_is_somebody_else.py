@@ -1,4 +1,4 @@
-"""M-10: a member that was replaced has no vote, though its slot has one."""
+"""A replaced member has no vote, although its slot has one (M-10)."""
 
 from __future__ import annotations
 

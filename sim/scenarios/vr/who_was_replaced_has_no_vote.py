@@ -1,4 +1,4 @@
-"""M-7: a primary that was replaced is none of the next quorum, not even by its own word."""
+"""A replaced primary does not count itself in the next epoch's quorum (M-7)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""RM-2: a member on an older copy of its disk is to choose the log of the next view itself."""
+"""A member on a restored disk cannot choose the next view's log, even as its primary (RM-2)."""
 
 from __future__ import annotations
 

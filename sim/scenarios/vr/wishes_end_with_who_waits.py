@@ -1,4 +1,4 @@
-"""M-12: a learner that comes back when nobody waits for it any more changes no members."""
+"""A learner does not join if it returns after its operator has stopped waiting (M-12)."""
 
 from __future__ import annotations
 

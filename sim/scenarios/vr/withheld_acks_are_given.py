@@ -1,4 +1,4 @@
-"""C-5: a primary misses a batch of its own, and is given a checkpoint. Then its disk counts."""
+"""A primary that lacked a batch counts its own disk again after it gets a checkpoint (C-5)."""
 
 from __future__ import annotations
 
