@@ -51,25 +51,16 @@ def test_a_seed_without_faults_counts_no_crash():
 
 @pytest.mark.slow
 @pytest.mark.real
-def test_a_seed_leaves_the_same_trace_whatever_strings_hash_to():
-    def traces(hash_seed: str) -> bytes:
-        around = os.environ | {"PYTHONHASHSEED": hash_seed}
-        return subprocess.check_output([sys.executable, "-c", TRACES], env=around)
-
-    assert traces("1") == traces("2")
-
-
-@pytest.mark.slow
-@pytest.mark.real
-def test_a_seed_leaves_the_same_trace_in_a_checkout_with_another_path(tmp_path):
+def test_a_seed_leaves_the_same_trace_under_another_hash_seed_and_checkout_path(tmp_path):
     for package in ("fusee", "sim"):
         (tmp_path / package).symlink_to(ROOT / package)
 
-    def traces(checkout: Path) -> bytes:
+    def traces(hash_seed: str, checkout: Path) -> bytes:
+        around = os.environ | {"PYTHONHASHSEED": hash_seed}
         code = f"import sys; sys.path.insert(0, {str(checkout)!r})\n{TRACES}"
-        return subprocess.check_output([sys.executable, "-B", "-c", code])
+        return subprocess.check_output([sys.executable, "-B", "-c", code], env=around)
 
-    assert traces(tmp_path) == traces(ROOT)
+    assert traces("1", ROOT) == traces("2", tmp_path)
 
 
 # ---------------------------------------------------------------- the network
