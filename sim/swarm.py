@@ -245,7 +245,7 @@ def faults_of(tally: Tally, job: Job, level: Any) -> list[str]:
 
 
 def write_json(path: Path, tally: Tally, job: Job, level: Any, elapsed_s: float) -> None:
-    """Write what RESULTS.md needs."""
+    """Write a JSON summary of the campaign."""
     from sim.report import commit
 
     about = {
