@@ -48,7 +48,7 @@ class Crowded:
             await asyncio.sleep(30)
             client.die()
         await asyncio.sleep(120)
-        client.expect(client.engine.life.core.table.open_count, 0, "runs that nobody brings back")
+        client.expect(client.engine.life.core.table.open_count, 0, "runs that were not resumed")
 
 
 def play(play: EngineHarness) -> None:

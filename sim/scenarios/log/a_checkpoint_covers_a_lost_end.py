@@ -12,4 +12,4 @@ def play(play: ReplicaLogHarness) -> None:
     play.crash()
     play.write(2)
     play.crash()
-    play.expect(len(play.disk.frames) == 6, "the log does not go on behind its checkpoint")
+    play.expect(len(play.disk.frames) == 6, "the log does not continue after its checkpoint")

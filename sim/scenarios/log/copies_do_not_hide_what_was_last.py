@@ -13,4 +13,6 @@ def play(play: ReplicaLogHarness) -> None:
     play.repair(batch)
     play.disk.damage_header(4)
     play.crash()
-    play.expect(play.disk.opened.tail.head_op == 4, "nobody knows any more which batch was last")
+    play.expect(
+        play.disk.opened.tail.head_op == 4, "the log's last batch can no longer be identified"
+    )

@@ -14,4 +14,4 @@ def play(play: ReplicaLogHarness) -> None:
     play.crash()
     play.write(30)
     play.keep(play.head.op)
-    play.expect(play.disk.base_op > 0, "nothing was let go of")
+    play.expect(play.disk.base_op > 0, "nothing was trimmed")

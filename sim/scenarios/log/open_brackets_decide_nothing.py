@@ -12,4 +12,4 @@ def play(play: ReplicaLogHarness) -> None:
     base = play.id_at(1)
     play.stage(base, base, play.batches(base, 6))
     play.crash()
-    play.expect(play.disk.opened.commit_op == 0, "a batch that nobody decided is taken for decided")
+    play.expect(play.disk.opened.commit_op == 0, "an uncommitted batch is treated as committed")

@@ -10,5 +10,5 @@ def play(play: NodeHarness) -> None:
     member = play.members[play.others(leader)[0]]
     member.fails = OSError(5, "Input/output error")
     play.decide(leader)
-    play.expect(not member.is_up, "a member goes on after a failed write")
+    play.expect(not member.is_up, "a member continues after a failed write")
     play.decide(leader)

@@ -23,5 +23,5 @@ def play(play: NodeHarness) -> None:
     for _ in range(12):
         play.pass_time()
     play.expect(play.leader() == following, "the member that holds the batch does not lead")
-    play.expect(play.members[last].state.is_normal, "nobody has answered")
+    play.expect(play.members[last].state.is_normal, "no member has replied")
     play.expect(not play.members[following].leads, "an engine leads on what is undecided")

@@ -23,6 +23,6 @@ def play(play: WithoutBackoff) -> None:
             )
             await play.start(play.backup(), name, [["sync", 0], ["effect", 0]])
             await play.result(play.backup(), name)
-            play.expect(group.ledger.reigns.count > reigns, "the step has deposed nobody")
+            play.expect(group.ledger.reigns.count > reigns, "the step has deposed no primary")
 
     play.tell(story())

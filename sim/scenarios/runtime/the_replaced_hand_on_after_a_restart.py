@@ -17,7 +17,7 @@ def play(play: ClusterHarness) -> None:
             superblock = machine.platters.superblock
             return superblock is not None and superblock.epoch == 2
 
-        await play.until(knows, f"replica {machine.slot} does not hear of the next epoch")
+        await play.until(knows, f"replica {machine.slot} does not learn of the next epoch")
 
     async def story() -> None:
         group, primary = play.group, await play.lead()

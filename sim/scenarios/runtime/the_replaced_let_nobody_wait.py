@@ -16,12 +16,13 @@ def play(play: ClusterHarness) -> None:
         waiting = asyncio.ensure_future(play.result(old, "a"))
 
         new = group.succeed(old)
-        await play.until(lambda: old.is_retired, "nobody takes its place")
+        await play.until(lambda: old.is_retired, "no replica takes its place")
         await play.sleep(0.1)
 
         error = waiting.exception() if waiting.done() else None
         play.expect(
-            isinstance(error, NoQuorum) and "was replaced" in str(error), "the wait goes on"
+            isinstance(error, NoQuorum) and "was replaced" in str(error),
+            "the caller is still waiting",
         )
         told = [line for line in group.world.log if "shut it down for good" in line]
         play.expect(len(told) == 1, f"its log says {len(told)} times that it was replaced")

@@ -23,7 +23,7 @@ def play(play: ClusterHarness) -> None:
         for _ in range(12):
             await play.sleep(0.1)
             views.add(second.node.node.replica.state.view)
-        play.expect(len(views) == 1, "the lead comes and goes, and nobody has room")
+        play.expect(len(views) == 1, "the primary keeps changing although all disks are full")
         for machine in play.group.machines:
             machine.disk.free_bytes = 2 * STORAGE_RESERVE_BYTES
 

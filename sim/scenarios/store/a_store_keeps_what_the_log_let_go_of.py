@@ -9,7 +9,7 @@ def play(play: StoreHarness) -> None:
     play.log.start("a")
     play.catch_up()
     play.run_for(60 * SECOND_US)
-    assert play.base_op == 1, "the log has let go of the batch"
+    assert play.base_op == 1, "the log has trimmed the batch"
     play.log.work("a")
     play.catch_up()
 

@@ -15,5 +15,5 @@ def play(play: CheckpointHarness) -> None:
     play.decide(leader, 3)
     for slot in play.others(behind):
         member = play.members[slot]
-        play.expect(member.state.checkpoints.floor_op == 0, "the log was let go of")
+        play.expect(member.state.checkpoints.floor_op == 0, "the log was trimmed")
         member.disk.rot_late(3)

@@ -11,7 +11,7 @@ def play(play: ProtocolHarness) -> None:
     lag_max = play.members[leader].state.limits.lag_batches
     play.decide(leader, lag_max)
     replica = play.members[leader].replica
-    play.expect(replica is not None and not replica.can_propose, "it goes on without end")
+    play.expect(replica is not None and not replica.can_propose, "it never stops")
     play.mend()
     play.settle()
     play.decide(leader)

@@ -16,5 +16,7 @@ def play(play: ProtocolHarness) -> None:
     play.mend()
     play.pass_time(300)
     slot = play.leader()
-    play.expect(slot is not None and not play.members[slot].state.is_abdicated, "nobody leads")
+    play.expect(
+        slot is not None and not play.members[slot].state.is_abdicated, "there is no primary"
+    )
     play.decide(play.lead())

@@ -26,4 +26,4 @@ def play(play: ProtocolHarness) -> None:
     play.crash(second)
     play.mend()
     play.pass_time(600)
-    play.expect(play.leader() is not None, "nobody leads")
+    play.expect(play.leader() is not None, "there is no primary")

@@ -25,10 +25,10 @@ def _give_up_what_nobody_can_read(play: ProtocolHarness) -> None:
     play.start(leader)
     play.mend()
     play.pass_time(2_000)
-    play.expect(play.leader() is None, "somebody leads without knowing the end of the log")
+    play.expect(play.leader() is None, "a member is primary without knowing the end of the log")
     opened = [play.members[slot].state.undecided for slot in (leader, other)]
     found = next((one for one in opened if one is not None), None)
-    play.expect(found is not None and found.op == 2, "nobody says which batch it is")
+    play.expect(found is not None and found.op == 2, "no member identifies the batch")
     assert found is not None
     for slot in (leader, other):
         play.members[slot].give_up(found)

@@ -16,7 +16,7 @@ def play(play: ProtocolHarness) -> None:
         play.members[slot].disk.doubt(2, 2)
         play.start(slot)
     play.pass_time(500)
-    play.expect(play.leader() is None, "somebody leads without knowing the end of the log")
+    play.expect(play.leader() is None, "a member is primary without knowing the end of the log")
     for member in play.members:
         member.give_up(UndecidedBatch(2))
     play.drop(StartView)

@@ -21,4 +21,4 @@ def play(play: CheckpointHarness) -> None:
 
         play.pass_time(500)
 
-        play.expect(known.own == right, f"member {drifted} goes on with a wrong store")
+        play.expect(known.own == right, f"member {drifted} continues with a wrong store")

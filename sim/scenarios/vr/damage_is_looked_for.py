@@ -17,4 +17,4 @@ def play(play: ProtocolHarness) -> None:
         play.pass_time(2_500)
         whole = [frame.condition is Condition.WHOLE for frame in disk.frames]
         play.expect(all(whole), f"member {slot} keeps damage that others could mend")
-        play.expect(play.members[slot].state.repaired == 2, "nobody hears of the repair")
+        play.expect(play.members[slot].state.repaired == 2, "the repair is not reported")

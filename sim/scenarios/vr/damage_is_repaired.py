@@ -17,4 +17,4 @@ def play(play: ProtocolHarness) -> None:
     frames = play.members[hurt].disk.frames
     play.expect(len(frames) == 4, "what lies behind the damage was cut off")
     play.expect(frames[1].condition is Condition.WHOLE, "the damaged batch was not repaired")
-    play.expect(play.members[hurt].state.repaired == 1, "nobody hears of the repair")
+    play.expect(play.members[hurt].state.repaired == 1, "the repair is not reported")

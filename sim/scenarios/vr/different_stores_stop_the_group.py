@@ -21,4 +21,4 @@ def play(play: CheckpointHarness) -> None:
     except Diverged:
         play.crash(leader)
     else:
-        raise ScenarioFailed("all replicas hold different things, and nobody has noticed")
+        raise ScenarioFailed("all run stores differ, and that was not detected")

@@ -19,7 +19,7 @@ def play(play: ProtocolHarness) -> None:
     play.start(leader)
     play.start(third)
     play.mend()
-    play.expect(play.lead() == second, "the group does not go on")
+    play.expect(play.lead() == second, "the group makes no progress")
     play.pass_time(20)
     play.expect(play.members[third].state.is_normal, "the third member does not follow")
     play.crash(leader)

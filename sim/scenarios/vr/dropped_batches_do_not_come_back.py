@@ -17,7 +17,7 @@ def play(play: ProtocolHarness) -> None:
     play.start(leader)
     play.mend()
     play.isolate(third)
-    play.expect(play.lead() == second, "the group does not go on")
+    play.expect(play.lead() == second, "the group makes no progress")
     play.mend()
     play.pass_time(50)
     play.expect(play.members[third].state.is_normal, "the third member does not follow")

@@ -17,7 +17,7 @@ def play(play: CheckpointHarness) -> None:
     base_op = play.base_op(leader)
     for _ in range(4):
         play.mark(leader)
-    play.expect(play.base_op(leader) == base_op, "the log does not wait for who is late")
+    play.expect(play.base_op(leader) == base_op, "the log is not kept for the lagging member")
     state = play.members[leader].state
     state.is_full, state.is_steady = True, False
     play.pass_time(50)

@@ -23,7 +23,7 @@ def play(play: ProtocolHarness) -> None:
     play.start(leader)
     play.mend()
     play.hold(third, Rewrite)
-    play.expect(play.lead() == second, "the group does not go on")
+    play.expect(play.lead() == second, "the group makes no progress")
     play.pass_time(20)
     play.expect(play.members[third].state.head_op == 1, "the batch was not dropped")
     play.hold(third, Write)

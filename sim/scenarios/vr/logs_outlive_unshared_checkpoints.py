@@ -15,5 +15,7 @@ def play(play: CheckpointHarness) -> None:
     play.isolate(behind)
     for _ in range(3):
         play.mark(leader)
-    play.expect(play.base_op(leader) == 0, "the log was let go of for one copy of its content")
+    play.expect(
+        play.base_op(leader) == 0, "the log was trimmed although only one member has the checkpoint"
+    )
     play.members[leader].disk.store.rot()

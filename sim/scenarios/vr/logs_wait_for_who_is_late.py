@@ -25,4 +25,4 @@ def play(play: CheckpointHarness) -> None:
     base_op = play.base_op(leader)
     for _ in range(4):
         play.mark(leader)
-    play.expect(play.base_op(leader) > base_op, "the log waits for nobody")
+    play.expect(play.base_op(leader) > base_op, "the log is not kept for the lagging member")

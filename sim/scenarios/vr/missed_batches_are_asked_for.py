@@ -14,4 +14,4 @@ def play(play: ProtocolHarness) -> None:
     play.settle()
     play.mend()
     play.pass_time(200)
-    play.expect(play.members[leader].state.commit_op == 2, "nobody asked for what was lost")
+    play.expect(play.members[leader].state.commit_op == 2, "the lost batch was not requested")

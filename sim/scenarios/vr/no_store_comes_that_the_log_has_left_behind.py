@@ -23,7 +23,7 @@ def play(play: CheckpointHarness) -> None:
     play.expect(known.fetch is not None and known.fetch.checkpoint.op == old_op, "not asked for")
     play.release(Keep)
     play.settle()
-    play.expect(play.base_op(hurt) > old_op, "the log has not let go")
+    play.expect(play.base_op(hurt) > old_op, "the log was not trimmed")
     play.release(Build)
 
     play.pass_time(30)

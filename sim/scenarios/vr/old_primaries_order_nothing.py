@@ -14,7 +14,7 @@ def play(play: ProtocolHarness) -> None:
     second = play.lead(other_than=leader)
     (third,) = play.others(leader, second)
     play.pass_time(20)
-    play.expect(play.members[third].state.is_normal, "the third member follows nobody")
+    play.expect(play.members[third].state.is_normal, "the third member follows no primary")
     play.members[third].hear(leader, play.said(leader, Prepare)[-1])
     play.settle()
     play.expect(play.members[third].state.head_op == 1, "a deposed primary was followed")

@@ -15,6 +15,6 @@ def play(play: ProtocolHarness) -> None:
     play.isolate(leader)
     view = play.members[slow].disk.view
     play.pass_time(300)
-    play.expect(play.members[slow].state.view > view, "nobody left the view of a silent primary")
+    play.expect(play.members[slow].state.view > view, "no member left the view of a silent primary")
     loud = [m for m in play.said(slow, Message) if m.view > view and not isinstance(m, GetView)]
     play.expect(not loud, "a member spoke for a view that it would have forgotten")

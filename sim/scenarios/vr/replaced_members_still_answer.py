@@ -17,5 +17,5 @@ def play(play: ReconfigHarness) -> None:
     play.crash(leader)
     play.mend()
     third = play.lead(other_than=leader)
-    play.expect(third in (behind, new), "who was replaced leads")
+    play.expect(third in (behind, new), "the replaced member is primary")
     play.decide(third)

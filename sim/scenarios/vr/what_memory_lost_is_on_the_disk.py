@@ -20,4 +20,4 @@ def play(play: RealLogHarness) -> None:
     play.pass_time(500)
     for slot in (first, second):
         state = play.members[slot].state
-        play.expect(not [*state.tail.damaged()], f"nobody mends the log of member {slot}")
+        play.expect(not [*state.tail.damaged()], f"the log of member {slot} is not repaired")

@@ -16,5 +16,5 @@ def play(play: ProtocolHarness) -> None:
     play.start(leader)
     play.mend()
     play.cut(*play.others(leader))  # So no quorum comes together without it.
-    play.expect(play.lead() == leader, "who hears all does not lead")
+    play.expect(play.lead() == leader, "the member that reaches all others is not primary")
     play.decide(leader)

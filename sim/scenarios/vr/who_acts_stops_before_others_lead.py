@@ -16,4 +16,6 @@ def play(play: ProtocolHarness) -> None:
         right_ns = play.members[leader].state.quorum_ns
         patience_ns = play.members[deaf].state.silence_ns
         play.expect(right_ns < patience_ns, "a primary acts when others may lead")
-    play.expect(play.members[slow].state.silence_ns == 600 * MS, "nobody waits longer")
+    play.expect(
+        play.members[slow].state.silence_ns == 600 * MS, "no member has extended its timeout"
+    )

@@ -18,4 +18,4 @@ def play(play: ProtocolHarness) -> None:
     silence_ns, since_ns = play.members[late].state.silence_ns, play.now_ns
     play.decide(play.lead())
     silences = (play.now_ns - since_ns) / silence_ns
-    play.expect(silences < 2, f"nobody leads for {silences:.1f} silences")
+    play.expect(silences < 2, f"there is no primary for {silences:.1f} silence timeouts")

@@ -25,4 +25,4 @@ def play(play: ReconfigHarness) -> None:
     for _ in range(2):  # The first one tells of the view.
         play.members[leader].hear(friend, said)
         play.settle()
-    play.expect(play.leader() is None, "one of the new members and who was replaced are a quorum")
+    play.expect(play.leader() is None, "a new member and the replaced member form a quorum")

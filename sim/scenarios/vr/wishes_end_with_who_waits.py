@@ -16,6 +16,8 @@ def play(play: ReconfigHarness) -> None:
     play.forgo(leader, late)
     play.mend()
     play.pass_time(300)
-    play.expect(play.epochs(leader) == {1}, "a member that nobody waits for")
+    play.expect(
+        play.epochs(leader) == {1}, "a member joined after its operator had stopped waiting"
+    )
     play.expect(play.ask(leader, new), "a wish that is over is in the way")
     play.turn(leader)
