@@ -97,7 +97,7 @@ def test_a_function_is_replaced_with_its_decorators():
 
 def test_a_function_that_is_not_there_names_the_files():
     with pytest.raises(
-        sim.bug_injection.BugDoesNotFit, match=r"FUNCTION A.h is there 0 times in toy.py"
+        sim.bug_injection.BugDoesNotFit, match=r"FUNCTION A.h is defined 0 times in toy.py"
     ):
         sim.bug_injection.changed_source(replace(TOY, function="A.h"), SOURCE, "toy.py")
 
