@@ -42,8 +42,6 @@ if TYPE_CHECKING:
 OnDone = Callable[[BaseException | None], None]
 """Receives the error of a write, or None if the write is durable."""
 
-MakeSubmitter = Callable[["Device", Wake, "Clock"], "Submitter"]
-"""Creates the submitter of a log."""
 
 _Write = tuple[str, int, "bytes | memoryview", OnDone]
 _BEGIN_S_MAX = 0.001
@@ -196,3 +194,7 @@ class Submitter:
     def _open_signal(self) -> None:
         if self._signal.locked():
             self._signal.release()
+
+
+MakeSubmitter = Callable[["Device", Wake, "Clock"], Submitter]
+"""Creates the submitter of a log."""
