@@ -42,8 +42,8 @@ def current_step() -> StepContext:
     """
     if in_workflow_code():
         raise IllegalInWorkflow(
-            "current_step() in workflow code: if you called a step function directly, use "
-            "ctx.step(function, ...) instead; for the run's own identity, use ctx.info"
+            "current_step() in workflow code: was a step's function called directly? then call it "
+            "by ctx.step(function, ...); workflow code knows itself by ctx.info"
         )
     try:
         return CURRENT.get()
