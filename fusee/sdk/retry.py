@@ -1,8 +1,7 @@
-"""`Retry`: when a failed attempt of a step is followed by another, and after how long.
+"""`Retry`, the retry policy of a step. `fusee.engine.retry` applies it.
 
-delay n = min(max, initial * factor ** (n - 1)) * (1 ± jitter). The jitter is drawn once and
-journaled with the due time, so a crash neither shortens nor restarts a delay.
-`fusee.engine.retry` applies the policy.
+The delay after attempt n is `min(max, initial * factor ** (n - 1)) * (1 ± jitter)`. The jitter is
+drawn once and the due time is recorded, so a crash neither shortens nor restarts a delay.
 """
 
 from __future__ import annotations
@@ -18,12 +17,29 @@ Duration = str | timedelta | int | float
 
 
 class Retry:
-    """How often and how a failed step is tried again. Without a Retry a step is tried once.
+    """The retry policy of a step. Without one, a step gets a single attempt.
 
-    attempts: total calls including the first, None for no end. Runs repeated because the
-    process died do not count. initial, max: durations ("1s", timedelta, seconds), default
-    1 s and 100 times initial. within: budget from the first start; no attempt starts after
-    it. on, never_on: exception classes; never_on wins. when: last word, gets the exception.
+    The delay after attempt n is `min(max, initial * factor ** (n - 1))`, varied by `jitter`.
+    Durations may be strings such as "1s", timedeltas or seconds. `NonRetryable`, `CodeError` and
+    payload errors are never retried. `RetryAfter` is retried regardless of `on`, `never_on` and
+    `when`, after its own delay.
+
+    Args:
+        attempts: The number of attempts, including the first, or None for no limit. A call that a
+            crash interrupted does not count.
+        initial: The delay after the first attempt.
+        factor: The factor by which each further delay grows.
+        max: The longest delay. The default is 100 times `initial`.
+        jitter: The fraction by which a delay varies at random, up or down.
+        within: The time from the first attempt's start after which no attempt starts.
+        on: The exception classes to retry.
+        never_on: The exception classes not to retry. This overrides `on`.
+        when: A function that gets an exception which the class rules allow, and returns whether to
+            retry it.
+
+    Raises:
+        ValueError: If a number or a duration is out of range.
+        TypeError: If `on` or `never_on` holds anything but exception classes.
     """
 
     __slots__ = (
@@ -66,9 +82,9 @@ class Retry:
 
 
 def _classes(name: str, given: Any) -> tuple[type[Exception], ...]:
-    """Return the classes, of which one may stand alone as in an `except` clause.
+    """Return a tuple of exception classes. As in an `except` clause, one class needs no tuple.
 
-    What is none is refused here: found out when an attempt has failed, it would end the step.
+    Anything else is refused now, because it would otherwise raise only after an attempt has failed.
     """
     items = cast("tuple[Any, ...]", given) if isinstance(given, tuple) else (given,)
     if not all(isinstance(item, type) and issubclass(item, BaseException) for item in items):
