@@ -1,4 +1,4 @@
-"""What may import what: the floors, the pure cores, and how little `import fusee` brings in."""
+"""The import layers, the pure cores, and the modules that `import fusee` loads."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ def test_import_fusee_loads_only_its_version_and_the_typing_module() -> None:
     }
 
 
-def test_every_package_keeps_to_its_floor() -> None:
+def test_every_package_keeps_to_its_layer() -> None:
     assert contracts_broken_in(ROOT) == ""
 
 
