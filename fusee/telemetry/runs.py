@@ -79,7 +79,7 @@ class RunTelemetry:
                 self._gate.when(run.last_ticket, self._guarded, report)
 
     def drop_attempts(self) -> None:
-        """Forget the open attempts: this engine is no longer the primary, and will not record them."""
+        """Forget the open attempts, because this engine is no longer the primary."""
         self._attempts.clear()
 
     def _begin_attempt(self, attempt: Attempt) -> None:
