@@ -28,7 +28,7 @@ INTERNAL = {
     "Cluster": "check_secured tls",
     "Engine": "life",
     "Faults": "plan",
-    "Op": "arrive codec default due_us number owner read_only read_signal yielded",
+    "Op": "arrive codec default due_us number owner read_only read_signal finish_yield",
     "Query": "codecs decode encode",
     "Signal": "codec decode encode",
     "Stub": "ask fails_test remember",
