@@ -43,6 +43,8 @@ class FormatLevel(IntEnum):
     """Payloads have encodings for state that earlier levels lose, and for more types."""
     EXACT_FAILURES = 3
     """Failures keep the types of their attributes, or a snapshot of them."""
+    MESSAGE_TARGETS = 3
+    """A message to another run records the receiver's ID in a field of its own."""
     RUN_SEMANTICS = 3
     """Workflow code gets corrected behaviour that would change the replay of an older run."""
 

@@ -220,12 +220,13 @@ def _newest_unread(run: RunState | Finished, history: History) -> UnreadSignal |
 
 
 def _signalled(history: History) -> list[str]:
-    """Return the IDs that messages went to; those that were refused went nowhere.
+    """Return the IDs that have accepted a message from this run.
 
-    A message is recorded as "<signal> to <ID>", so the name of the signal must not hold " to ".
+    Runs below format level 3 record only the name "<signal> to <ID>". The ID is then taken from the
+    name, which gives a wrong result if the signal's own name contains " to ".
     """
     sent = (
-        record.name.partition(" to ")[2]
+        record.target or record.name.partition(" to ")[2]
         for position, record in history.scheduled.items()
         if isinstance(record, Scheduled)
         and record.op == OpKind.MESSAGE

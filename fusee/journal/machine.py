@@ -136,7 +136,7 @@ class Machine:
         return min(self.now_us + duration_us, LATEST_US)
 
     def schedule(
-        self, op: OpKind, name: str, data: bytes, due_us: int = 0, flags: int = 0
+        self, op: OpKind, name: str, data: bytes, due_us: int = 0, flags: int = 0, target: str = ""
     ) -> int | None:
         """Number an operation; return its position, or None when it contradicts the journal."""
         position = self.position + 1
@@ -152,7 +152,9 @@ class Machine:
             is_near_a_limit = position >= self._operations_warn or size_bytes >= self._bytes_warn
             if is_near_a_limit and not self._has_room(position, len(data)):
                 return None
-            self.out.append(Scheduled(position, op, name, self.now_us, data, due_us, flags))
+            if target and self.facts.format_level < FormatLevel.MESSAGE_TARGETS:
+                target = ""
+            self.out.append(Scheduled(position, op, name, self.now_us, data, due_us, flags, target))
             self.size_bytes = size_bytes
         elif self.mismatch is not None:
             return None

@@ -131,6 +131,8 @@ class Scheduled(Record, frozen=True, tag=2):
     input: bytes = b""
     due_us: int = 0
     flags: int = 0
+    target: str = ""
+    """The workflow ID that a message is sent to. Empty in runs below format level 3 (K-4)."""
 
     @property
     def size_bytes(self) -> int:

@@ -402,7 +402,9 @@ class Activation:
 
     def call_message(self, target_id: str, name: str, payload: bytes) -> Op[None]:
         """Send a signal to another run. The outcome is known within this turn."""
-        position = self._schedule(OpKind.MESSAGE, f"{name} to {target_id}", payload, 0)
+        position = self._schedule(
+            OpKind.MESSAGE, f"{name} to {target_id}", payload, 0, 0, target_id
+        )
         op: Op[None] = Op(self, OpKind.MESSAGE, position, name)
         if position == PARKED:
             return op
@@ -453,7 +455,9 @@ class Activation:
                 "takes values and returns one"
             )
 
-    def _schedule(self, op: OpKind, name: str, data: bytes, due_us: int, flags: int = 0) -> int:
+    def _schedule(
+        self, op: OpKind, name: str, data: bytes, due_us: int, flags: int = 0, target: str = ""
+    ) -> int:
         machine = self.machine
         # A query handler runs between turns, so it fails the first test.
         if (
@@ -463,7 +467,7 @@ class Activation:
         ):
             self._check_may_call(operation_text(op, name))
             return PARKED
-        position = machine.schedule(op, name, data, due_us, flags)
+        position = machine.schedule(op, name, data, due_us, flags, target)
         if position is None:
             raise Evicted
         return position
