@@ -1,1 +1,18 @@
-"""Runs, gates, timers, signals. Pure: decides what happens, drives nothing."""
+"""The engine: the state of all runs, and the rules that decide what each run does next.
+
+The package is pure. It does no I/O and starts no thread; `fusee.runtime` drives it. From the top
+down, and without import cycles:
+
+    roles, outcome_transfer   become primary or backup; save step outcomes across a failover
+    scheduler                 run ready turns and fire due timers
+    commands/                 start, signal, query, delete
+    residency/                which runs are in memory: parking, memory budget, takeover
+    turns                     run workflow code, live or in replay, and record what it did
+    ops/                      one handler for each kind of operation
+    retry, lifecycle, inbox   retry decisions; unload and hold a run; undelivered outcomes
+    core                      the shared state, with `gate`, `timers` and `run_table`
+    projection/               apply committed batches to the run table and the run store
+
+The engine's interfaces are `commit_log` (the log), `program` (workflow code), `step_task` (step
+functions) and `run_index` (the run store).
+"""

@@ -1,8 +1,9 @@
-"""The seam between the two halves: tickets go up, commits and role changes come down.
+"""The interface between the engine and the log, standalone or replicated.
 
-The engine above appends groups of records and gets tickets; gates and outputs compare
-tickets and nothing else. The replica below turns groups into batches and says how far
-they are committed. The engine never sees an op before its commit.
+The engine appends record groups and gets a ticket for each. The log packs the groups into batches
+and reports the highest committed ticket. The gate compares only tickets, so the engine never sees
+an op number before its batch is committed. A reign is one period in which this process is the
+primary.
 """
 
 from __future__ import annotations
@@ -19,33 +20,33 @@ if TYPE_CHECKING:
 
 
 class Pressure(IntEnum):
-    """How much work the log still takes."""
+    """How much work the log can still accept."""
 
     NONE = 0
     NO_NEW_WORK = 1
-    """Starts and messages from outside wait; runs go on."""
+    """Starts and signals from clients wait. Open runs continue."""
     STOP_STEPS = 2
     """No step function starts either; running ones may finish."""
 
 
 class Leading(msgspec.Struct, frozen=True):
-    """This process leads: its appended groups become batches from `start_op` on."""
+    """This replica is the primary. Its groups become batches from `start_op` on."""
 
     reign: Reign
     start_op: OpNumber
 
 
 class Following(msgspec.Struct, frozen=True):
-    """Another replica leads; uncommitted tickets of the old reign are unknown, not failed."""
+    """This replica is a backup. Uncommitted tickets of its last reign may or may not survive."""
 
     view: View
     primary: int
     is_replaced: bool = False
-    """Another one has the slot of this replica: no primary will ever answer it again."""
+    """Another replica has taken this one's slot, so no primary will answer it again."""
 
 
 class Stopped(msgspec.Struct, frozen=True):
-    """Nothing will ever commit here again."""
+    """The log has stopped and will commit nothing more."""
 
     reason: BaseException | None
 
@@ -53,11 +54,11 @@ class Stopped(msgspec.Struct, frozen=True):
 Role = Leading | Following | Stopped
 
 AtomicGroup = Sequence[tuple["ShardId", bytes]]
-"""What one ticket stands for: groups with their shards, of which all survive or none."""
+"""The groups of one ticket, each with its shard. A crash keeps all of them or none."""
 
 
 class CommitLog(Protocol):
-    """What the engine needs from the log of its group, be it one replica or five."""
+    """What the engine needs from its log, whether that has one replica or five."""
 
     @property
     def reign(self) -> Reign:
@@ -66,22 +67,22 @@ class CommitLog(Protocol):
 
     @property
     def appended(self) -> Ticket:
-        """The last ticket given out."""
+        """The last ticket that was issued."""
         ...
 
     @property
     def committed(self) -> Ticket:
-        """Everything at or below this ticket survives."""
+        """The highest committed ticket. Everything up to it is durable."""
         ...
 
     @property
     def committed_op(self) -> OpNumber:
-        """The batch that `committed` came with; while nobody leads here, the last one known."""
+        """The batch that holds `committed`. On a backup, the last batch known to be committed."""
         ...
 
     @property
     def may_act_until_ns(self) -> int:
-        """Monotonic deadline until which this node has proof of a quorum."""
+        """The monotonic time until which this replica has proof that a quorum follows it."""
         ...
 
     @property
@@ -94,84 +95,84 @@ class CommitLog(Protocol):
 
     @property
     def pressure(self) -> Pressure:
-        """How much work the log still takes."""
+        """How much work the log can still accept."""
         ...
 
     @property
     def is_full(self) -> bool:
-        """Whether so much waits for the disk that turns, which append more, wait too."""
+        """Whether so much data waits for the disk that turns, which append more, must wait."""
         ...
 
     def weigh(self, arrived_bytes: int = 0) -> None:
-        """Judge the pressure anew: something large was appended, or has arrived or gone.
+        """Recompute `pressure` after something large was appended, or entered or left an inbox.
 
-        Outcomes that wait for their turn will be appended in it, so they count before that;
-        `arrived_bytes` is how many more of them wait now, negative for fewer.
+        Outcomes in an inbox will be appended soon, so they already count. `arrived_bytes` is the
+        change in their total size, and may be negative.
         """
         ...
 
     def append(self, shard: ShardId, group: bytes) -> Ticket:
-        """Append one group; it is visible to the code now and durable later."""
+        """Append one group. Workflow code sees it now; it is durable when its ticket commits."""
         ...
 
     def append_together(self, groups: Sequence[tuple[ShardId, bytes]]) -> Ticket:
-        """Append groups of several shards under one ticket: none survives without the others."""
+        """Append groups of several shards under one ticket. A crash keeps all or none."""
         ...
 
     @property
     def recent_us(self) -> int:
-        """The last answer of `now_us`: cheap, and exact enough within one turn."""
+        """The last result of `now_us`. It is cheap, and exact enough within one turn."""
         ...
 
     def now_us(self) -> int:
-        """Group time: never behind the last batch, never going back."""
+        """Return the group time. It never decreases, and is never before that of the last batch."""
         ...
 
 
 class GroupCommitLog(CommitLog, Protocol):
-    """A log that others may lead: what an engine needs beside it to follow, and to step back.
+    """A replicated log: what the engine also needs to be a backup and to hand over.
 
-    Roles come in order with the commits: what was committed before one is known before it. Who
-    follows hears of its primary again when that can be asked.
+    Role changes are reported in order with the commits. A backup gets its role again when its
+    primary becomes reachable.
     """
 
     def follow(
         self, on_role: Callable[[Leading | Following], None], on_decided: Callable[[OpNumber], None]
     ) -> None:
-        """Say who hears of roles, and that decided batches up to an op can be read."""
+        """Register callbacks for role changes, and for newly readable committed batches."""
         ...
 
     def read(self, from_op: OpNumber, bytes_max: int) -> Sequence[Batch]:
-        """Return committed batches from `from_op` on, at least one if there is one in memory.
+        """Return committed batches from `from_op` on; at least one, if it is in memory.
 
-        What memory no longer keeps comes from the disk: the answer is empty for now, and
-        `on_decided` is called again.
+        A batch that is no longer in memory is read from disk. The result is then empty, and
+        `on_decided` is called again when the read has finished.
         """
         ...
 
     @property
     def whole_op(self) -> OpNumber:
-        """Up to here this replica's own disk holds what is decided: so far its store may be."""
+        """This replica's disk has every committed batch up to here. Its store must not pass it."""
         ...
 
     def confirm(self, then: Callable[[bool], object]) -> None:
-        """Call `then` once a quorum confirms that this process led at a later moment (Q-1).
+        """Call `then(True)` once a quorum confirms that this replica led after this call (Q-1).
 
-        With False if the reign ended first. Raises `Overloaded` when too many wait.
+        Calls `then(False)` if the reign ends first. Raises `Overloaded` if too many calls wait.
         """
         ...
 
     def hand_over(self, slot: int | None, then: Callable[[], object]) -> None:
-        """Let another member lead, or with None whoever is the least behind.
+        """Make the member in `slot` the primary; with None, the one that is least behind.
 
-        What is not committed by then is undecided. `then` is called once a later view has begun
-        here, or where there is nobody else.
+        Groups that are not committed by then become undecided. `then` is called once a later view
+        has begun on this replica, or if there is no other member.
         """
         ...
 
     def take_undecided(self) -> Sequence[AtomicGroup]:
-        """Return what this reign appended above `committed`, oldest first, and forget it.
+        """Remove and return the groups of this reign above `committed`, oldest first.
 
-        Whether any of it survives is for the next primary to say: what does comes by `read`.
+        The next primary decides which of them survive. Those come back through `read`.
         """
         ...

@@ -1,11 +1,8 @@
-"""The engine: runs, the ready queue, the gate and the timers, bound to one commit log.
+"""The state that all parts of the engine share: runs, ready queue, gate and timers.
 
-`Core` holds the state and the few primitives that every part needs (append, queue, hold);
-the parts are modules of functions over it: `admission` (starts), `messages` (signals and
-queries), `turns` (running code), `steps` (operations), `firing` (timers), `views` (describe).
-
-It drives nothing by itself: the owner calls `turns.run_turns`, `firing.fire_timers` and
-`gate.open`, and is told through `wake` that there is something to do.
+`Core` also has the primitives that change this state: append records, queue a run, arm a timer. It
+calls no other part of the engine. Those are functions that take a `Core`, and `scheduler` drives
+them. `wake` tells the runtime that there is work to do.
 """
 
 from __future__ import annotations
@@ -37,15 +34,15 @@ if TYPE_CHECKING:
 
 
 WARNING = 30
-"""The level of Python's logging, which this floor does not import."""
+"""`logging.WARNING`. The engine is pure, so it does not import `logging`."""
 
 
 def _say_nothing(lines: list[tuple[int, str]]) -> None:
-    """Nobody listens to log lines."""
+    """Discard log lines."""
 
 
 def _note_nothing(failure: tuple[str, str]) -> None:
-    """Nobody looks for failures that are heard of by nobody."""
+    """Ignore a failure that no caller waits for."""
 
 
 class Core:
@@ -99,40 +96,40 @@ class Core:
         self.random = random
         """The source of the jitter in retry delays."""
         self.say = say
-        """Emits log lines of workflow code, once what they tell is committed."""
+        """Emits log lines. Call it through the gate, so that they report only committed state."""
         self.meter: Meter | None = None
         """Counts the work for metrics; None unless the engine has a health endpoint."""
         self.on_append: Callable[[RunState, Sequence[AnyRecord]], None] | None = None
         """Sees each group of records after it is appended, under the run's `last_ticket`."""
         self.on_unheard: Callable[[tuple[str, str]], object] = _note_nothing
-        """Is told which run has failed while nobody waited for it, and how."""
+        """Called with the key and the error of a run that failed while no caller waited for it."""
         self.table = table
         self.gate = Gate()
         self.timers = Timers()
         self.ready: deque[RunState] = deque()
         self.starting: deque[tuple[Core, RunState, PendingOp]] = deque()
-        """Steps of these turns that need not wait for the flush: read-only, or durable before."""
+        """Steps that start after the current turns: they are read-only or already committed."""
         self.draining = False
-        """No turn runs and no function starts: the engine closes, or another replica leads."""
+        """No turn runs and no step starts, because the engine is closing or is not the primary."""
         self.closing = False
-        """For good: no role changes that any more."""
+        """The engine is closing. No change of role ends `draining` any more."""
         self.is_awake = False
-        """The owner runs turns now or is about to, and needs no waking."""
+        """The runtime is running turns or is about to, so `wake` is not needed."""
         self.has_answered = False
-        """A caller was answered since the owner last reset this, and needs the event loop."""
+        """A caller got its answer since the runtime last reset this, and needs the event loop."""
         self.watch = TurnMonitor()
         self.storage_full = False
         self.held_told = self.held_until_us = 0
-        """How many runs were held within the hour that ends then."""
+        """How many runs were held in the hour that ends at `held_until_us`."""
         self.detached: deque[tuple[RunState, Program]] = deque()
-        """Code that has left memory as far as the engine goes, by run, and is not unwound yet."""
+        """Programs that were removed from their runs and still have to be unwound."""
         self.unwilling = 0
-        """How many tasks have refused to unwind; they are leaked."""
+        """How many workflow tasks have refused to unwind. Their memory is leaked."""
 
     # ------------------------------------------------------------ primitives
 
     def append(self, run: RunState, records: Sequence[AnyRecord], marks: int = 0) -> Ticket:
-        """Append one group of a run's records: visible now, durable when its ticket commits."""
+        """Append one group of a run's records. It is durable when the returned ticket commits."""
         data: bytes | memoryview = encode_records(records)
         is_large = len(data) >= WEIGHED_BYTES_MIN
         if is_large and len(data) > CHUNK_BYTES_MAX and len(records) > 1:
@@ -140,7 +137,7 @@ class Core:
         head = run.head + ENCODED_MARKS[marks]
         group = head + data
         if is_large:
-            data = memoryview(group)[len(head) :]  # Not twice in memory.
+            data = memoryview(group)[len(head) :]  # Share the bytes with the group.
         run.groups.append(data)
         ticket = run.last_ticket = self.log.append(run.shard, group)
         if is_large:
@@ -152,7 +149,7 @@ class Core:
         return ticket
 
     def append_together(self, parts: Sequence[tuple[RunState, Sequence[AnyRecord], int]]) -> Ticket:
-        """Append groups of several runs under one ticket: none survives without the others."""
+        """Append groups of several runs under one ticket. A crash keeps all or none."""
         groups: list[tuple[ShardId, bytes]] = []
         for run, records, marks in parts:
             data = encode_records(records)
@@ -189,11 +186,11 @@ class Core:
                 self.wake()
 
     def drain(self) -> None:
-        """Run no turn and start no function from here on."""
+        """Stop running turns and starting steps, permanently."""
         self.closing = self.draining = True
 
     def compact(self, run: RunState) -> None:
-        """The end of a run is committed: keep of it what the store will soon have."""
+        """Replace a run whose end is committed by its compact form."""
         self.table.compact(run, self.log.committed_op)
 
     # ------------------------------------------------------------ timers of a run

@@ -1,7 +1,6 @@
-"""What people see of runs: descriptions, journals, lists. Read from records alone.
+"""Build the descriptions, journals and list rows that users see, from the records of a run.
 
-The same functions serve a live engine and a directory that nobody has open, so both say
-the same about the same log.
+A live engine and the offline tools use the same functions, so both report the same about one log.
 """
 
 from __future__ import annotations
@@ -43,7 +42,7 @@ if TYPE_CHECKING:
 
 
 class RunStatus(StrEnum):
-    """How far a run is. Once reported, a final status never changes."""
+    """The state of a run. Every status except `RUNNING` is final."""
 
     RUNNING = "running"
     COMPLETED = "completed"
@@ -55,7 +54,7 @@ class RunStatus(StrEnum):
 
 
 class PendingOperation(msgspec.Struct, frozen=True):
-    """An operation without an outcome. `next_at` is its due time, None when it has none."""
+    """An operation that has no outcome yet. `next_at` is when its timer is due, if it has one."""
 
     position: int
     kind: str
@@ -68,7 +67,7 @@ class PendingOperation(msgspec.Struct, frozen=True):
 
 
 class UnreadSignal(msgspec.Struct, frozen=True):
-    """A signal that no wait has taken."""
+    """A signal that no wait has received."""
 
     name: str
     signal_id: str
@@ -94,24 +93,27 @@ class RunInfo(msgspec.Struct, frozen=True):
     pending: list[PendingOperation] = []
     error: str | None = None
     waits_for_nothing: str | None = None
-    """Said of a run that nothing can wake: its code waits, and for no operation. Known only
-    while the code is in memory."""
+    """Explains that nothing can wake the run: its code waits, but has no pending operation. Known
+    only while the code is in memory.
+    """
     code: str | None = None
     """Where the code waits: "file:line in function". Known only while it is in memory."""
     continued_as: int | None = None
-    """The run of this ID that continues this one, where its status is `continued`."""
+    """The ordinal of the run that continues this one, if its status is `continued`."""
     continues: int | None = None
-    """The run of this ID that this one continues."""
+    """The ordinal of the run that this one continues."""
     signalled: list[str] = []
-    """The IDs to which its code has sent signals, each once; the first 200."""
+    """The first 200 distinct IDs to which the run has sent signals."""
     journal_operations: int = 0
     journal_bytes: int = 0
-    """Of inputs and outcomes as they are stored, which is what counts against the limit."""
+    """The stored size of inputs and outcomes, which counts against the journal's limit."""
     journal_operations_max: int | None = None
     journal_bytes_max: int | None = None
-    """The limits of the engine that answers; None where the files are read without one."""
+    """The limits of the engine that answered; None if the files were read without an engine."""
     first_of_chain: int | None = None
-    """The run of this ID that began the chain, where this one continues another. It may be gone."""
+    """The ordinal of the chain's first run, if this run continues another. It may have been
+    deleted.
+    """
     newest_unread_signal: UnreadSignal | None = None
 
 
@@ -124,7 +126,7 @@ class JournalEntry(msgspec.Struct, frozen=True):
     input: str
     outcome: str | None
     status: str
-    """scheduled, value, failure, signal, timed_out; `delivered` says whether the code saw it."""
+    """scheduled, value, failure, signal or timed_out. `delivered` tells whether the code has it."""
     delivered: bool
     at: datetime
     took_us: int | None
@@ -172,7 +174,7 @@ def row(run: RunState | Finished) -> RunListRow:
 
 
 def describe(run: RunState | Finished, limits: JournalLimits | None = None) -> RunInfo:
-    """Return everything that describes one run."""
+    """Return the description of one run."""
     history = build_history(records_of(run))
     started = history.started
     held = run.held if isinstance(run, RunState) else None
@@ -237,7 +239,7 @@ def _signalled(history: History) -> list[str]:
 
 
 def _code(run: RunState) -> str | None:
-    """Say where the code of a run waits, None while it is not in memory or being replayed."""
+    """Return where the code of a run waits; None if it is not loaded or is being replayed."""
     program = run.program
     if program is None or program.machine.history is not None:
         return None
@@ -245,10 +247,10 @@ def _code(run: RunState) -> str | None:
 
 
 def _waits_for_nothing(run: RunState) -> str | None:
-    """Say where the code of a run waits for what only that code could bring, None if it does not.
+    """Return an explanation if nothing can wake the code of a run, else None.
 
-    An event that no task of the run will set, a future nobody has: each outcome that could give
-    the code a turn has been handed over, and no operation is left to have another one.
+    An example is an event that no task will set: the code has received every outcome, and no
+    operation is pending.
     """
     program = run.program
     if program is None or not run.is_open or run.inbox or program.pending:
@@ -258,8 +260,8 @@ def _waits_for_nothing(run: RunState) -> str | None:
     where = _code(run)
     at = f" at {where}" if where else ""
     return (
-        f"the code waits{at} for something that only its own code could bring: it has no step, "
-        "sleep or wait for a signal under way"
+        f"the code waits{at} for something that only its own code could provide, so nothing can "
+        "wake it: it has no pending step, sleep or wait for a signal"
     )
 
 
@@ -410,7 +412,7 @@ def _outcome_text(done: Completed, signals: dict[int, SignalReceived]) -> str:
 
 
 def text_of(payload: bytes) -> str:
-    """Return a payload for people: its plain JSON, None as null, other bytes as hexadecimal."""
+    """Return a payload for display: plain JSON, "null" if empty, or hexadecimal if not UTF-8."""
     try:
         return plain_payload(payload).decode() or "null"
     except UnicodeDecodeError:

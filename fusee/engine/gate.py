@@ -1,8 +1,8 @@
-"""The one way out of the engine.
+"""The output gate: the only way for anything to leave the engine.
 
-Acks, results, refusals, query answers and step inputs leave through `Gate.when`, which
-takes the ticket they depend on. An output that slips past it can tell the world about
-state that a crash takes back; so there is no second way (rule G-5).
+Acknowledgements, results, refusals, query answers and step inputs all go through `Gate.when`, with
+the ticket that they depend on. An output that bypassed the gate could reveal state that a crash
+then loses (G-5).
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ Action = Callable[[Any], object]
 
 
 class Gate:
-    """Actions waiting for their ticket to commit, released in the order they came."""
+    """Actions that wait for their ticket to commit. They are released in order of arrival."""
 
     __slots__ = ("_waiting", "committed", "shut")
 
@@ -32,8 +32,8 @@ class Gate:
     def when(self, ticket: Ticket, action: Action, argument: Any) -> None:
         """Call `action(argument)` once everything up to `ticket` is committed.
 
-        An action that depends on an older ticket than one already waiting is released with
-        that one: at most one flush later than it could be, never earlier.
+        An action never overtakes an earlier one, even if its own ticket is older. That delays it by
+        at most one flush.
         """
         if ticket > self.committed or self._waiting:
             if not self.shut:
@@ -42,7 +42,7 @@ class Gate:
             action(argument)
 
     def open(self, committed: Ticket) -> None:
-        """Everything up to `committed` survives: release what waited for it."""
+        """Release the actions whose tickets are at or below `committed`."""
         assert committed >= self.committed, "commits never go back"
         self.committed = committed
         waiting = self._waiting
@@ -51,18 +51,18 @@ class Gate:
             action(argument)
 
     def end_reign(self) -> None:
-        """Another primary leads: whether what waited for is true is not ours to say (LD-1)."""
+        """Drop the waiting actions: their records may not survive the next reign (LD-1)."""
         self.shut = True
         self._waiting.clear()
 
     def begin_reign(self, committed: Ticket) -> None:
-        """This process leads, under new tickets: the gate takes actions again."""
+        """Accept actions again: this replica is the primary, with new tickets."""
         assert self.shut, "one reign ends before the next begins"
         assert not self._waiting
         self.shut = False
         self.committed = committed
 
     def shut_for_good(self) -> None:
-        """The log has stopped: nothing that still waits may ever leave."""
+        """Drop the waiting actions and accept no more: the log has stopped."""
         self.shut = True
         self._waiting.clear()

@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 
 
 def has_arrived(run: RunState, position: int) -> bool:
-    """Whether an outcome of the operation waits for its turn: then there will be no other."""
+    """Return whether the operation's outcome is in the inbox. It then gets no other."""
     return any(type(item) is OpResult and item.position == position for item in run.inbox)
 
 
 def forget_arrived(core: Core, run: RunState, position: int) -> None:
-    """Drop what waits for its turn: the operation has another outcome, or is wanted no more.
+    """Drop the outcome of an operation that was cancelled, or that has another outcome.
 
-    Else it would be recorded beside the one that counts if the run left memory (rule J-10).
+    Otherwise unloading the run would record it, and an operation has only one outcome (J-10).
     """
     for item in run.inbox:
         if type(item) is OpResult and item.position == position:
@@ -36,7 +36,7 @@ def forget_arrived(core: Core, run: RunState, position: int) -> None:
 
 
 def record_unseen(core: Core, run: RunState, arrival: OpResult) -> None:
-    """Record an outcome that the code cannot see yet; the function never runs again for it."""
+    """Record an outcome that the code cannot receive yet, so that its step never runs again."""
     now_us = core.log.now_us()
     record = Completed(
         arrival.position, arrival.outcome, now_us, arrival.payload, False, 0, arrival.attempt
@@ -49,9 +49,9 @@ def record_unseen(core: Core, run: RunState, arrival: OpResult) -> None:
 
 
 def keep_arrived(core: Core, run: RunState) -> None:
-    """Record the outcomes that wait for a turn which will not come: the run is held, or parked.
+    """Record the outcomes in the inbox of a run that is about to lose its next turn.
 
-    Without this a function would run again though the process did not fail.
+    Without this, a step would run again although the process did not crash.
     """
     now_us = core.log.now_us()
     arrived = [
@@ -70,13 +70,13 @@ def keep_arrived(core: Core, run: RunState) -> None:
 
 
 def lift(core: Core, arrival: OpResult) -> None:
-    """An outcome that was weighed waits no more."""
+    """Stop counting a large outcome as pressure on the log: it has left the inbox."""
     weight, arrival.weight = arrival.weight, 0
     core.log.weigh(-weight)
 
 
 def clear_inbox(core: Core, run: RunState) -> None:
-    """Forget what waits for a turn of the run."""
+    """Empty the run's inbox without recording anything."""
     for item in run.inbox:
         if type(item) is OpResult and item.weight:
             lift(core, item)

@@ -22,14 +22,14 @@ if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
 
 HELD_TOLD_MAX = 20
-"""So many runs that cannot move are told of by name within an hour: a deploy may hold all."""
+"""How many held runs are logged by name in one hour. A bad deploy can hold every run."""
 
 
 HOUR_US = 3_600_000_000
 
 
 def unload(core: Core, run: RunState) -> None:
-    """Take the code of a run out of memory. Nothing is recorded, no effect of it runs."""
+    """Remove a run's code from memory. This records nothing and runs none of its effects."""
     program, run.program = run.program, None
     if program is not None and (refused := program.evict()):
         _tell_unwilling(core, run, refused)
@@ -37,7 +37,7 @@ def unload(core: Core, run: RunState) -> None:
 
 
 def detach(core: Core, run: RunState) -> None:
-    """Do the same, but unwind the code later, in `unwind_some`: until then it is inert."""
+    """Like `unload`, but leave the unwinding to `unwind_some`. The code cannot run meanwhile."""
     program, run.program = run.program, None
     if program is not None:
         core.detached.append((run, program))
@@ -45,7 +45,7 @@ def detach(core: Core, run: RunState) -> None:
 
 
 def unwind_some(core: Core, programs_max: int) -> bool:
-    """Unwind some of the code that was detached; return whether there is more."""
+    """Unwind at most `programs_max` detached programs; return whether more are left."""
     for _ in range(min(programs_max, len(core.detached))):
         run, program = core.detached.popleft()
         _tell_unwilling(core, run, program.evict())
@@ -53,7 +53,7 @@ def unwind_some(core: Core, programs_max: int) -> bool:
 
 
 def _forget(core: Core, run: RunState) -> None:
-    """Forget what only the code of a run needs."""
+    """Drop the state that only a loaded run needs."""
     for position in list(run.timers):
         core.disarm_timer(run, position)
     if run.inbox:
@@ -66,14 +66,14 @@ def _forget(core: Core, run: RunState) -> None:
 
 
 def reload(core: Core, run: RunState) -> None:
-    """Take the code of a run out of memory and bring it back by replay."""
+    """Unload a run's code and queue the run for replay."""
     keep_arrived(core, run)
     unload(core, run)
     core.queue(run)
 
 
 def hold(core: Core, run: RunState, held: Held) -> None:
-    """The run cannot move. It is not failed, and uses no CPU until something changes."""
+    """Stop a run that cannot continue. It has not failed, and uses no CPU while it is held."""
     keep_arrived(core, run)
     run.held = held
     unload(core, run)
@@ -87,13 +87,13 @@ def hold(core: Core, run: RunState, held: Held) -> None:
 
 
 def hold_woken(core: Core, run: RunState, program: Program) -> None:
-    """Hold a run whose code something else has woken than what its journal knows (J-7)."""
+    """Hold a run whose code was woken by something outside its journal (J-7)."""
     machine, source = program.machine, program.rest().source
     hold_for(core, run, woken_from_outside(machine.facts, machine.position, source))
 
 
 def hold_for(core: Core, run: RunState, error: CodeError | PayloadError | DamagedJournal) -> None:
-    """Hold a run for an error of its code or its journal."""
+    """Hold a run because of an error in its code or its journal."""
     if isinstance(error, NonDeterminism):
         reason = "nondeterminism"
     elif isinstance(error, DamagedJournal):
@@ -104,7 +104,7 @@ def hold_for(core: Core, run: RunState, error: CodeError | PayloadError | Damage
 
 
 def _withdraw_messages(sender: RunState) -> None:
-    """Undo what a turn that is not recorded has staged for other runs."""
+    """Undo the messages that an unrecorded turn has staged for other runs."""
     while sender.outbox:
         _, receiver, record = sender.outbox.pop()
         if receiver.signals is not None:
@@ -112,7 +112,7 @@ def _withdraw_messages(sender: RunState) -> None:
 
 
 def is_loading(run: RunState) -> bool:
-    """Whether a run is on its way back: its replay goes on by itself."""
+    """Return whether a run is queued for replay or is being replayed."""
     program = run.program
     if program is None:
         return run.queued and run.is_open
@@ -125,9 +125,9 @@ def _tell_unwilling(core: Core, run: RunState, names: list[str]) -> None:
         core.unwilling += 1
         if core.unwilling.bit_count() == 1:  # Powers of two: it can happen at every parking.
             text = (
-                f"workflow task {run.key} {name} refused to unwind and was left behind, as"
-                f" number {core.unwilling}; their memory is lost. Let `except BaseException`"
-                " and a bare `except` raise again"
+                f"workflow task {run.key} {name} refused to unwind when its run was unloaded, so its"
+                f" memory is leaked (number {core.unwilling} so far). Re-raise in every"
+                " `except BaseException` and bare `except` of workflow code"
             )
             core.say([(WARNING, text)])
 
@@ -142,5 +142,5 @@ def _tell_held(core: Core, run: RunState, held: Held) -> None:
         return
     text = f"run {run.key} is held ({held.reason}): {held.text}"
     if core.held_told == HELD_TOLD_MAX:
-        text += "\n  If more runs are held, `fusee runs list --status held` names them"
+        text += "\n  If more runs are held, `fusee runs list --status held` lists them"
     core.gate.when(run.last_ticket, core.say, [(WARNING, text)])

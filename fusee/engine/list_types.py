@@ -1,4 +1,4 @@
-"""What is asked of the run store about many runs, and what it answers. Language: fusee/search/."""
+"""Requests and results for listing and counting runs. `fusee.search` has the query language."""
 
 from __future__ import annotations
 
@@ -9,18 +9,19 @@ import msgspec
 from fusee.engine.describe import RunListRow
 
 PAGE_RUNS = 100
-"""How many runs a list asks for at a time."""
+"""The default number of runs in one page of a list."""
 
 Held = Mapping[tuple[str, int], str]
-"""Why runs cannot move, by ID and ordinal. Only an engine knows."""
+"""The reason why each held run is held, by ID and ordinal. Only a live engine knows this."""
 NO_CODE = "no-code"
-"""Why a run is held whose workflow is not registered in its version."""
+"""The reason for holding a run whose workflow version is not registered."""
 
 
 class ListRequest(msgspec.Struct, frozen=True):
-    """One page of a list; `cursor` says behind which row it begins.
+    """A request for one page of runs. The page begins after `cursor`.
 
-    `keys` are attributes that whoever asks has declared, with their kinds: no run need have them.
+    `keys` are the search attributes that the caller has declared, with their kinds. The query may
+    use them even if no run has them.
     """
 
     query: str = ""
@@ -30,15 +31,17 @@ class ListRequest(msgspec.Struct, frozen=True):
 
 
 class RunPage(msgspec.Struct, frozen=True):
-    """The page, and the cursor with which the list goes on; None where it ends."""
+    """One page of runs. `cursor` requests the next page, and is None on the last one."""
 
     rows: list[RunListRow]
     cursor: str | None = None
 
 
 class RunCount(msgspec.Struct, frozen=True):
-    """How many runs there are, and how many of each group where the query has `GROUP BY`."""
+    """The number of matching runs, also by group if the query has `GROUP BY`."""
 
     total: int
     groups: dict[str | None, int] = {}
-    """By status, workflow, version, or why runs are held: None for those that are not."""
+    """Counts by status, workflow, version or hold reason. The key None counts runs that are not
+    held.
+    """

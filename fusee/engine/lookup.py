@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 class SignalRefusal(Exception):
-    """A call was refused: `error` for the caller, once everything up to `ticket` is committed."""
+    """A request was refused. The caller gets `error` once `ticket` is committed."""
 
     def __init__(self, error: FuseeError, ticket: Ticket) -> None:
         super().__init__(error)
@@ -26,11 +26,11 @@ class SignalRefusal(Exception):
 
 
 def not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNotFound:
-    """Return the error for an ID that was never used, or has no such run any more."""
+    """Return the error for an ID that was never used, or whose run was deleted."""
     if ordinal is not None and table.find(workflow_id, ordinal) is not None:
         kept = table.newest_of_chain(workflow_id, ordinal)
         if kept is not None and kept.closed_status is Status.CONTINUED:
-            ordinal = kept.ordinal + 1  # The run of the handle is there, but not where it leads.
+            ordinal = kept.ordinal + 1  # This run exists, but the one that continues it is gone.
     last = table.last_ordinal(workflow_id)
     if 0 < (ordinal or last) <= last:
         gone = ordinal or last
@@ -55,12 +55,12 @@ def find_open(core: Core, workflow_id: str, ordinal: int | None) -> RunState:
 
 
 def ticket_of(core: Core, run: RunState | Finished) -> Ticket:
-    """Return what an answer that tells of the run depends on."""
+    """Return the ticket that an answer about this run must wait for."""
     return core.gate.committed if isinstance(run, Finished) else run.last_ticket
 
 
 def committed_ordinal(core: Core, workflow_id: str) -> int:
-    """Return a late run of an ID that nothing takes back, without reading it; 0 for none."""
+    """Return a recent ordinal of an ID whose start is committed, or 0. Loads no run."""
     run = core.table.remembered(workflow_id)
     if run is not None and ticket_of(core, run) <= core.gate.committed:
         return run.ordinal

@@ -71,7 +71,7 @@ class Meter:
         self._monotonic_ns = monotonic_ns
         self._appended: list[Appended] = []
         self._not_steps: dict[RunState, set[int]] = {}
-        """Positions of sleeps and messages whose `Completed` is to come: it looks like a step's."""
+        """Positions of sleeps and messages, whose coming `Completed` records look like a step's."""
 
     def count_committed(self) -> None:
         """Count the records that have committed since the last call, and take new samples."""
@@ -84,13 +84,13 @@ class Meter:
         self.add = self._add_timed
 
     def end_reign(self) -> None:
-        """Another replica leads. Forget the records that are not known to have committed."""
+        """Drop the records that are not known to be committed: another replica leads."""
         self.count_committed()
         self._appended.clear()
         self._not_steps.clear()
 
     def timer_fired(self, run: RunState, position: int, late_us: int) -> None:
-        """A timer of a run is about to fire."""
+        """Measure the lateness of a timer that is about to fire."""
         self.measurements.timer_lateness.observe(late_us / 1e6)
         op = None if run.program is None else run.program.pending.get(position)
         if op is not None and op.kind is OpKind.SLEEP:
@@ -102,7 +102,7 @@ class Meter:
         return self._monotonic_ns()
 
     def end_step_sample(self, workflow: str, began_ns: int) -> None:
-        """A step function that was timed has returned, raised or timed out."""
+        """Record the duration of a sampled step function that returned, raised or timed out."""
         counters = self.measurements.of_workflow(workflow)
         counters.step_duration.observe((self._monotonic_ns() - began_ns) / 1e9)
 

@@ -171,15 +171,16 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
         try:
             run = core.table.find(workflow_id, ordinal)
         except RunStoreDamaged:
-            continue  # It is reported when the run itself is woken or asked for.
+            continue  # The damage is reported when the run is woken or requested.
         if not isinstance(run, RunState) or not run.is_open:
             continue
         pending = pending_attempts(run, [outcome.step.position for outcome in offered])
         for outcome in offered:
             position = outcome.step.position
             if outcome.is_failure and outcome.retry is None and position in run.in_flight:
-                # The own copy is the later call, and may have had its effect by now. Recording
-                # the failure would tell the workflow, for good, that a charge was not made.
+                # This engine's own attempt started later and may have had its effect by now.
+                # Recording the failure would tell the workflow, permanently, that a charge was not
+                # made.
                 continue
             if pending.get(position) == outcome.step and _is_awaited(run, position):
                 del pending[position]
@@ -196,12 +197,12 @@ def _is_awaited(run: RunState, position: int) -> bool:
 
 
 def _record(core: Core, run: RunState, outcome: StepOutcome) -> None:
-    """Record an outcome as if this engine's own function had brought it, and stop that function."""
+    """Record an outcome as if this engine's own attempt had produced it, and stop that attempt."""
     position, attempt = outcome.step.position, outcome.step.attempt
     own_copy = run.in_flight.pop(position, None)
     is_live = run.program is not None and not run.program.machine.replaying
     if is_live and own_copy is None and position not in run.timers:
-        # The start of the own copy waits at the gate, and only unloading the code withdraws it.
+        # This engine's own attempt waits at the gate, and only unloading the code withdraws it.
         reload(core, run)
     core.disarm_timer(run, position)
     if outcome.retry is None:

@@ -1,7 +1,7 @@
-"""What the engine sees of workflow code and of step functions: two protocols.
+"""The interface between the engine and workflow code.
 
-The engine decides when code runs and when an outcome is handed over; it never imports the
-event loop that code runs on, nor the threads that step functions run in.
+The engine decides when the code runs and which outcome it receives. It does not import the event
+loop that the code runs on; `fusee.sdk.activation` implements `Program`.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ if TYPE_CHECKING:
 
 
 class Undecoded:
-    """Marks an arrival whose value has to be read from its payload."""
+    """Marks an `OpResult` whose value must still be decoded from its payload."""
 
 
 UNDECODED = Undecoded()
 
 
 class OpResult(msgspec.Struct, gc=False):
-    """An outcome on its way to the code. `recorded` means that the journal has it already."""
+    """An outcome that the code has not received yet. `recorded` means that the journal has it."""
 
     position: int
     outcome: Outcome
@@ -36,7 +36,8 @@ class OpResult(msgspec.Struct, gc=False):
     number: int = 0
     recorded: bool = False
     weight: int = 0
-    """Bytes by which it counts as pressure while it waits; see `CommitLog.weigh`."""
+    """The bytes that count as pressure on the log while it is in an inbox; see `CommitLog.weigh`.
+    """
 
 
 class RunOutcome(msgspec.Struct, frozen=True):
@@ -45,17 +46,19 @@ class RunOutcome(msgspec.Struct, frozen=True):
     status: Status
     payload: bytes
     called: Called
-    """The same as the journal compares it: returned, or raised what."""
+    """The same end in the form that mismatch messages use."""
     hold: str = ""
-    """Not an end: the run is held for this reason, as the workflow's definition asks."""
+    """If set, the run does not end but is held for this reason."""
     next_start: Callable[[], Started] | None = None
-    """The run continues as a new one, which begins with what this returns when the run ends."""
+    """For continue-as-new: returns the first record of the next run. Called when this run ends."""
     unseen: Collection[int] = ()
-    """The signals that move on though a wait has them (CN-8); tasks may still take some."""
+    """Signals that a wait has received but the code has not read. The next run inherits those that
+    no task reads before the end (CN-8).
+    """
 
     @property
     def text(self) -> str:
-        """What happened, for people."""
+        """A description of the end, for messages."""
         called = self.called
         where = f" at {called.source}" if called.source else ""
         return f"{called.verb} {called.what}{where}".replace("  ", " ")
@@ -82,15 +85,15 @@ class SignalType(Protocol):
 
 
 class Wait(PendingOp, Protocol):
-    """One that waits for a signal."""
+    """A pending wait for a signal."""
 
     @property
     def codec(self) -> SignalType | None:
-        """Stands for the type that it waits for: waits with the same one read the same signals."""
+        """Identifies the expected type. Waits with the same codec can decode the same signals."""
         ...
 
     def read_signal(self, payload: bytes) -> Any:
-        """Return what a signal brings. Raises `DecodeError`."""
+        """Decode the value of a signal. Raises `DecodeError`."""
         ...
 
 
@@ -100,7 +103,7 @@ class Program(Protocol):
     machine: Machine
     ending: RunOutcome | None
     continued_at: str | None
-    """Where the code has called `continue_as_new`, None as long as it has not."""
+    """The source location of the code's call of `continue_as_new`, if it has made one."""
     pending: dict[int, Any]
     """Operations without an outcome, by position: `PendingOp` each."""
     called: list[Any]
@@ -115,12 +118,12 @@ class Program(Protocol):
 
     @property
     def woken(self) -> Sized:
-        """Not empty between turns if something that no journal knows has woken the code."""
+        """Not empty between turns if something outside the journal has woken the code."""
         ...
 
     @property
     def spoiled(self) -> bool:
-        """Whether a query handler has changed the state it was to read; replay gives it back."""
+        """Whether a query handler has changed the workflow's state. A replay restores it."""
         ...
 
     def begin(self, input_payload: bytes) -> None:
@@ -128,11 +131,11 @@ class Program(Protocol):
         ...
 
     def deliver(self, arrival: OpResult) -> None:
-        """Hand over one outcome and run the code until it waits again."""
+        """Give one outcome to the code, and run the code until it waits again."""
         ...
 
     def rest(self) -> Called:
-        """Say what the code does now: waits for what, returned, or raised what."""
+        """Return the code's current state: what it waits for, or that it returned or raised."""
         ...
 
     def take_cancelled(self) -> list[PendingOp]:
@@ -140,15 +143,15 @@ class Program(Protocol):
         ...
 
     def take_said(self) -> list[tuple[int, str]]:
-        """Return `said`, and forget it."""
+        """Return the lines in `said` and clear it."""
         ...
 
     def query(self, name: str, payload: bytes) -> bytes:
-        """Answer a query from the code's present state. Raises what the caller shall see."""
+        """Answer a query from the code's current state. An exception goes to the caller."""
         ...
 
     def evict(self) -> list[str]:
-        """Unwind the code without running any of its effects; return names that refused."""
+        """Unwind the code without running its effects; return the names of tasks that refused."""
         ...
 
 

@@ -45,7 +45,7 @@ _NEVER: tuple[type[BaseException], ...] = (
 
 
 class Verdict(msgspec.Struct, frozen=True):
-    """What follows a failed attempt: a delay in seconds, or the end and why."""
+    """The decision after a failed attempt: the delay in seconds, or None for no retry."""
 
     delay_s: float | None
     exhausted: bool = False
@@ -53,7 +53,7 @@ class Verdict(msgspec.Struct, frozen=True):
 
 
 def may_retry(retry: RetryPolicy, error: BaseException) -> bool:
-    """Whether this kind of error is worth another attempt at all."""
+    """Return whether the policy allows a retry after this kind of error."""
     if isinstance(error, RetryAfter):
         return True
     if isinstance(error, (*_NEVER, *retry.never_on)):

@@ -1,11 +1,11 @@
-"""Following, leading, and losing the lead: what an engine does as its replica changes roles.
+"""What the engine does when its replica becomes the primary or a backup.
 
-    Following            fold committed batches, pulled in order; run nothing, answer nothing
-    Leading              fold up to the start of the reign, then take calls and wake the runs
-    Following            after a reign: take back what is undecided, in one call, and fold again
+    as a backup        apply committed batches in order; run no code and answer no call
+    becoming primary   apply the batches before the new reign, then take calls and wake the runs
+    when deposed       undo the undecided groups in one call, then continue as a backup
 
-After a deposition the engine equals one that was rebuilt from the committed log (LD-2, V-12).
-A backup is given decided batches only (E-1), and may be behind them until it is to lead (E-3).
+A deposed engine equals one that was rebuilt from the committed log (LD-2, V-12). A backup gets only
+committed batches (E-1), and may lag behind them until it is elected (E-3).
 """
 
 from __future__ import annotations
@@ -31,72 +31,72 @@ if TYPE_CHECKING:
     from fusee.wire.calls import StepOutcome
 
 FOLD_BYTES_MAX = 1 << 20
-"""How much one look folds: some milliseconds of the application's loop."""
+"""How much one `catch_up` applies. This takes a few milliseconds of the application's loop."""
 UNWOUND_MAX = 20
-"""The code of how many runs one look unwinds, after a deposition: 0.1 ms each."""
+"""How many programs one `catch_up` unwinds after a deposition, at 0.1 ms each."""
 RUNS_READ_MAX = 50
-"""How many runs of the store one look reads back, when an engine has begun."""
+"""How many active runs one `catch_up` reads from the store after the engine has opened."""
 DUES_READ_MAX = 200
-"""Of how many runs one look reads the due times, after a deposition."""
+"""For how many runs one `catch_up` reads the due times after a deposition."""
 
 
 class Roles:
-    """Binds an engine to a log that others may lead. It begins as a follower."""
+    """Connects an engine to a replicated log. The engine starts as a backup."""
 
     def __init__(self, scheduler: Scheduler, log: GroupCommitLog, fold: Recovery) -> None:
         core = scheduler.core
-        assert fold.table is core.table, "what is folded is what the engine knows"
-        assert fold.dues is not None, "who may lead knows what is due"
+        assert fold.table is core.table, "batches are applied to the engine's own table"
+        assert fold.dues is not None, "a possible primary tracks due times"
         self.leads = False
         self.is_leaving = False
-        """It leads, and hands over the lead: nothing new begins (HO-1)."""
+        """This replica is the primary and is handing over, so no new work starts (HO-1)."""
         self.primary: int | None = None
-        """The slot of who leads, None while nobody knows, and where it is this process."""
+        """The primary's slot; None if it is unknown, or if it is this replica."""
         self.is_replaced = False
-        """Another one has the slot of its replica."""
+        """Another replica has taken this one's slot."""
         self._core = core
         self._scheduler = scheduler
         self._log = log
         self._fold = fold
         self._dues = fold.dues
         self._awaited: Leading | None = None
-        """A reign that begins once everything before it is folded."""
+        """The reign that begins once all earlier batches are applied."""
         self._taken_op: int | None = None
-        """Where the last store stood that came from another replica."""
+        """The applied op of the last run store that another replica sent."""
         core.draining = True
         core.gate.end_reign()
 
     @property
     def folded_op(self) -> OpNumber:
-        """The last batch that was folded; while this process leads, the last before its reign."""
+        """The last applied batch. On a primary, the last batch before its reign."""
         return OpNumber(self._fold.op)
 
     def storable_op(self) -> OpNumber:
-        """Return up to where the run store may know the log (RS-1, C-2)."""
+        """Return the last batch that the run store may apply (RS-1, C-2)."""
         known_op = self._log.committed_op if self.leads else self.folded_op
         return min(known_op, self._log.whole_op)
 
     @property
     def takes_calls(self) -> bool:
-        """Whether calls are answered here; else they wait, or go to who leads."""
+        """Whether this replica answers calls. Otherwise they wait, or go to the primary."""
         return self.leads and not self.is_leaving
 
     def leave(self) -> None:
-        """Begin nothing any more: the lead is about to be handed over. Only losing it ends this.
+        """Start no new work, because a handover is about to begin. Only a deposition ends this.
 
-        What functions have brought is recorded, also where it waits for a turn (DR-9).
+        Step outcomes that still wait for a turn are recorded (DR-9).
         """
-        assert self.leads, "only who leads can leave"
+        assert self.leads, "only the primary can hand over"
         self.is_leaving = self._core.draining = True
-        # Whatever has arrived has made its run ready, so the others need no look.
+        # Every run with an outcome in its inbox is in the ready queue.
         for run in self._core.ready:
             if run.is_open:
                 keep_arrived(self._core, run)
 
     def change(self, role: Leading | Following) -> list[StepOutcome]:
-        """Take up a role. What has to be undone is undone when this returns.
+        """Take a new role. A deposed engine has undone its undecided groups when this returns.
 
-        Where a reign ends, return the outcomes of finished functions that it did not commit.
+        After a deposition, returns the outcomes of finished steps that were not committed.
         """
         if isinstance(role, Leading):
             assert not self.leads, "one reign ends before the next begins"
@@ -107,10 +107,11 @@ class Roles:
         return self._lose() if self.leads else []
 
     def catch_up(self, *, is_slowed: bool = False) -> bool:
-        """Fold what is committed, a bounded piece of it; return whether to look again soon.
+        """On a backup, apply a bounded amount of committed batches; return whether more work is
+        left.
 
-        While the run store is behind, `is_slowed`, only who is to lead folds (RS-25).
-        Raises `DamagedTable` when a batch does not fit, which stops the replica (E-4).
+        While the run store lags (`is_slowed`), only a replica that was elected applies any (RS-25).
+        Raises `DamagedTable` if a batch contradicts the run table, which stops the replica (E-4).
         """
         if self.leads or self._core.closing:
             return False
@@ -120,7 +121,7 @@ class Roles:
         batches = () if waits else self._log.read(OpNumber(fold.op + 1), FOLD_BYTES_MAX)
         for batch in batches:
             if awaited is not None and batch.op >= awaited.start_op:
-                break  # A mark, which the node has put into its new reign.
+                break  # A mark batch that the node has already written in the new reign.
             fold.apply(batch)
         if awaited is not None and fold.op >= awaited.start_op - 1:
             self._check_store(awaited)
@@ -133,8 +134,8 @@ class Roles:
         return self._dues.read(DUES_READ_MAX) or has_more or not is_unwound or not is_back
 
     def begin_anew(self, index: RunIndex) -> None:
-        """Go on from the store of another replica: this one was behind all logs (C-13)."""
-        assert not self.leads, "who leads has no need of it"
+        """Start again from another replica's store: no log reaches back to this one's (C-13)."""
+        assert not self.leads, "a primary never replaces its store"
         self._scheduler.replace_store(index)
         self._fold.op = self._taken_op = index.applied_op
         self._dues.begin(())
@@ -142,22 +143,22 @@ class Roles:
     # ------------------------------------------------------------ the two changes
 
     def _check_store(self, reign: Leading) -> None:
-        """Raise where the store ends with a batch that the group has given up since (V-14)."""
+        """Raise if the store's last batch is one that the group has since discarded (V-14)."""
         op, index = self._fold.op, self._core.table.index
         if op == self._taken_op:
-            return  # It is decided, and may be a mark of this very reign.
+            return  # That batch is committed, and may even be a mark batch of this reign.
         if op < reign.start_op:
             if op != index.applied_op or index.applied_hash == NO_HASH:
                 return
             found = self._log.read(OpNumber(op), 1)
             if not found or found[0].hash == index.applied_hash:
                 return
-        raise DamagedTable(f"the run store has a batch {op} that the log of the group does not")
+        raise DamagedTable(f"the run store has applied a batch {op} that is not in the group's log")
 
     def _lead(self) -> None:
-        """Everything inherited is known: take calls now, and wake the runs by and by."""
+        """Become the primary: take calls now, and replay the inherited runs gradually."""
         core, dues = self._core, self._dues
-        # Left over only if it was deposed a moment ago. No run may have code twice.
+        # Programs are left only right after a deposition. A run must not have two.
         unwind_some(core, len(core.detached))
         while self._scheduler.has_stored_runs:
             self._scheduler.load_stored_runs(RUNS_READ_MAX)
@@ -171,7 +172,7 @@ class Roles:
         dues.end()
 
     def _lose(self) -> list[StepOutcome]:
-        """Another replica leads: what is undecided has never been, and nothing of it runs."""
+        """Become a backup: undo the undecided groups, and stop all code and step functions."""
         core = self._core
         self.leads = self.is_leaving = False
         core.draining = True
@@ -182,7 +183,7 @@ class Roles:
         undecided = self._log.take_undecided()
         uncommitted = collect_uncommitted(core, undecided)
         in_memory = [run for run in core.table.in_memory() if isinstance(run, RunState)]
-        for run in [*in_memory, *core.ready]:  # Copies that are only asked are in no table.
+        for run in [*in_memory, *core.ready]:  # Copies for queries are in no table.
             _leave_memory(core, run)
         core.table.awaited.clear()
         core.ready.clear()
@@ -197,10 +198,10 @@ class Roles:
 
 
 def _leave_memory(core: Core, run: RunState) -> None:
-    """Leave of a run what its committed records say, and nothing that rests on this reign."""
+    """Reduce a run to its records, dropping all state that belongs to the ended reign."""
     run.timers.clear()
     detach(core, run)
-    run.in_flight = {}  # Whatever these attempts still report is not recorded here (LD-3).
+    run.in_flight = {}  # Late results of these attempts are not recorded here (LD-3).
     run.interrupted = None
     run.queries.clear()
     run.held = None

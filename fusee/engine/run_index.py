@@ -1,8 +1,9 @@
-"""What the engine asks of its run store: runs that memory does not hold, and when they are due.
+"""The interface between the engine and the run store: runs that are not in memory, and their
+timers.
 
-The store is a fold of committed batches (`engine.fold`), applied behind the engine and never ahead
-of it (RS-1). A run leaves memory only once the store has all of its groups (RS-2): so whatever
-memory does not know is there, as it is. Rules: docs/internals/store.md.
+The store applies committed batches (`projection.fold`) after the engine, never before it (RS-1). A
+run leaves memory only when the store has all of its groups (RS-2), so a run that is not in memory
+is up to date in the store. The rules are in docs/internals/store.md.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ class StoredRun(msgspec.Struct, frozen=True, gc=False):
 
 
 class Due(NamedTuple):
-    """When a parked run wants to be woken, in the order in which such runs are."""
+    """When a parked run must be woken. Runs are woken in the sort order of this tuple."""
 
     due_us: int
     shard: int
@@ -40,11 +41,11 @@ class Due(NamedTuple):
 
 
 class RunIndex(Protocol):
-    """Reads the store, on the engine's own thread. Each call is one look-up, of some 10 µs."""
+    """Reads the store on the engine's thread. Each call is one look-up of about 10 µs."""
 
     @property
     def applied_op(self) -> int:
-        """Every committed batch up to this op is in what the calls below return."""
+        """The results of all methods include every committed batch up to this op."""
         ...
 
     @property
@@ -59,7 +60,7 @@ class RunIndex(Protocol):
 
     @property
     def last_number(self) -> int:
-        """How many runs have begun, deleted ones included: the number of the newest."""
+        """The number of the newest run. Runs are numbered in the order in which they started."""
         ...
 
     def last_ordinal(self, workflow_id: str) -> int:
@@ -77,24 +78,21 @@ class RunIndex(Protocol):
     def ordinal_of(
         self, workflow_id: str, request_id: bytes, without: Container[int] = ()
     ) -> int | None:
-        """Return which run of an ID a request began, None if none that is kept.
-
-        The runs `without` are not meant.
-        """
+        """Return the ordinal of the kept run that a request started, except for `without`."""
         ...
 
     def due(self, after: Due | None, until_us: int, runs_max: int) -> list[Due]:
-        """Return parked runs that are due up to an instant, behind `after`, earliest first."""
+        """Return the parked runs after `after` that are due by `until_us`, earliest first."""
         ...
 
     def awake(self, after: int, runs_max: int) -> list[tuple[int, str, int]]:
-        """Return open runs that are not parked: number, ID and ordinal, behind a number."""
+        """Return number, ID and ordinal of the open, unparked runs with numbers above `after`."""
         ...
 
     def page(self, after: int, runs_max: int) -> list[tuple[int, StoredRun]]:
-        """Return runs with their numbers, in the order in which they began, behind a number.
+        """Return the runs with numbers above `after`, in order, each with its number.
 
-        There are no more if none is returned: large ones come a few at a time.
+        Only an empty result marks the end: a page of large runs may be shorter than `runs_max`.
         """
         ...
 
@@ -108,33 +106,33 @@ class NothingStored:
     last_number = 0
 
     def last_ordinal(self, workflow_id: str) -> int:
-        """No ID had a run."""
+        """Return 0."""
         return 0
 
     def kept_ordinal(self, workflow_id: str, ordinal_max: int) -> int:
-        """None is kept."""
+        """Return 0."""
         return 0
 
     def find(self, workflow_id: str, ordinal: int | None = None) -> StoredRun | None:
-        """There are no runs."""
+        """Return None."""
         return None
 
     def ordinal_of(
         self, workflow_id: str, request_id: bytes, without: Container[int] = ()
     ) -> int | None:
-        """No request began one."""
+        """Return None."""
         return None
 
     def due(self, after: Due | None, until_us: int, runs_max: int) -> list[Due]:
-        """None is parked."""
+        """Return no runs."""
         return []
 
     def awake(self, after: int, runs_max: int) -> list[tuple[int, str, int]]:
-        """None is awake."""
+        """Return no runs."""
         return []
 
     def page(self, after: int, runs_max: int) -> list[tuple[int, StoredRun]]:
-        """There is no page."""
+        """Return no runs."""
         return []
 
 
@@ -149,5 +147,5 @@ class RunStore(Protocol):
 
     @property
     def bytes_behind(self) -> int:
-        """How much was fed and is not applied yet."""
+        """The size of the batches that were fed and are not applied yet."""
         ...

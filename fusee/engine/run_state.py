@@ -1,4 +1,4 @@
-"""One run in memory, open or just closed, and the compact row that is kept of a finished one."""
+"""The in-memory state of a run, and the compact form that is kept once it has finished."""
 
 from __future__ import annotations
 
@@ -35,16 +35,16 @@ if TYPE_CHECKING:
 
 
 class Held(msgspec.Struct, frozen=True):
-    """Why a run cannot move: a word for machines, a text for people."""
+    """Why a run cannot continue: a short `reason` for programs, and a `text` for people."""
 
     reason: str
     text: str
     is_meant: bool = False
-    """Whoever opened the engine knows: nobody need be told."""
+    """The hold is expected, so it is not logged."""
 
 
 class Finished(msgspec.Struct, frozen=True, gc=False):
-    """What memory keeps of a finished run: its journal as bytes, and how it ended."""
+    """A finished run in compact form: its encoded journal and its final status."""
 
     workflow_id: str
     ordinal: Ordinal
@@ -58,12 +58,12 @@ class Finished(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def continues(self) -> Continues | None:
-        """What the run before has left to this one, None where it continues none."""
+        """The record that links this run to its predecessor, if it continues one."""
         return _beginning(first_and_last(self.journal)[0])[1]
 
     @property
     def first_ordinal(self) -> int:
-        """The run that began all this: itself, unless it continues another."""
+        """The ordinal of the first run of this run's continue-as-new chain."""
         continues = self.continues
         return self.ordinal if continues is None else continues.first
 
@@ -83,25 +83,26 @@ def _beginning(group: bytes | memoryview) -> tuple[Started, Continues | None]:
 
 
 class Signals(msgspec.Struct, eq=False):
-    """Signals of one run: what arrived, what is unread by name, who waits for which."""
+    """The signals that a run has received, the unread ones by name, and the waits for them."""
 
     count: int = 0
     ids: dict[str, bytes] = {}
     received: dict[int, SignalReceived] = {}
     unread: dict[str, deque[SignalReceived]] = {}
     unfit: list[SignalReceived] = []
-    """Unread too, but not what the code waits for: kept for a wait of another type."""
+    """Unread signals that no current wait can decode. A wait for another type may still take them.
+    """
     refused_by: dict[str, set[object]] = {}
-    """By name, the codecs that can read none of `unfit`: their waits need not try again."""
+    """By name, the codecs that can decode none of `unfit`. Their waits need not try again."""
     told: set[int] = set()
-    """The signals of which the log has said that they do not fit."""
+    """The numbers of the undecodable signals that have been logged."""
     unread_bytes: int = 0
     waiting: dict[str, deque[Wait]] = {}
     withheld: bool = False
-    """Whether the log has told that a wait is not given its signal (CN-6)."""
+    """Whether the warning was logged that signals are left to the next run (CN-6)."""
 
     def add(self, record: SignalReceived, *, unread: bool = True) -> None:
-        """A signal was recorded."""
+        """Add a signal that has been recorded."""
         self.count = record.number
         self.ids[record.signal_id] = record.payload
         self.received[record.number] = record
@@ -110,18 +111,18 @@ class Signals(msgspec.Struct, eq=False):
             self.unread_bytes += len(record.payload)
 
     def take(self, name: str) -> SignalReceived:
-        """Take the oldest unread signal of a name: a wait is given it."""
+        """Remove and return the oldest unread signal of a name, for a wait."""
         record = self._pop(name)
         self.unread_bytes -= len(record.payload)
         return record
 
     def set_aside(self, name: str, codecs: set[object]) -> None:
-        """The oldest unread signal of a name is not of the type that the code waits for."""
+        """Move the oldest unread signal of a name to `unfit`: none of `codecs` can decode it."""
         self.unfit.append(self._pop(name))
         self.refused_by[name] = self.refused_by.get(name, codecs) & codecs
 
     def add_waiter(self, wait: Wait) -> None:
-        """A wait begins. What was set aside is unread for it, as it is after a replay (J-7)."""
+        """Register a wait. It may take signals that were set aside, as after a replay (J-7)."""
         name = wait.name
         self.waiting.setdefault(name, deque()).append(wait)
         if name in self.refused_by and wait.codec not in self.refused_by[name]:
@@ -138,7 +139,7 @@ class Signals(msgspec.Struct, eq=False):
         return record
 
     def take_back(self, record: SignalReceived) -> None:
-        """The newest signal was not recorded after all: the turn that sent it is not."""
+        """Remove the newest signal, because the turn that sent it was not recorded."""
         assert record.number == self.count, "only the newest signal can be taken back"
         self.count -= 1
         del self.ids[record.signal_id], self.received[record.number]
@@ -153,11 +154,11 @@ class Signals(msgspec.Struct, eq=False):
         )
 
     def unread_count(self) -> int:
-        """How many signals no wait has consumed."""
+        """Return how many signals no wait has consumed."""
         return sum(len(queue) for queue in self.unread.values()) + len(self.unfit)
 
     def oldest_waiter(self, name: str, pending: Mapping[int, PendingOp]) -> Wait | None:
-        """Return who gets the next signal of this name, dropping waiters that wait no more."""
+        """Return the oldest pending wait of a name, and drop older ones that have ended."""
         queue = self.waiting.get(name)
         while queue:
             if pending.get(queue[0].position) is queue[0]:
@@ -177,7 +178,7 @@ class AttemptState(StepTask, eq=False, kw_only=True):
 
 
 class RunState:
-    """One run in memory. `groups` are its encoded records, one item a turn."""
+    """One run in memory. `groups` holds its encoded records, one item for each record group."""
 
     __slots__ = (
         "_continues",
@@ -221,13 +222,15 @@ class RunState:
         self.groups: list[bytes | memoryview] = []
         self.last_ticket = Ticket(0)
         self.parked_turns = 0
-        """How many turns it had when it was parked last."""
+        """The length of `groups` when the run was last parked."""
         self.parked_op = 0
-        """The batch with which that was committed, or a later one."""
+        """The batch that committed the last `Parked` record, or a later one."""
         self.away_us = 0
-        """How long it was parked when its code came back last."""
+        """How long the run had been parked when it was last loaded."""
         self.rested_turns = 0
-        """How many turns it had when it was last looked at by who parks runs."""
+        """The length of `groups` at the previous parking scan. If it is unchanged at the next scan,
+        the run is idle and may be parked.
+        """
         self.closed_status: Status | None = None
         self.program: Program | None = None
         self.held: Held | None = None
@@ -244,9 +247,9 @@ class RunState:
         self.timers: dict[int, TimerKey] = {}
         self.queries: list[tuple[str, bytes, Callable[[Any], None]]] = []
         self.outbox: list[tuple[int, RunState, SignalReceived]] = []
-        """What the present turn sends: position of the message, receiver, its record."""
+        """The messages of the current turn: position, receiver, and the receiver's record."""
         self.blocked_turns = 0
-        """How many turns of this life kept the application's loop too long."""
+        """How many turns have blocked the application's loop for too long in this reign."""
 
     @property
     def key(self) -> str:
@@ -255,40 +258,40 @@ class RunState:
 
     @property
     def is_open(self) -> bool:
-        """Whether the run may still move."""
+        """Whether the run has not ended."""
         return self.closed_status is None
 
     @property
     def is_parked(self) -> bool:
-        """Whether nothing was recorded since it was parked."""
+        """Whether the run's last record is `Parked`."""
         return 0 < self.parked_turns == len(self.groups)
 
     def read_parked(self) -> None:
-        """See from its newest group whether the run is parked."""
+        """Set `parked_turns` from the run's last group."""
         is_parked = isinstance(decode_records(self.groups[-1])[0], Parked)
         self.parked_turns = len(self.groups) if is_parked else 0
 
     def parked(self) -> Parked:
-        """Return the record by which the run was parked last; it was once."""
+        """Return the run's last `Parked` record. The run must have been parked before."""
         record = decode_records(self.groups[self.parked_turns - 1])[0]
         assert isinstance(record, Parked), f"run {self.key} is parked by {record!r}"
         return record
 
     def closed(self) -> Closed:
-        """Return the record that ended the run, which has ended."""
+        """Return the run's `Closed` record. The run must have ended."""
         record = decode_records(self.groups[-1])[-1]
         assert isinstance(record, Closed), f"run {self.key} ends with {record!r}"
         return record
 
     def facts(self) -> Started:
-        """Return the record that began the run, decoding it when it came from a log."""
+        """Return the run's `Started` record, decoding it on first use."""
         if self.started is None:
             self.started, self._continues = _beginning(self.groups[0])
         return self.started
 
     @property
     def continues(self) -> Continues | None:
-        """What the run before has left to this one, None where it continues none."""
+        """The record that links this run to its predecessor, if it continues one."""
         if self.started is None:
             self.facts()
         return self._continues
@@ -300,7 +303,7 @@ class RunState:
 
     @property
     def first_ordinal(self) -> int:
-        """The run that began all this: itself, unless it continues another."""
+        """The ordinal of the first run of this run's continue-as-new chain."""
         continues = self.continues
         return self.ordinal if continues is None else continues.first
 

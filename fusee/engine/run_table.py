@@ -1,10 +1,10 @@
-"""The runs this process knows: those in memory, and behind them those of the run store.
+"""The run table: find a run in memory, or else in the run store.
 
-One running run per workflow ID, always. Ordinals rise by one per ID for ever, so that
-leftovers of run n never touch run n+1 (rule ID-1 of docs/internals/runtime.md).
+A workflow ID has at most one open run. Its ordinals rise by one and are never reused, so nothing
+left over from run n can affect run n+1 (ID-1).
 
-In memory are the runs whose code runs, and those whose last groups the store has not applied
-yet (RS-2). Whoever asks for another one gets it from the store.
+Memory holds the runs whose code is loaded, and those whose last groups the store has not applied
+yet (RS-2). Every other run is read from the store on demand.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import Started
 
 PAGE_RUNS = 200
-"""How many stored runs are read at a time by whoever goes through all of them."""
+"""How many stored runs `RunTable.all` reads at a time."""
 
 
 class DamagedTable(Exception):
@@ -36,7 +36,7 @@ class DamagedTable(Exception):
 
 
 class RunTable:
-    """Runs by workflow ID; the latest of each, and the finished ones before it."""
+    """Runs by workflow ID: the newest run of each, and the finished ones before it."""
 
     __slots__ = (
         "_absent",
@@ -58,29 +58,33 @@ class RunTable:
         self.shard_count = shard_count
         self.index: RunIndex = index or NothingStored()
         self.open_count = self.index.open_count
-        self.on_recalled: Callable[[RunState], None] = _nobody_follows
-        """Is told of open runs that come back from the store."""
-        self.on_released: Callable[[RunState], None] = _nobody_follows
-        """And of those that leave memory for it."""
+        self.on_recalled: Callable[[RunState], None] = _ignore_run
+        """Called when an open run is read from the store into memory."""
+        self.on_released: Callable[[RunState], None] = _ignore_run
+        """Called when an open run leaves memory."""
         self.awaited: dict[tuple[str, int], list[Callable[[RunState], None]]] = {}
-        """Who is to be told of the end of an open run, whether that is in memory or not."""
+        """Callbacks that wait for the end of an open run, whether or not it is in memory."""
         self._latest: dict[str, RunState | Finished] = {}
         self._older: dict[tuple[str, int], RunState | Finished] = {}
         self._requests: dict[tuple[str, bytes], dict[Ordinal, None]] = {}
-        """By ID and request, the older runs that it began or that continue those, oldest first.
-        All of them, since any may be deleted."""
+        """By ID and request ID, the older runs that the request started or that continue those,
+        oldest first. All are kept, because any of them may be deleted.
+        """
         self._leaving: deque[tuple[int, Finished]] = deque()
-        """Finished runs, and the batch that the store must have applied before they may go."""
+        """Finished runs, each with the batch that the store must apply before it may leave memory.
+        """
         self._absent = "", 0
-        """The ID that was looked for last and had no newest run, since it was never used or that is
-        gone, and its last ordinal: a start asks more than once."""
+        """The last ID that was looked up and has no newest run (it is unused, or that run was
+        deleted), with its last ordinal. This is a cache: a start looks its ID up several times.
+        """
         self._gone: dict[str, set[int]] = {}
         """By ID, the runs that were deleted and that the store may still have."""
         self._gone_ops: deque[tuple[int, str, int]] = deque()
-        """The batches that the store must have applied before these may be forgotten."""
+        """For each entry of `_gone`, the batch that the store must apply before it may be dropped.
+        """
 
     def begin_anew(self, index: RunIndex) -> None:
-        """Forget all runs: the store of another replica has taken the place of the own one."""
+        """Forget all runs, because another replica's store has replaced this one's."""
         self.index = index
         self.open_count = index.open_count
         for known in (self._latest, self._older, self._requests, self._gone):
@@ -96,7 +100,7 @@ class RunTable:
         found = self._latest.get(workflow_id)
         if found is not None or workflow_id == self._absent[0]:
             return found
-        # Most IDs that memory does not know are new, and then this question is the only one.
+        # Most IDs that are not in memory are new, and need only this one look-up.
         last = self.index.last_ordinal(workflow_id)
         stored = self.index.find(workflow_id) if last else None
         gone = self.last_gone(workflow_id) if self._gone else 0
@@ -134,11 +138,11 @@ class RunTable:
         return ordinal in self._gone.get(workflow_id, ())
 
     def last_gone(self, workflow_id: str) -> int:
-        """Return the newest of an ID's runs that are so, 0 if none."""
+        """Return the highest ordinal of an ID for which `is_gone` holds, or 0."""
         return max(self._gone.get(workflow_id, ()), default=0)
 
     def follow(self, workflow_id: str, ordinal: int | None) -> RunState | Finished | None:
-        """Return the run that a handle leads to: of those that continue one, the newest (CN-4)."""
+        """Return the run that a handle refers to: the newest of its chain (CN-4)."""
         found = self.find(workflow_id, ordinal)
         if ordinal is None or (found is not None and found.closed_status is not Status.CONTINUED):
             return found
@@ -146,8 +150,8 @@ class RunTable:
         return None if newest is None or newest.closed_status is Status.CONTINUED else newest
 
     def newest_of_chain(self, workflow_id: str, ordinal: int) -> RunState | Finished | None:
-        """Return the newest that is kept of a run and those that continue it."""
-        # By halving, from the newest one on: a later run never begins its chain earlier.
+        """Return the newest kept run among a run and those that continue it."""
+        # Binary search, starting at the newest: a later run never has an earlier chain start.
         low, high, newest = max(ordinal, 1), self.last_ordinal(workflow_id), None
         middle = high
         while low <= high:
@@ -169,12 +173,12 @@ class RunTable:
         return None
 
     def _kept_before(self, workflow_id: str, ordinal: int) -> int:
-        """Return where to look on below a run that is gone: a million may have gone with it."""
+        """Return the next ordinal to try below a deleted run, skipping any other deleted ones."""
         older = [one for of, one in self._older if of == workflow_id and one < ordinal]
         return max([self.index.kept_ordinal(workflow_id, ordinal - 1), *older])
 
     def waiting_for(self, key: TimerKey) -> RunState | None:
-        """Return the run of a timer, unless it has another one there by now, or none."""
+        """Return the run of a timer, or None if the run has since replaced or disarmed it."""
         run = self.find(key.workflow_id, key.ordinal)
         return run if isinstance(run, RunState) and run.timers.get(key.position) == key else None
 
@@ -182,11 +186,11 @@ class RunTable:
         """Return the open run that a recovered group belongs to. Raises `DamagedTable`."""
         run = self._latest.get(workflow_id) or self.latest(workflow_id)
         if type(run) is not RunState or run.ordinal != ordinal or run.closed_status is not None:
-            raise DamagedTable(f"records of {workflow_id}/{ordinal}, which is not open")
+            raise DamagedTable(f"the log has records of {workflow_id}/{ordinal}, which is not open")
         return run
 
     def of_request(self, workflow_id: str, request_id: bytes) -> RunState | Finished | None:
-        """Return the run of an ID that a request began, however many runs came after it."""
+        """Return the run of an ID that a request started, even if later runs exist."""
         latest = self.latest(workflow_id)
         if latest is None:
             if not self.last_ordinal(workflow_id):
@@ -201,7 +205,7 @@ class RunTable:
         return self._older[workflow_id, next(reversed(chain))]
 
     def _recall(self, stored: StoredRun) -> RunState | Finished:
-        """Return a stored run. An open one is in memory from now on: it may change."""
+        """Return a stored run. An open one stays in memory from now on, because it may change."""
         ordinal = Ordinal(stored.ordinal)
         if stored.closed_status is not None:
             return Finished(
@@ -218,7 +222,7 @@ class RunTable:
         self.on_recalled(run)
         return run
 
-    # ------------------------------------------------------------ going through them
+    # ------------------------------------------------------------ iterating
 
     def in_memory(self) -> Iterator[RunState | Finished]:
         """Iterate over the runs in memory, in order of first use of their ID."""
@@ -230,7 +234,7 @@ class RunTable:
         return [r for r in self._latest.values() if isinstance(r, RunState) and r.is_open]
 
     def all(self) -> Iterator[RunState | Finished]:
-        """Iterate over every run there is: stored ones as copies, then those in memory."""
+        """Iterate over all runs: first copies of the stored ones, then those in memory."""
         in_memory = list(self.in_memory())
         known: set[tuple[str, int]] = {(run.workflow_id, run.ordinal) for run in in_memory}
         number = 0
@@ -269,29 +273,29 @@ class RunTable:
         self.open_count -= 1
 
     def take_back_end(self, run: RunState) -> None:
-        """The end of a run was not decided: it is open again."""
+        """Reopen a run whose end was not committed."""
         assert run.closed_status is not None
         run.closed_status = None
         self.open_count += 1
 
     def take_back_start(self, run: RunState) -> None:
-        """The start of a run was not decided: its ordinal and its request are free again."""
+        """Remove a run whose start was not committed. Its ordinal and request ID are free again."""
         workflow_id = run.workflow_id
         assert run.is_open
         assert self._latest.get(workflow_id) is run, "the newest goes first"
         self.open_count -= 1
         before = self._older.pop((workflow_id, run.ordinal - 1), None)
         if before is None:
-            del self._latest[workflow_id]  # There is none, or the store has it.
+            del self._latest[workflow_id]  # There is no earlier run, or only the store has it.
             return
         self._latest[workflow_id] = before
         self._forget_request(before)
 
     def compact(self, run: RunState, op: int) -> Finished:
-        """Replace a closed run by its compact row: no coroutine, loop or context survives.
+        """Replace a closed run by its compact form, which refers to no coroutine, loop or context.
 
-        `op` is a batch at or behind which its end was committed: once the store has applied that,
-        the row leaves memory.
+        `op` is the batch that committed its end, or a later one. The run leaves memory once the
+        store has applied that batch.
         """
         assert run.closed_status is not None, "only a closed run is compacted"
         finished = Finished(
@@ -309,17 +313,19 @@ class RunTable:
         return finished
 
     def delete(self, workflow_id: str, ordinal: int, op: int) -> None:
-        """Forget a closed run, whose deletion is committed with this batch or an earlier one.
+        """Forget a closed run whose deletion was committed by batch `op` or earlier.
 
-        The store has it for a while longer, and is not believed about it (RS-15).
+        The table ignores the store's copy of the run until the store has applied `op` (RS-15).
         """
         run = self._latest.get(workflow_id)
         if run is None or run.ordinal != ordinal:
             run = self._older.get((workflow_id, ordinal))
         if run is not None:
             if run.closed_status is None:
-                raise DamagedTable(f"run {workflow_id}/{ordinal} is deleted, and has not ended")
-            self._let_go(run)
+                raise DamagedTable(
+                    f"the log deletes run {workflow_id}/{ordinal}, which has not ended"
+                )
+            self._drop(run)
         self._gone.setdefault(workflow_id, set()).add(ordinal)
         self._gone_ops.append((op, workflow_id, ordinal))
 
@@ -334,10 +340,10 @@ class RunTable:
     # ------------------------------------------------------------ leaving memory
 
     def release_finished(self) -> None:
-        """Let go of the finished runs that the store has applied, and of those deleted (RS-2)."""
+        """Drop the finished and deleted runs whose last batch the store has applied (RS-2)."""
         leaving, gone_ops, applied_op = self._leaving, self._gone_ops, self.index.applied_op
         while leaving and leaving[0][0] <= applied_op:
-            self._let_go(leaving.popleft()[1])
+            self._drop(leaving.popleft()[1])
         while gone_ops and gone_ops[0][0] <= applied_op:
             _, workflow_id, ordinal = gone_ops.popleft()
             gone = self._gone.get(workflow_id, set())
@@ -345,14 +351,14 @@ class RunTable:
             if not gone:
                 self._gone.pop(workflow_id, None)
 
-    def _let_go(self, run: RunState | Finished) -> None:
+    def _drop(self, run: RunState | Finished) -> None:
         if self._latest.get(run.workflow_id) is run:
             del self._latest[run.workflow_id]
         elif self._older.pop((run.workflow_id, run.ordinal), None) is not None:
             self._forget_request(run)
 
     def release(self, run: RunState) -> None:
-        """Let go of a parked run that the store has as it is (RS-2)."""
+        """Drop a parked run from memory. The store must have all of its groups (RS-2)."""
         assert run.is_parked, "an open run that is awake stays in memory"
         assert run.parked_op <= self.index.applied_op, "the store has its last group"
         assert self._latest.get(run.workflow_id) is run
@@ -360,7 +366,7 @@ class RunTable:
         self.on_released(run)
 
     def _forget_request(self, run: RunState | Finished) -> None:
-        """A run is no longer among the older ones in memory."""
+        """Remove a run from `_requests`."""
         request = run.workflow_id, run.facts().request_id
         chain = self._requests[request]
         del chain[run.ordinal]
@@ -368,10 +374,10 @@ class RunTable:
             del self._requests[request]
 
 
-def _nobody_follows(run: RunState) -> None:
-    """Due times are kept by who may have to lead at once."""
+def _ignore_run(run: RunState) -> None:
+    """Do nothing: the default for `on_recalled` and `on_released`."""
 
 
 def _copy(stored: StoredRun, shard_count: int) -> RunState | Finished:
-    """Return a stored run that no table knows: to be looked at."""
+    """Return a copy of a stored run that belongs to no table, for reading only."""
     return RunTable(shard_count)._recall(stored)

@@ -143,7 +143,7 @@ class Scheduler:
 
 
 def _hold_blocking_runs(core: Core) -> None:
-    """Count turns that blocked the loop; a run that does so again and again is held."""
+    """Count the turns that blocked the loop, and hold a run that does so repeatedly."""
     while core.watch.blocked:
         run, where = core.watch.blocked.popleft()
         run.blocked_turns += 1
@@ -155,7 +155,7 @@ def _blocked_text(run: RunState, where: str) -> str:
     at = f", the last time at {where}" if where else ""
     return (
         f"the code blocked the event loop in {run.blocked_turns} of its turns{at}\n"
-        f"  held: run {run.key} waits for code that does not block; what it did is recorded\n"
-        "  hint: nothing else in this process runs meanwhile; move what takes long into "
+        f"  held: run {run.key} waits for code that does not block; its progress is recorded\n"
+        "  hint: nothing else in this process can run during a turn; move slow work into "
         "ctx.step(...)"
     )

@@ -1,7 +1,7 @@
-"""Due times of all runs: sleeps, wait timeouts, retry delays.
+"""The timers of all runs: sleeps, wait timeouts and retry delays. `scheduler` fires them.
 
-Overdue timers fire in (due, shard, run, position) order, also after a long stop, so that
-two processes that recover the same log fire them alike.
+Overdue timers fire in (due, shard, run, position) order, even after a long stop, so two processes
+that recover the same log fire them in the same order.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from typing import NamedTuple
 
 REBUILD_SIZE_MIN = 64
 PARKED_POSITION = -1
-"""Positions of operations start at 1; a timer that brings back a parked run has this one."""
+"""The position of the timer that wakes a parked run. Operations have positions from 1."""
 LOOK_POSITION = -2
-"""And this one a timer that has parked runs read from the store which are due next."""
+"""The position of the timer that reads the next due parked runs from the store."""
 
 
 class TimerKey(NamedTuple):
-    """What a timer belongs to, in the order overdue timers fire."""
+    """Identifies a timer. Overdue timers fire in the sort order of this tuple."""
 
     due_us: int
     shard: int
@@ -27,7 +27,7 @@ class TimerKey(NamedTuple):
 
 
 class Timers:
-    """A heap with deletion: a cancelled timer is gone from `live` at once, from the heap soon."""
+    """A heap with lazy deletion. A cancelled timer leaves `live` at once, and the heap later."""
 
     __slots__ = ("_heap", "live")
 
@@ -40,13 +40,13 @@ class Timers:
         return len(self.live)
 
     def add(self, key: TimerKey) -> None:
-        """Arm a timer. Arming it twice is arming it once."""
+        """Arm a timer. Idempotent."""
         if key not in self.live:
             self.live.add(key)
             heappush(self._heap, key)
 
     def cancel(self, key: TimerKey) -> None:
-        """Disarm a timer; one that is not armed is left alone."""
+        """Disarm a timer. Idempotent."""
         self.live.discard(key)
         if len(self._heap) > REBUILD_SIZE_MIN and len(self._heap) > 2 * len(self.live):
             self._heap = [k for k in self._heap if k in self.live]

@@ -1,12 +1,12 @@
-"""A run and the runs that it is linked with, as a tree that people can read.
+"""Build the tree of runs that are linked to one run, for display.
 
-    trip-9/3                  the run that was asked for
-    ├─ signalled   hotel-9/1      whoever runs now under the IDs it has sent signals to, and theirs
-    ├─ continues   trip-9/2       the runs before and behind it in its chain, side by side
+    trip-9/3                      the requested run
+    ├─ signalled   hotel-9/1      the newest run of each ID that it has signalled, and their links
+    ├─ continues   trip-9/2       the earlier and later runs of its chain, all at one depth
     └─ continues   trip-9/1
 
-Pure: who drives `grow` looks at the runs that it names. A run that comes again is named and not
-followed, so links may go round in circles; and there is a bound.
+The module is pure: the caller of `grow` looks up the runs that it yields. A run that appears again
+is listed but not followed, so cycles are harmless. The size of the tree is bounded.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ CONTINUES, CONTINUED_BY, SIGNALLED = "continues", "continued by", "signalled"
 
 
 class Branch(msgspec.Struct, frozen=True):
-    """One line: a run, and how the one above it leads here.
+    """One line of the tree: a run, and its link to the line above it.
 
-    `depth` is 0 for the run that was asked for. Without `run` the line ends here: `is_above` says
-    that the run stands further above; else it is gone.
+    `depth` is 0 for the requested run. If `run` is None, the line has no children: the run is
+    listed further up (`is_above`), or it was deleted.
     """
 
     depth: int
@@ -40,7 +40,7 @@ class Branch(msgspec.Struct, frozen=True):
 
 
 class RunTree(msgspec.Struct, frozen=True):
-    """All lines, each behind the one that leads to it. `is_cut`: there are more."""
+    """The lines of a tree in depth-first order. `is_cut` means that the size limit was reached."""
 
     branches: list[Branch]
     is_cut: bool = False
@@ -49,7 +49,7 @@ class RunTree(msgspec.Struct, frozen=True):
 def grow(
     root: RunInfo, runs_max: int = TREE_RUNS_MAX
 ) -> Generator[tuple[str, int | None], RunInfo | None, RunTree]:
-    """Yield the ID and ordinal of each run to look at; expect its description, None for none."""
+    """Yield the ID and ordinal of each run to look up. Send back its description, or None."""
     branches = [Branch(0, "", root.id, root.ordinal, root)]
     seen = {(root.id, root.ordinal)}
     ahead = _links(branches[0], root)
@@ -71,8 +71,8 @@ def grow(
 
 
 def _links(branch: Branch, run: RunInfo) -> list[Branch]:
-    """Return where a run leads to, the last one first."""
-    # Side by side: a chain of runs may be long, and none of them is more than another.
+    """Return the links of a run, in reverse order of display."""
+    # A chain may be long and its runs are peers, so they all get the same depth.
     beside = max(branch.depth, 1)
     links: list[Branch] = []
     if run.continues is not None and branch.link in ("", CONTINUES):

@@ -1,8 +1,8 @@
-"""Which turn is under way, for somebody beside the owner's thread who sees that it does not end.
+"""Let the watchdog thread see which turn is running, so that it can detect one that blocks.
 
-The owner notes each turn with two stores and asks no clock. The onlooker compares what it sees
-with what it saw before, and leaves a word here about a turn that takes too long; the owner
-reads that between turns, so a run is held by its owner only (rule T-9).
+The engine's thread marks each turn with two assignments and reads no clock. The watchdog compares
+what it sees with its previous sample, and reports a slow turn in `blocked`. The engine reads that
+between turns, so only the engine's own thread ever holds a run (T-9).
 """
 
 from __future__ import annotations
@@ -15,27 +15,27 @@ if TYPE_CHECKING:
 
 
 class TurnMonitor:
-    """The turn under way, and what was found about turns."""
+    """The current turn, and the watchdog's reports of slow turns."""
 
     __slots__ = ("_seen", "_seen_ns", "blocked", "number", "run")
 
     def __init__(self) -> None:
         self.number = 0
-        """Counts turns, so that two of one run are told apart."""
+        """Counts turns, so that two turns of one run can be told apart."""
         self.run: RunState | None = None
-        """Whose turn it is, None between iterations."""
+        """The run whose turn is in progress; None between iterations."""
         self.blocked: deque[tuple[RunState, str]] = deque()
-        """Runs whose turn took too long and where in the code, for the owner to read."""
+        """Runs whose turn took too long, each with the source location, for the engine to read."""
         self._seen = 0
         self._seen_ns = 0
 
-    # ------------------------------------------------------------ beside the owner
+    # ------------------------------------------------------------ on the watchdog's thread
 
     def sample(self, now_ns: int) -> tuple[RunState, int] | None:
-        """Return whose turn is under way and for how long at least; None when it is nobody's.
+        """Return the run whose turn is in progress and a lower bound of its duration, or None.
 
-        The owner may go on between any two lines here. It counts before it names the run, so
-        what is taken for an old turn's run is at worst a new turn's, which `goes_on` denies.
+        The engine's thread may advance between any two lines here. It increments `number` before it
+        sets `run`, so at worst this returns the run of a newer turn, which `is_same_turn` detects.
         """
         number, run = self.number, self.run
         if run is None:
@@ -45,5 +45,5 @@ class TurnMonitor:
         return run, now_ns - self._seen_ns
 
     def is_same_turn(self) -> bool:
-        """Whether the turn seen last has still not ended."""
+        """Return whether the turn of the last sample is still in progress."""
         return self.run is not None and self.number == self._seen

@@ -1,12 +1,10 @@
-"""Appending what a turn did: its records, and what it sends to other runs, as groups the log takes.
+"""Split a turn's records, and the messages that it sends, into groups that the log accepts.
 
-Usually one group. A turn whose records are over the bound of a group (two calls with the
-largest arguments, say) is appended as several, in order: a crash that keeps only the first
-ones leaves a turn that goes on when it is replayed, and nothing that depends on the turn has
-left before the last of them is committed (rule T-2).
+A turn is usually one group. A turn that exceeds the size limit of a group, for example with two
+very large step inputs, becomes several. If a crash keeps only the first ones, replay continues the
+turn. No output that depends on the turn leaves before its last group is committed (T-2).
 
-A message to another run is atomic: the receiver's record shares the ticket of the record by
-which the sender knows that it was sent, so neither survives without the other.
+The receiver's record of a message always shares a ticket with the sender's `Completed` record.
 """
 
 from __future__ import annotations

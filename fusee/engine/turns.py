@@ -1,12 +1,12 @@
-"""Turns: running workflow code, one outcome at a time.
+"""Turns: run workflow code, one outcome at a time.
 
-A turn hands one outcome to the code, runs it until it waits again, and appends everything
-it did as one group. Results that arrive together are still handed over one by one, so
-wake-up order never depends on how records fell into batches (rule T-1).
+A turn delivers one outcome to the code, runs the code until it waits again, and appends everything
+that it did as one group. Outcomes that arrive together are still delivered one by one, so the order
+in which tasks wake never depends on how records were batched (T-1).
 
-A run that is not in memory is brought back by replay: the same turns, with outcomes taken
-from the journal and calls compared instead of recorded. Each replayed outcome counts as a
-turn, so a long replay never keeps new work waiting.
+A run that is not in memory is loaded by replay: the same turns, with outcomes taken from the
+journal and calls compared instead of recorded. Each replayed outcome counts as a turn, so a long
+replay never blocks new work.
 """
 
 from __future__ import annotations
@@ -44,14 +44,14 @@ if TYPE_CHECKING:
 SIGNAL = Outcome.SIGNAL
 FAILED = Status.FAILED
 GRACE_US = 30_000_000
-"""How long a returned run waits for effectful steps that nobody awaited."""
+"""How long a run whose code has ended waits for steps with effects that it did not await."""
 
 GRACE_POSITION = 0
-"""Positions of operations start at 1; the timer of the grace has this one."""
+"""The position of the grace period's timer. Operations have positions from 1."""
 
 
 def load(core: Core, run: RunState) -> None:
-    """Bring the code of a run into memory: its first turn, live or replayed."""
+    """Load the code of a run and run its first turn, live or as a replay."""
     if run.timers:
         core.disarm_timer(run, PARKED_POSITION)
     if run.parked_turns:
@@ -94,7 +94,7 @@ def load(core: Core, run: RunState) -> None:
 
 
 def replay_one(core: Core, run: RunState, program: Program) -> None:
-    """Hand over the next recorded outcome."""
+    """Deliver the next recorded outcome."""
     record = program.machine.next_delivery()
     assert record is not None, "a replay without outcomes has gone live"
     if core.meter is not None:
@@ -117,7 +117,7 @@ def replay_one(core: Core, run: RunState, program: Program) -> None:
 
 
 def deliver(core: Core, run: RunState, program: Program) -> None:
-    """Hand over the next outcome that arrived, recording that the code sees it now."""
+    """Deliver the next outcome from the inbox, and record that the code has received it."""
     item = run.inbox.popleft()
     if not isinstance(item, str):
         arrival = item
@@ -151,14 +151,14 @@ def deliver(core: Core, run: RunState, program: Program) -> None:
         _record_turn(core, run, program)
         return
     if machine.mismatch is not None or (program.ending is not None and program.ending.hold):
-        # The turn is not recorded, but what arrived is: no function runs again for it.
+        # The turn is discarded, but the outcome is kept, so that its step does not run again.
         machine.out.clear()
         run.inbox.appendleft(arrival)
     _after_turn(core, run, program)
 
 
 def _after_turn(core: Core, run: RunState, program: Program) -> None:
-    """The code waits again: compare with the journal, or record what the turn did."""
+    """After a turn, compare it with the journal or record it. Close or hold the run if needed."""
     machine = program.machine
     history = machine.history
     if history is not None:
@@ -180,7 +180,7 @@ def _after_turn(core: Core, run: RunState, program: Program) -> None:
 
 
 def _record_turn(core: Core, run: RunState, program: Program) -> None:
-    """Append the turn as one group, then set in motion what it called."""
+    """Append the turn's records, then arm the operations that it called and cancel others."""
     machine = program.machine
     records = machine.out
     if records:
@@ -211,7 +211,7 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
 
 
 def _check_replay(core: Core, run: RunState, program: Program, history: History) -> None:
-    """After a replayed turn: still the same code? And if the history is used up, go live."""
+    """Compare a replayed turn with the journal, and go live if the history is exhausted."""
     machine = program.machine
     upcoming = history.deliveries[0] if history.deliveries else None
     machine.at_rest(program.rest, upcoming)
@@ -227,10 +227,11 @@ def _check_replay(core: Core, run: RunState, program: Program, history: History)
 
 
 def _go_live(run: RunState, program: Program, history: History) -> None:
-    """The history is used up: what arrived unseen comes next, and nothing waits for it again.
+    """End the replay. Recorded but undelivered outcomes come next, and their operations stay
+    unarmed.
 
-    An operation has one outcome (rule J-10): a timer that was recorded as fired must not fire
-    once more while its outcome waits for its turn, and a step not start again.
+    An operation has only one outcome (J-10). A timer that is recorded as fired must not fire again
+    while its outcome waits for a turn, and a finished step must not start again.
     """
     program.machine.go_live()
     program.called = list(program.pending.values())
@@ -251,14 +252,14 @@ def _go_live(run: RunState, program: Program, history: History) -> None:
 
 
 def _finish_view(core: Core, run: RunState, program: Program) -> None:
-    """A closed run was replayed only to be asked something."""
+    """Answer the queries for which a closed run was replayed, and unload it."""
     answer_queries(core, run)
     run.viewing = False
     unload(core, run)
 
 
 def _may_close(core: Core, run: RunState, program: Program) -> bool:
-    """Whether nothing that has effects is still under way; else wait for it, bounded."""
+    """Return whether no pending operation blocks the end. Otherwise start the grace period."""
     effects = [op for op in program.pending.values() if HANDLERS[op.kind].blocks_close(op)]
     if not effects:
         return True
@@ -275,7 +276,7 @@ def _may_close(core: Core, run: RunState, program: Program) -> bool:
 
 
 def close(core: Core, run: RunState, program: Program) -> None:
-    """The run ends: its last group, then everything that waited for the end."""
+    """End a run: append its last group, then release everything that waited for the end."""
     ending = program.ending
     assert ending is not None
     records = program.machine.out
@@ -310,7 +311,7 @@ def _warn_of_abandoned(core: Core, run: RunState, program: Program) -> None:
 
 
 def closed(core: Core, run: RunState) -> None:
-    """The last group of a run is appended: free its code, tell who waits once it survives."""
+    """Clean up after a run's last group was appended. Waiters are notified when it commits."""
     assert run.closed_status is not None, "the table knows of the end first"
     unload(core, run)
     cut_off, run.in_flight = run.in_flight, {}

@@ -1,4 +1,4 @@
-"""One attempt of a step: the token by which its result is known, and what its function sees."""
+"""One attempt of a step, as the executor and the step's function see it."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LOGGER = logger("fusee")
 
 
 class MayNotAct(BaseException):
-    """This node lost the proof of its quorum between choosing a step and calling it."""
+    """This replica's proof of a quorum expired just before a step function was to be called."""
 
 
 class ObservedStep(StepContext):
@@ -90,7 +90,7 @@ class Attempt(ObservedStep):
         if call.given is not None:
             LOGGER.warning(
                 "step '%s' of run %s gets the arguments that were recorded, not those that its "
-                "code gives now: a key stands for one input",
+                "code passes now, because one idempotency key must always have the same input",
                 self.task.name,
                 self.task.run_key,
             )
@@ -100,9 +100,9 @@ class Attempt(ObservedStep):
 
 
 def is_caused_by_shutdown(error: BaseException | None) -> bool:
-    """Whether a function failed since its coroutine was thrown away, or the engine takes no calls.
+    """Return whether a function failed because its coroutine was closed or the engine has stopped.
 
-    Where the engine closes, that is no outcome of the step (DR-3).
+    While the engine closes, such an error is not the step's outcome (DR-3).
     """
     for _ in range(ERROR_CHAIN_MAX):
         if isinstance(error, GeneratorExit | EngineStopped):
@@ -117,7 +117,7 @@ def is_caused_by_shutdown(error: BaseException | None) -> bool:
 
 
 def tell_cut_off(attempts: Iterable[Attempt], how: str) -> list[Attempt]:
-    """Say of functions that they are about to be cut off; return those whose outcome is wanted."""
+    """Log the attempts that are about to be cut off and whose result is wanted; return them."""
     wanted = [attempt for attempt in attempts if not attempt.is_lost]
     for attempt in wanted:
         LOGGER.warning(

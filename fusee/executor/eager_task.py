@@ -1,15 +1,14 @@
-"""Beginning a coroutine at once, and making it a task only if it really waits.
+"""Start a coroutine at once, and give it a task of its own only if it suspends.
 
-Most step functions that finish quickly never wait, and a task for each would cost more than
-the rest of the step. But code may ask for its task before its first wait (`asyncio.timeout`
-does) and must be the same task afterwards. So a spare task, the shell, is current while a
-coroutine runs up to its first wait:
+Most quick step functions never suspend, and a task for each would cost more than the rest of the
+step. But code may ask for its task before it first suspends (`asyncio.timeout` does), and must keep
+that task afterwards. So a spare task is made current while a coroutine runs its first slice:
 
-    finishes  -> the shell is used again for the next one, unless it was cancelled
-    waits     -> the shell goes on with it, from the very future it waits for
+    it finishes  -> the spare task is reused for the next coroutine, unless it was cancelled
+    it suspends  -> the spare task continues it, starting with the future that it waits for
 
-A shell is parked on a future of its own until then. `_enter_task` and `_leave_task` are
-asyncio's documented means for code that drives tasks.
+Until then the spare task waits on a future of its own. `_enter_task` and `_leave_task` are
+asyncio's documented hooks for code that drives tasks.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ from types import coroutine as as_coroutine
 from typing import Any
 
 OnEnd = Callable[[Any, BaseException | None], None]
-"""Told what the coroutine returned, or with a second argument what it raised."""
+"""Called with the coroutine's return value and None, or with None and its exception."""
 
 enter = _enter_task
 leave = _leave_task
@@ -41,7 +40,7 @@ class EagerTask:
     def carry(
         self, coroutine: Coroutine[Any, Any, Any], awaited: Any, context: Context, on_end: OnEnd
     ) -> None:
-        """Go on with a coroutine that has just begun to wait for `awaited`."""
+        """Continue a coroutine that has just suspended on `awaited`."""
         self._coroutine = coroutine
         self._awaited = awaited
         self._context = context
@@ -49,7 +48,7 @@ class EagerTask:
         self._used.set_result(None)
 
     def discard(self) -> None:
-        """End a shell that carries nothing."""
+        """End the task if it has no coroutine."""
         if not self._used.done():
             self._used.set_result(None)
 
@@ -66,9 +65,10 @@ class EagerTask:
 
 
 class _Begun(Coroutine[Any, Any, None]):
-    """A coroutine that always begins: a task cancelled before its first step would skip its body.
+    """Wraps a coroutine so that it always starts.
 
-    What it carries would then never end, for whoever waits for it.
+    A task that is cancelled before its first step skips its body, and the step function that it was
+    to continue would then never end.
     """
 
     __slots__ = ("_begun", "_coroutine")
@@ -101,7 +101,7 @@ def _resume(
     context: Context,
     on_end: OnEnd,
 ) -> Generator[Any, Any, None]:
-    """Drive the coroutine in its own context: what it waits for, the task waits for."""
+    """Drive the coroutine in its own context, and pass on to the task whatever it waits for."""
     run, send, throw = context.run, coroutine.send, coroutine.throw
     while True:
         if error is None:

@@ -30,7 +30,7 @@ LAG_NS_MAX = 20_000_000
 RETRY_S = 0.02
 """The pause after a late measurement."""
 RECOVERY_MEASUREMENTS = 2
-"""So many in a row must be on time after a late one. A single one may be luck."""
+"""How many in a row must be on time after a late one. A single one may be luck."""
 
 
 class LagAdmission:
@@ -65,7 +65,7 @@ class LagAdmission:
             return True
         if self._asked_ns is None:
             self._asked_ns = self._monotonic_ns()
-            # Behind the steps that start in this iteration: the measurement is to feel them.
+            # Measure after the steps of this iteration have started, to include their load.
             pause_s = RETRY_S if self._owed == RECOVERY_MEASUREMENTS else 0
             self._loop.call_later(pause_s, self._measure, self._measured)
         if self._owed or self._monotonic_ns() - self._asked_ns > LAG_NS_MAX:

@@ -1,14 +1,13 @@
-"""Runs step functions: async ones as tasks of the application's loop, sync ones in threads.
+"""Run step functions: async ones on the application's loop, sync ones in threads or processes.
 
-Immediately before each call, in the same frame, it is checked that this node may still act.
-An attempt is known by its token (the `Attempt` itself), so a late result of a timed-out
-attempt is dropped. What the host cancels (Ctrl-C, shutdown) is not an outcome: the step
-runs again after a restart (rule DR-3).
+The runner takes a `StepTask` from the engine and reports a `StepResult`. Immediately before each
+call it checks that this replica may still act (E-2). A function that the host cancels (Ctrl-C,
+shutdown) has no outcome, and runs again after a restart (DR-3).
 
 At most `async_steps` async functions, `sync_threads` threads and `step_processes` worker processes
-run at a time. Further attempts wait here, each kind first come first served. They also wait while
-the node may not act, and sync ones while the node's thread is late (ST-10). What waits has not
-begun: a cancellation takes it back, and closing begins none of it.
+run at a time. Further attempts wait in one first-in, first-out queue for each kind. They also wait
+while the replica may not act, and sync ones while the node's thread is late (ST-10). A waiting
+attempt has not begun: a cancellation removes it, and closing starts none.
 """
 
 from __future__ import annotations
@@ -102,7 +101,7 @@ class StepRunner:
         """Sets the context variables of an attempt; called in its context, before its function."""
 
     def bind(self, core: Core) -> None:
-        """Say whose steps these are."""
+        """Connect the runner to the engine that it reports to."""
         self._core = core
         self._log = core.log
 
@@ -158,11 +157,11 @@ class StepRunner:
 
     @property
     def has_waiting(self) -> bool:
-        """Whether something waits for room or for the right to act."""
+        """Whether an attempt waits for room or for the right to act."""
         return any(self._queues)
 
     def start_waiting(self) -> None:
-        """Start what waits for room or for the right to act."""
+        """Start the waiting attempts that may begin now."""
         for waiting in self._queues:
             while waiting and self._may_act() and self._admit(waiting[0]):
                 self._begin(waiting.popleft())
@@ -195,7 +194,7 @@ class StepRunner:
         return bool(done)
 
     def _left(self, attempt: Attempt) -> None:
-        """The function of an attempt has ended."""
+        """Clean up after the function of an attempt has ended."""
         self._attempts.pop(attempt.task, None)
         if attempt.timer is not None:
             attempt.timer.cancel()
@@ -257,7 +256,8 @@ class StepRunner:
         """Run an async function up to its first wait; often that is its end."""
         task = attempt.task
         attempt.started_us = self._log.recent_us
-        # A copy: what an attempt sets must not reach the next one, nor tie the operation to it.
+        # Use a copy, so that the next attempt does not see what this one sets, and the operation
+        # keeps no reference to the attempt.
         loop, shell, variables = self._loop, self._shell, task.call.variables.copy()
         variables.run(self.prepare_context, attempt)
         if task.timeout_s is not None:
@@ -266,7 +266,7 @@ class StepRunner:
             attempt.timed_since_ns = self.meter.begin_step_sample()
         enter(loop, shell.task)
         try:
-            # Asked in this frame: nothing may come between the proof and the call.
+            # Checked in this frame, so that nothing comes between the check and the call.
             if self._monotonic_ns() >= self._log.may_act_until_ns:
                 raise MayNotAct
             coroutine = attempt.call(self._function_of(attempt.spec))
@@ -290,7 +290,7 @@ class StepRunner:
             self._waits(attempt, coroutine, awaited, variables)
 
     def _waits(self, attempt: Attempt, coroutine: Any, awaited: Any, variables: VarContext) -> None:
-        """The function waits for something: from here on it is a task."""
+        """Turn a function that has suspended into a task."""
         shell, self._shell = self._shell, EagerTask(self._loop)
         self._async_running += 1
         self._attempts[attempt.task] = attempt
@@ -340,7 +340,7 @@ class StepRunner:
         return attempt.call(self._function_of(attempt.spec))
 
     def _wait_to_act(self, attempt: Attempt) -> None:
-        """The right to act ended before the call: the attempt is the first to wait (E-2)."""
+        """Put an attempt first in its queue: the right to act expired before its call (E-2)."""
         if attempt.is_lost:
             return
         self._queue_of(attempt).appendleft(attempt)
@@ -361,7 +361,7 @@ class StepRunner:
             self._admission.ended(attempt.spec.name, others_wait=bool(self._waiting_sync))
         if error is None and inspect.isawaitable(value):
             if attempt.is_lost or self.closing:
-                # It timed out, or closing cut it off: the rest of it does not begin.
+                # It timed out or the engine is closing, so do not start the awaitable.
                 close: Any = getattr(value, "close", None)
                 if close is not None:
                     close()
@@ -386,7 +386,7 @@ class StepRunner:
             self._raised(attempt, error)
 
     async def _await(self, attempt: Attempt, awaitable: Any) -> None:
-        """A sync function returned an awaitable: its result is the awaited one."""
+        """Await the awaitable that a sync function returned, and use its result."""
         self.prepare_context(attempt)
         try:
             value = await awaitable
@@ -398,10 +398,11 @@ class StepRunner:
     # ------------------------------------------------------------ ending
 
     def _drop_partial(self, attempt: Attempt, error: BaseException | None) -> bool:
-        """A function has ended after it saw a request to stop. Return whether that is no outcome.
+        """Abandon an attempt whose function saw a request to stop; return whether it was abandoned.
 
-        It is one only if the run's own code asked. After a deposition, a handover or a close the
-        function runs again, so that a partial value never becomes the result (DR-3, LD-6).
+        Its result counts only if the workflow's own code asked. After a deposition, a handover or a
+        close the function runs again, so that a partial value never becomes the result (DR-3,
+        LD-6).
         """
         attempt.is_partial = True
         if attempt.task.cancel_requested or isinstance(error, KeyboardInterrupt | SystemExit):
@@ -463,7 +464,9 @@ class StepRunner:
             self._fail(attempt, error)
 
     def _cancelled(self, attempt: Attempt) -> None:
-        """A function ended by CancelledError: asked by the code, by the host, or by itself."""
+        """Handle a `CancelledError`, caused by the workflow's code, the host or the function
+        itself.
+        """
         name = attempt.task.name
         attempt.is_partial = True
         if attempt.task.cancel_requested:
@@ -478,7 +481,7 @@ class StepRunner:
             self._fail(attempt, StepCancelled(text, spontaneous=True))
 
     def _timed_out(self, attempt: Attempt) -> None:
-        """The attempt failed; whatever its function still brings is late."""
+        """Fail an attempt at its timeout. Any later result of its function is dropped."""
         attempt.is_partial = True
         if not attempt.is_lost or attempt.asyncio_task is None:  # Else it is cancelled already.
             self._request_stop(attempt, kills=True)

@@ -1,8 +1,8 @@
-"""What earlier turns of a run recorded, arranged for replay.
+"""The records of a run, arranged for replay.
 
-Replay needs three things: what the code called at each position (to compare), the
-outcomes in the order the code saw them (to hand over in just that order), and what had
-arrived but was never seen (to hand over next, at any legal place; rule J-4).
+Replay needs the call at each position, to compare it with the code; the outcomes in the order in
+which the code received them; and the outcomes that were recorded but never delivered, which come
+next (J-4).
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ def _add(history: History, record: AnyRecord) -> None:
         case Closed():
             history.closed = record
         case Parked() | Continues():
-            pass  # Of use to the store and to the engine; the code knows nothing of them.
+            pass  # Only the store and the engine use these.
         case Started():
             raise DamagedJournal("a run starts twice")
         case _:  # An operation: `Scheduled` or `Immediate`.
@@ -114,7 +114,7 @@ def _add_completed(history: History, record: Completed) -> None:
 
 
 def size_bytes_in(history: History) -> int:
-    """Return what counts against the limit of a journal: `Machine.size_bytes` after its replay."""
+    """Return the size that counts against the limit: `Machine.size_bytes` after a replay."""
     size_bytes = sum(record.size_bytes for record in history.scheduled.values())
     for done in history.deliveries:
         seen = history.signals[done.number] if done.outcome == Outcome.SIGNAL else done

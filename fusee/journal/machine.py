@@ -1,12 +1,11 @@
-"""One run's journal machine: numbers operations, compares them on replay, collects records.
+"""The journal of one loaded run: number its operations, and compare or record them.
 
-Positions are given when an operation is *called*, so their order is the order of the code
-(rule J-1). While a history is being replayed nothing is recorded: each call is compared
-with what its position holds (J-2). Once the history is used up the machine is live and
-each call becomes a record of the current turn.
+An operation gets its position when it is called, so positions follow the order of the code (J-1).
+During a replay nothing is recorded, and each call is compared with the record at its position
+(J-2). Once the history is exhausted, each call becomes a record of the current turn.
 
-A mismatch is kept here and not raised into the code, which could catch it: whoever turns
-the code looks at `mismatch` after every turn and unwinds the run.
+A mismatch is stored, not raised, because workflow code could catch it. The engine checks `mismatch`
+after every turn and holds the run.
 """
 
 from __future__ import annotations
@@ -51,8 +50,10 @@ if TYPE_CHECKING:
 
 
 class JournalLimits(NamedTuple):
-    """The most that a journal takes. Only new operations are held against it, so processes may
-    differ in it; what the code can see, `has_enough`, is the same in all of them (J-7).
+    """The size limits of a journal.
+
+    They apply only to new operations, so processes may differ in them. The thresholds that the code
+    can see, in `Machine.has_enough`, are the same everywhere (J-7).
     """
 
     operations: int = OPERATIONS_MAX
@@ -106,15 +107,15 @@ class Machine:
         self.now_us = now_us
         self.position = 0
         self.size_bytes = 0
-        """Inputs and outcomes of the operations as they are stored, as far as the code has called
-        and seen them. Not the size of the records: replay must find the same at the same place
-        (J-7)."""
+        """The stored size of the inputs and outcomes that the code has passed and received so far.
+        It is not the size of the records, because a replay must compute the same value (J-7).
+        """
         self.out: list[AnyRecord] = []
         self.marks = 0
-        """Of the group that `out` becomes."""
+        """The marks of the group that `out` becomes."""
         self.mismatch: CodeError | DecodeError | DamagedJournal | None = None
         self.locate: Callable[[], str] = str
-        """Says where in the code the present call was made: "file:line in function"."""
+        """Returns the source location of the current call: "file:line in function"."""
 
     @property
     def replaying(self) -> bool:
@@ -132,7 +133,7 @@ class Machine:
         return self.position >= OPERATIONS_ENOUGH or self.size_bytes >= JOURNAL_BYTES_ENOUGH
 
     def until_us(self, duration_us: int) -> int:
-        """Return when a duration is over that begins now: in the year 9999 at the latest."""
+        """Return the end of a duration that begins now, capped at the year 9999."""
         return min(self.now_us + duration_us, LATEST_US)
 
     def schedule(
@@ -227,7 +228,7 @@ class Machine:
         return before != (self._operations_warn, self._bytes_warn)
 
     def _has_room(self, position: int, more_bytes: int) -> bool:
-        """Whether the journal takes one more operation; else the run is held."""
+        """Return whether one more operation fits. If not, set `mismatch`, which holds the run."""
         if position > self._operations_max:
             what = f"{self._operations_max:,} operations"
         elif self.size_bytes + more_bytes > self._bytes_max:
@@ -238,9 +239,9 @@ class Machine:
         run = f"{self.facts.workflow_id}/{self.facts.ordinal}"
         self.mismatch = CodeError(
             f"run {run} has {what}, the most a journal takes\n"
-            "  held: the run cannot go on; what it did is recorded\n"
+            "  held: the run cannot continue; its progress is recorded\n"
             "  hint: `if ctx.should_continue_as_new: return ctx.continue_as_new(...)` in its loop "
-            "keeps the next ones short; this one goes on with more `journal_operations=` or "
+            "keeps later runs short; to resume this one, raise `journal_operations=` or "
             "`journal_bytes=` in Engine.open"
         )
         return False
@@ -293,7 +294,7 @@ class Machine:
         recorded = self.history.scheduled.get(position)
         if recorded is None:
             if not self.history.deliveries:
-                return True  # The turn that recorded last goes on; this call is new.
+                return True  # The last recorded turn continues, and this call is new.
         elif recorded.op == op and recorded.name == name:
             return True
         if self.mismatch is None:
@@ -305,7 +306,7 @@ class Machine:
     # ------------------------------------------------------------ replay, driven by the engine
 
     def next_delivery(self) -> Completed | None:
-        """Take the next outcome the code saw, None when the history is used up."""
+        """Remove and return the next recorded outcome; None if the history is exhausted."""
         assert self.history is not None
         if not self.history.deliveries:
             return None
@@ -314,11 +315,11 @@ class Machine:
         return record
 
     def at_rest(self, rest: Callable[[], Called], upcoming: Completed | None) -> None:
-        """The code has nothing more to run in this turn; compare that with the journal.
+        """Compare the end of a replayed turn with the journal.
 
-        `rest` says what it does instead of going on; `upcoming` is the outcome that comes
-        next. Sets `mismatch` when the journal shows that the recorded code went on. Code that
-        has ended may still be handed outcomes: a run that ends waits for its steps.
+        Sets `mismatch` if the recorded code made more calls. `rest` describes what today's code
+        does instead, and `upcoming` is the next outcome. Code that has ended may still receive
+        outcomes, because a run waits for its steps before it closes.
         """
         history = self.history
         assert history is not None
@@ -329,7 +330,7 @@ class Machine:
             self.mismatch = mismatch_at_rest(self.facts, history, self.position + 1, rest())
 
     def unexpected(self, position: int) -> None:
-        """The journal hands over an outcome for an operation the code has cancelled."""
+        """Set `mismatch`: the journal has an outcome for an operation that the code cancelled."""
         assert self.history is not None, "a live outcome belongs to a pending operation"
         if self.mismatch is None:
             recorded = self.history.scheduled[position]
@@ -337,7 +338,7 @@ class Machine:
             self.mismatch = mismatch_at_cancel(self.facts, recorded, position, called)
 
     def go_live(self) -> None:
-        """The history is used up: from here on calls are recorded."""
+        """End the replay. From now on calls are recorded."""
         assert self.history is not None
         assert not self.history.deliveries, "outcomes are still to be handed over"
         self.history = None

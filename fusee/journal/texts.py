@@ -1,6 +1,7 @@
-"""What a run that contradicts its journal says: both operations, where, and a hint.
+"""The messages for code that contradicts its journal.
 
-The first line is the one people search for; then facts; then one hint.
+The first line names both operations and is the line that users search for. Details and one hint
+follow.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 
 class RunFacts(msgspec.Struct, frozen=True):
-    """What identifies a run in a text."""
+    """The identity of a run, for messages, and its format level."""
 
     workflow_id: str
     ordinal: int
@@ -42,21 +43,21 @@ class Called(msgspec.Struct, frozen=True):
 
     @classmethod
     def operation(cls, op: OpKind, name: str, source: str) -> Called:
-        """The code called an operation."""
+        """Describe a call of an operation."""
         return cls("called", operation_text(op, name), source)
 
     @classmethod
     def raised(cls, error: BaseException, source: str) -> Called:
-        """The code raised an error, which may be unable to say what it is."""
+        """Describe an exception, even one whose `repr` fails."""
         return cls("raised", repr_of(error), source)
 
     def at(self, source: str) -> Called:
-        """Return the same with a place."""
+        """Return a copy with this source location."""
         return Called(self.verb, self.what, source)
 
 
 def operation_text(op: int, name: str) -> str:
-    """Return how people read an operation: step 'charge', now()."""
+    """Return an operation's name for messages, such as `step 'charge'` or `now()`."""
     word = OP_TRAITS[op].label
     return f"{word} '{name}'" if name else word
 
@@ -64,7 +65,7 @@ def operation_text(op: int, name: str) -> str:
 def mismatch_at_call(
     facts: RunFacts, history: History, position: int, called: Called
 ) -> NonDeterminism:
-    """The code called another operation than the journal holds at `position`."""
+    """Return the error for code that called another operation than the one at `position`."""
     recorded = history.scheduled.get(position)
     if recorded is None:
         completed = history.deliveries[0]
@@ -78,7 +79,7 @@ def mismatch_at_call(
 def mismatch_at_rest(
     facts: RunFacts, history: History, position: int, called: Called
 ) -> NonDeterminism:
-    """The code waits, returned or raised where the recorded code went on."""
+    """Return the error for code that waits, returned or raised where the journal has more calls."""
     recorded = history.scheduled[position]
     what = operation_text(recorded.op, recorded.name)
     hint = "an operation was removed or moved; restore it or register the old code as a version"
@@ -88,13 +89,13 @@ def mismatch_at_rest(
 def mismatch_at_cancel(
     facts: RunFacts, recorded: Scheduled | Immediate, position: int, called: Called
 ) -> NonDeterminism:
-    """The code cancelled an operation whose outcome the recorded code was handed."""
+    """Return the error for code that cancelled an operation whose outcome was delivered before."""
     what = f"the outcome of {operation_text(recorded.op, recorded.name)}"
     return _error(facts, position, what, recorded, called, hint="")
 
 
 def woken_from_outside(facts: RunFacts, position: int, source: str) -> NonDeterminism:
-    """Something that no journal knows of has woken the code between its turns."""
+    """Return the error for code that something outside its journal woke between two turns."""
     run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
     return NonDeterminism(
         "the code was woken by something that its journal does not know\n"

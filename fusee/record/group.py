@@ -1,13 +1,13 @@
-"""A group: the records one run appends in one turn. The unit of atomicity.
+"""A record group: the records that one run appends in one turn. A crash keeps all or none of them.
 
     section of a shard = msgpack array of groups
     group              = [workflow id, ordinal, marks, records]
 
-The records stay undecoded (`msgspec.Raw`) until somebody needs them: reopening a log
-looks at ids and marks only, so its cost does not depend on what the records hold.
+The records stay undecoded (`msgspec.Raw`) until they are needed. Opening a log reads only IDs and
+marks, so its cost does not depend on the records' contents.
 
-A run builds the head of its groups once (`group_head`) and glues marks and records behind
-it: a turn then costs one encoding and one copy.
+A run encodes the head of its groups once (`group_head`) and appends marks and records to it, so a
+turn costs one encoding and one copy.
 """
 
 from __future__ import annotations
@@ -33,13 +33,13 @@ DESCRIBES = Described.marks
 """Mark: the group may hold a `Described` record."""
 
 INHERITED = 16
-"""Mark: with this group a run that continues another has everything that the other left it."""
+"""Mark: with this group, a run has copied all unread signals of the run that it continues."""
 
 DELETES = 32
-"""Mark: the run, which has ended, is deleted. Of no turn, and without records (RS-14)."""
+"""Mark: the finished run is deleted. The group has no records and is not a turn (RS-14)."""
 
 MARKS_MAX = 2 * DELETES - 1
-"""With a mark of a later release a group is foreign: nobody may skip it (K-4)."""
+"""A group with a higher mark is from a later release. It must be refused, never skipped (K-4)."""
 
 SECTION_OF_ONE = b"\xdd\x00\x00\x00\x01"
 """What precedes the only group of a section."""
@@ -67,10 +67,10 @@ _decode_journal = msgspec.msgpack.Decoder(list[list[AnyRecord]]).decode
 encode_records = _encode
 """Return a list of records as one msgpack array."""
 ENCODED_MARKS = tuple(map(_encode, range(MARKS_MAX + 1)))
-"""By marks, the bytes between the head of a group and its records."""
+"""The encoding of each value of marks, which goes between a group's head and its records."""
 decode_records: Callable[[bytes | memoryview | msgspec.Raw], list[AnyRecord]]
 decode_records = msgspec.msgpack.Decoder(list[AnyRecord]).decode
-"""Return the records of a group. Raises `msgspec.MsgspecError` on foreign bytes."""
+"""Return the records of a group. Raises `msgspec.MsgspecError` if the data is invalid."""
 
 
 def group_head(workflow_id: str, ordinal: int) -> bytes:
@@ -116,27 +116,27 @@ encode_journal = encode_section
 
 
 def join_journal(turn_count: int, turns: bytes) -> bytes:
-    """Return what `encode_journal` does, of turns that lie one behind the other already."""
+    """Return the same as `encode_journal`, for turns that are already concatenated."""
     return b"".join((_ARRAY32, turn_count.to_bytes(4, "big"), turns))
 
 
 def decode_group(data: bytes | memoryview) -> Group:
-    """Return one group. Raises `msgspec.MsgspecError` on foreign bytes."""
+    """Return one group. Raises `msgspec.MsgspecError` if the data is invalid."""
     return _decode_group(data)
 
 
 def decode_section(data: bytes | memoryview) -> list[Group]:
-    """Return the groups of a section. Raises `msgspec.MsgspecError` on foreign bytes."""
+    """Return the groups of a section. Raises `msgspec.MsgspecError` if the data is invalid."""
     return _decode_section(data)
 
 
 def decode_sections(count: int, joined: bytes | memoryview) -> list[list[Group]]:
-    """Return the groups of sections that lie one behind the other: one call, however many."""
+    """Decode `count` concatenated sections in one call."""
     return _decode_sections(b"".join((_ARRAY32, count.to_bytes(4, "big"), joined)))
 
 
 def decode_journal(data: bytes | memoryview) -> list[list[AnyRecord]]:
-    """Return what `encode_journal` was given. Raises `msgspec.MsgspecError` on foreign bytes."""
+    """Return what `encode_journal` was given. Raises `msgspec.MsgspecError` if invalid."""
     return _decode_journal(data)
 
 

@@ -1,16 +1,13 @@
-"""Journal records: what a run did, in the order its code saw it.
+"""Journal records: what a run did, in the order in which its code saw it.
 
-A record says what came of something, never "run this": replicas may be of several releases (B-5).
-It is written once and read for years. So each kind carries a number that is
-never reused, fields are only ever appended, and every appended field has a default
-that means "written before this field existed". Times are microseconds since 1970 of
-group time. Payloads are encoded by `record.payload`, failures by `record.failure`.
+A record states a result, never a command to execute, because replicas may run different releases
+(B-5). Records are read for years, so a tag is never reused, fields are only appended, and each
+appended field has a default that means "written before this field existed". Times are microseconds
+of group time since 1970. `record.codec` encodes payloads, and `record.failure` failures.
 
-Three records make up an operation: *scheduled* (what the code called), *completed*
-(its outcome) and *delivered* (when the code saw it). An outcome that is handed over
-in the turn that records it is one completed record with `delivered` true.
-
-Knows nothing of batches, files or replicas. Rules: docs/internals/journal.md.
+An operation has up to three records: `Scheduled` (the call), `Completed` (its outcome) and
+`Delivered` (the code received it). If the turn that records the outcome also delivers it, there is
+only a `Completed` record with `delivered` set. The rules are in docs/internals/journal.md.
 """
 
 from __future__ import annotations
@@ -28,7 +25,7 @@ from fusee.record.attributes import Attributes, Changes, size_bytes_of
 
 
 class OpKind(IntEnum):
-    """What kind of operation a position is; part of what replay compares."""
+    """The kind of an operation. Each has an entry in `OP_TRAITS` and in `engine.ops.HANDLERS`."""
 
     STEP = 1
     SLEEP = 2
@@ -78,7 +75,7 @@ class Outcome(IntEnum):
 
 
 class Status(IntEnum):
-    """How far a run is; everything after RUNNING is final."""
+    """The state of a run. Every status except `RUNNING` is final."""
 
     RUNNING = 0
     COMPLETED = 1
@@ -182,7 +179,7 @@ class SignalReceived(Record, frozen=True, tag=6):
 
 
 class Drawn(Record, frozen=True, tag=7):
-    """The code drew a value (time, random number, UUID): scheduled and completed in one."""
+    """The code drew the time, a random number or a UUID. Holds both the call and its value."""
 
     position: int
     op: int
@@ -217,9 +214,9 @@ class Closed(Record, frozen=True, tag=8):
 
 
 class Parked(Record, frozen=True, tag=9):
-    """The run waits for a signal or a time, and its code has left memory. Alone in its group.
+    """The run is idle and its code has left memory. This record is alone in its group.
 
-    `due_us` is when its first timer is due, 0 for none. Whatever is recorded next wakes it.
+    `due_us` is when its first timer is due, 0 for none. Any later record unparks the run.
     """
 
     at_us: int
@@ -227,7 +224,7 @@ class Parked(Record, frozen=True, tag=9):
 
 
 class Described(Record, frozen=True, tag=10):
-    """The code changed what its run can be found by: scheduled and completed in one."""
+    """The code changed the run's search attributes."""
 
     position: int
     at_us: int
@@ -249,20 +246,21 @@ class Described(Record, frozen=True, tag=10):
 
 
 class Continues(Record, frozen=True, tag=11):
-    """The run goes on where the one before it has ended: behind `Started`, in its group.
+    """The run continues the previous run of its ID. Follows `Started` in the same group.
 
-    The signals that the run before left unread are not in here, only their number: they follow
-    as `SignalReceived` records, numbered from 1, before the code runs (CN-2).
+    `unread` counts the signals that the previous run left unread. They follow as `SignalReceived`
+    records, numbered from 1, before the code runs (CN-2).
     """
 
     at_us: int
     first: int
-    """The ordinal of the run that began all this."""
+    """The ordinal of the first run of the chain."""
     unread: int = 0
     known: bytes = b""
-    """What tells signals apart that the runs before have read: 16 bytes each, newest last."""
+    """Digests of the signals that earlier runs have read: 16 bytes each, newest last."""
     unseen: tuple[int, ...] = ()
-    """Those of `unread` that a wait of the run before was given, by their numbers there (CN-8)."""
+    """The previous run's numbers of the unread signals that one of its waits had received (CN-8).
+    """
 
 
 Immediate = Drawn | Described

@@ -228,7 +228,7 @@ def test_nobody_leads_whose_store_has_what_the_group_gave_up(start_op):
     roles = Roles(Scheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
     roles.change(Leading(Reign(1), OpNumber(start_op)))
 
-    with pytest.raises(DamagedTable, match="has a batch 1 that the log of the group does not"):
+    with pytest.raises(DamagedTable, match="has applied a batch 1 that is not in the group's log"):
         roles.catch_up()
     database.close()
 

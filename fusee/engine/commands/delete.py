@@ -1,9 +1,9 @@
-"""Deleting a run that has ended, because somebody asks for it (RS-14).
+"""Delete a finished run on request (RS-14).
 
-    closed run ── a group with the mark DELETES ──committed──> memory forgets it, then the store
+    closed run ── a group with the mark DELETES ──committed──> dropped from memory, then the store
 
-The group is all there is to it: whoever folds the log deletes the run at the same place. Until it
-is committed the run stays as it was, so there is nothing to take back when it never is.
+Every replica deletes the run when it applies that group. The run is unchanged until the group is
+committed, so there is nothing to undo if it never is.
 """
 
 from __future__ import annotations
@@ -28,16 +28,17 @@ if TYPE_CHECKING:
 
 
 class Deleted(msgspec.Struct, frozen=True):
-    """Which run of an ID is gone, and whether it was there until now."""
+    """The ordinal of the deleted run. `was_there` is False if it had been deleted before."""
 
     ordinal: int
     was_there: bool = True
 
 
 def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, Ticket]:
-    """Have a run deleted, the newest of its ID when no ordinal is given.
+    """Delete a run; without an ordinal, the newest run of the ID.
 
-    It is once the ticket is committed. Raises `SignalRefusal`; nothing is appended then.
+    The deletion takes effect when the returned ticket commits. Raises `SignalRefusal`, and then
+    appends nothing.
     """
     run = core.table.find(workflow_id, ordinal)
     if run is None:
@@ -59,7 +60,7 @@ def _is_committed(deleted: tuple[Core, RunState | Finished]) -> None:
 
 
 def _check_ended(core: Core, run: RunState | Finished) -> None:
-    """Refuse to delete a run that is open, or that has left something which nobody else has."""
+    """Refuse to delete an open run, or one whose successor has not copied all of its signals."""
     key = f"{run.workflow_id}/{run.ordinal}"
     if run.closed_status is None:
         text = f"run {key} is open; delete it when it has ended"

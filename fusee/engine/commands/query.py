@@ -29,7 +29,7 @@ def query(
     payload: bytes,
     reply: Callable[[Any], None],
 ) -> None:
-    """Answer with bytes or an exception through `reply`, once the state read is committed."""
+    """Pass the answer or an exception to `reply`, once the state that it read is committed."""
     found = core.table.follow(workflow_id, ordinal)
     if found is None:
         error = not_found(core.table, workflow_id, ordinal)
@@ -50,7 +50,7 @@ def query(
 
 
 def view_of(core: Core, closed: RunState | Finished) -> RunState:
-    """Return a copy of a closed run that can be replayed to be asked something."""
+    """Return a copy of a closed run that can be replayed to answer a query."""
     view = RunState(closed.workflow_id, closed.ordinal, ShardId(0), None)
     view.closed_status = closed.closed_status
     if isinstance(closed, Finished):
@@ -64,7 +64,7 @@ def view_of(core: Core, closed: RunState | Finished) -> RunState:
 
 
 def answer_queries(core: Core, run: RunState) -> None:
-    """Answer what waits, from the state the code is in now."""
+    """Answer the waiting queries from the code's current state."""
     program = run.program
     assert program is not None, "only loaded code answers"
     if program.woken:

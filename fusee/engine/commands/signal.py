@@ -1,9 +1,7 @@
-"""Signals in, queries out.
+"""Accept signals from clients.
 
-A signal is recorded when it is accepted and handed to the oldest waiter of its name, one
-signal to one waiter. It is deduplicated by `signal_id` for the life of the run and never
-lost: what nobody waits for stays unread. A query writes nothing, but its answer leaves the
-process, so the answer waits until the state it read is committed.
+A signal is recorded when it is accepted, and goes to the oldest wait of its name (`ops.wait`). It
+stays unread until a wait takes it. Its `signal_id` deduplicates it for the life of the run.
 """
 
 from __future__ import annotations
@@ -25,11 +23,11 @@ if TYPE_CHECKING:
 
 
 RUNS_SINCE_MAX = 100
-"""So many runs are asked for a signal that comes again: its sender may have known of none."""
+"""How many earlier runs of an ID are searched for a repeated signal."""
 
 
 class SignalAccepted:
-    """How a signal was taken: its ticket, and whether its ID was known with another payload."""
+    """An accepted signal's ticket, and whether its ID was already known with another payload."""
 
     __slots__ = ("input_differs", "ticket")
 
@@ -47,11 +45,11 @@ def signal(
     payload: bytes,
     since: int = 0,
 ) -> SignalAccepted:
-    """Record a signal. Raises `SignalRefusal`; nothing is appended then.
+    """Record a signal. Raises `SignalRefusal`, and then appends nothing.
 
-    A signal that comes again is acknowledged again, also by a run that has finished meanwhile:
-    its sender lost our first answer, and a refusal would say that the signal was lost. `since` is
-    the newest run when it was sent first: whichever has taken it, no later one does (CA-7).
+    A repeated signal is acknowledged again, even if its run has finished since: the sender lost the
+    first answer, and a refusal would suggest that the signal was lost. `since` is the ID's newest
+    ordinal at the first send. If any run from there on has the signal, no later run gets it (CA-7).
     """
     if since and ordinal is None:
         for earlier in _runs_since(core.table, workflow_id, since):
@@ -92,7 +90,7 @@ def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunSt
 
 
 def _was_received(run: RunState | Finished, signal_id: str, payload: bytes) -> bool | None:
-    """Say whether an ended run has received a signal: None is no, else whether it was equal."""
+    """Return None if a run never got this signal ID, else whether the payload was equal."""
     for signal in signals_in(run)[0].values():
         if signal.signal_id == signal_id:
             return is_same_payload(signal.payload, payload, run.facts().format_level)

@@ -1,4 +1,4 @@
-"""Starts: who may begin a run of an ID, decided before anything is appended.
+"""Start runs. The policy for an ID that is or was in use applies before anything is appended.
 
     state of the ID   on_conflict (running)              reuse (finished)
     never used        start                              start
@@ -6,9 +6,9 @@
     completed                                            allow_failed_only: refuse | allow | reject
     failed and so on                                     allow_failed_only: start  | allow | reject
 
-Every start has a request id: the same ID with the same request is the same run, before any
-policy, so that a start repeated by its client never makes two runs and never complains
-about itself (ID-2), whichever replica leads (K-1) and however little is left of the log (K-3).
+Every start has a request ID, which is checked before the policy. A repeated request finds the run
+that it started, so it neither starts a second run nor conflicts with itself (ID-2). This holds
+after a failover (K-1) and after the log has been truncated (K-3).
 """
 
 from __future__ import annotations
@@ -54,26 +54,26 @@ class StartPolicy(msgspec.Struct, frozen=True):
 
 
 class Admitted(msgspec.Struct):
-    """Which run a start led to, and the ticket its ack depends on."""
+    """The run that a start created or found, and the ticket that its acknowledgement waits for."""
 
     run: RunState | Finished
     ticket: Ticket
     started_by_me: bool
     input_differs: bool = False
     warning: str = ""
-    """What the log should say about the start, if it may repeat the effects of an earlier run."""
+    """A warning to log if the new run may repeat the effects of an earlier one."""
 
 
 def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -> Admitted:
-    """Begin a run, or find the one that the policy leads to. Raises `SignalRefusal`."""
+    """Start a run, or return the existing one that the policy selects. Raises `SignalRefusal`."""
     if not core.table.last_ordinal(workflow_id):
         return _begin(core, workflow_id, started)
     known = core.table.of_request(workflow_id, started.request_id)
     if known is not None:
-        # The one that the request began, and not one that continues it: handles lead on (CN-4).
+        # Return the run that the request started. Its handle follows the chain from there (CN-4).
         first = core.table.find(workflow_id, known.first_ordinal)
         if first is None:
-            # It was deleted, and its input with it; the newest that continues it stands for it.
+            # That run and its input were deleted, so return the newest run that continues it.
             return Admitted(known, ticket_of(core, known), True)
         return Admitted(first, ticket_of(core, first), True, _input_differs(first.facts(), started))
     before = core.table.latest(workflow_id)
@@ -138,7 +138,7 @@ def _has_effects(record: Scheduled) -> bool:
 
 
 def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) -> Admitted:
-    """The ID has an open run."""
+    """Apply `on_conflict` to an ID that has an open run."""
     facts = run.facts()
     if facts.workflow != started.workflow and policy.on_conflict == "use_existing":
         what = f"run {run.key} of this ID is open and runs {facts.workflow!r}"

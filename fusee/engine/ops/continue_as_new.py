@@ -1,12 +1,12 @@
-"""A run that continues as a new one: its end, the next start, and the signals that it leaves.
+"""Continue-as-new: end a run, start its successor, and pass on its unread signals.
 
-    old run    ... Closed(continued)      ┐ one atomic group
+    old run    ... Closed(continued)      ┐ one ticket
     new run    Started, Continues         ┘
-               SignalReceived ...           what the old run had not read, in bounded groups
-               Scheduled ...                only then the code runs
+               SignalReceived ...           the old run's unread signals, in bounded groups
+               Scheduled ...                the code runs only after those
 
-Unread signals may be many and large, so the atomic group holds only their number. Until the new
-run has them all, the missing ones are read from the old run, and from none before it (CN-2).
+Unread signals may be many and large, so the atomic part holds only their count. Until the new run
+has copied them all, the missing ones are read from its direct predecessor (CN-2).
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _KNOWN_BYTES = 2 * _MARK_BYTES
 
 
 def start_next_run(core: Core, run: RunState, started: Started, unseen: Collection[int]) -> None:
-    """End a run and begin the one that continues it: one group, no gap and no overlap (CN-1)."""
+    """End a run and start its successor under one ticket, without a gap or an overlap (CN-1)."""
     signals = run.signals
     assert signals is not None, "only a loaded run ends by itself"
     now_us = core.log.now_us()
@@ -63,7 +63,7 @@ def start_next_run(core: Core, run: RunState, started: Started, unseen: Collecti
 
 
 def withheld_text(run: RunState, name: str, site: str) -> str:
-    """Say why a wait gets no signal: code that never returns its continuation would not know."""
+    """Return the warning for a wait that gets no signal because of `continue_as_new`."""
     return (
         f"{run.key} has called ctx.continue_as_new(...) at {site} and has not ended yet:"
         f" signal '{name}', which it waits for, and all others are left to the next run"
@@ -81,12 +81,12 @@ def inherit(core: Core, run: RunState, received: Container[int]) -> bool:
 def missing_signals(
     table: RunTable, run: RunState, received: Container[int]
 ) -> Sequence[SignalReceived]:
-    """Return what the run before left unread and this one has not recorded yet, oldest first."""
+    """Return the predecessor's unread signals that this run has not copied yet, oldest first."""
     continues = run.continues
     if continues is None or not run.is_open:
         return ()
     if continues.unread == 0 or continues.unread in received:
-        return ()  # They come in order: the last one is behind all others.
+        return ()  # Signals are copied in order, and the last one is there.
     before = table.find(run.workflow_id, run.ordinal - 1)
     assert before is not None, "a run is kept until the next one has its signals (CN-3)"
     left = _renumbered(unread_in(before, continues.unseen))
@@ -95,7 +95,7 @@ def missing_signals(
 
 
 def unread_in(run: RunState | Finished, unseen: Collection[int]) -> list[SignalReceived]:
-    """Return the signals that a run has left, `unseen` among them, oldest first, by its journal."""
+    """Return the unread signals in a run's journal, including those in `unseen`, oldest first."""
     received, consumed = signals_in(run)
     consumed.difference_update(unseen)
     return [signal for number, signal in sorted(received.items()) if number not in consumed]
@@ -119,7 +119,7 @@ def _renumbered(signals: Sequence[SignalReceived]) -> list[SignalReceived]:
 
 
 def _take_over(core: Core, run: RunState, missing: Sequence[SignalReceived]) -> None:
-    """Record the next of the signals that the run before has left: as many as fit a batch."""
+    """Record as many of the missing signals as fit into one batch."""
     records: list[AnyRecord] = []
     size_bytes = 0
     for signal in missing:
@@ -130,13 +130,13 @@ def _take_over(core: Core, run: RunState, missing: Sequence[SignalReceived]) -> 
     core.append(run, records, INHERITED if len(records) == len(missing) else 0)
 
 
-# ---------------------------------------------------------------- signals that come again
+# ---------------------------------------------------------------- repeated signals
 
 
 def _known_after(run: RunState, unread: Container[int]) -> bytes:
-    """Return what the next run has to know of signals that were read: the newest ones (SG-3).
+    """Return digests of the newest read signals, so that the next run can deduplicate them (SG-3).
 
-    Those between runs need none: they are in one group with what sent them, and never come again.
+    Messages from other runs are left out: they are atomic with their sender and never repeated.
     """
     signals = run.signals
     assert signals is not None
@@ -150,7 +150,7 @@ def _known_after(run: RunState, unread: Container[int]) -> bytes:
 
 
 def was_read_before(run: RunState | Finished, signal_id: str, payload: bytes) -> bool | None:
-    """Say whether a run before has read a signal: None is no, else whether it was the same."""
+    """Return None if no earlier run of the chain read this signal ID, else whether it was equal."""
     continues = run.continues
     if continues is None:
         return None

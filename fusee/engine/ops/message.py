@@ -21,9 +21,9 @@ if TYPE_CHECKING:
 def stage(
     core: Core, sender: RunState, position: int, target_id: str, name: str, payload: bytes
 ) -> None:
-    """A run signals another one: the record joins the sender's atomic group.
+    """Stage a signal to another run. It is appended together with the sender's turn.
 
-    Raises the error that the sending code shall see; nothing is staged then.
+    Raises the error that the sending code receives, and then stages nothing.
     """
     try:
         receiver = find_open(core, target_id, None)

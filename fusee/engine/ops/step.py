@@ -1,9 +1,8 @@
-"""Operations: how they start, and how what they bring reaches their run.
+"""Steps: start attempts, and turn their results into outcomes or retries.
 
-Every effectful step passes the gate with the ticket of its own scheduled record, so no
-function ever runs without a durable trace of its intent (rule ST-1). Read-only steps start
-at once. What arrives is handed to the code in a turn; what arrives while the code is not
-there (held, not loaded, draining) is recorded as completed and handed over later.
+A step with effects waits at the gate for its own `Scheduled` record, so no function runs before its
+intent is durable (ST-1). A read-only step starts at once. `engine.retry` decides what follows a
+failed attempt.
 """
 
 from __future__ import annotations
@@ -67,7 +66,7 @@ class StepHandler(OpHandler):
             return
         if has_arrived(run, op.position):
             return
-        # Behind its gate, or between two attempts: its function never runs again.
+        # The step waits at the gate or between two attempts, and never runs again.
         run.inbox.append(_cancelled(run, op))
         core.queue(run)
 
@@ -81,7 +80,10 @@ class StepHandler(OpHandler):
 
 
 def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
-    """Run a step function now: everything before it is committed, or it is read-only."""
+    """Pass the next attempt to the executor, unless the step is no longer wanted.
+
+    The records before it must be committed, or the step must be read-only.
+    """
     core, run, op = step
     program = run.program
     if (
@@ -173,7 +175,7 @@ def schedule_retry(core: Core, run: RunState, failed: AttemptFailed) -> None:
     run.attempts[failed.position] = failed
     program = run.program
     if program is None or program.machine.replaying:
-        return  # The end of its replay arms the retry. Armed twice, it would run twice (J-10).
+        return  # The end of the replay arms the retry. If armed twice, it would run twice (J-10).
     op = program.pending.get(failed.position)
     if op is None or core.draining:
         return

@@ -1,4 +1,4 @@
-"""Which wait is given which signal."""
+"""Waits for signals: keep a run's unread signals, and match them to its waits."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
 
 UNFIT_TOLD_MAX = 10
-"""So many signals that do not fit are told of each time their run comes back into memory."""
+"""How many undecodable signals are logged each time that a run is loaded."""
 
 
 class WaitHandler(OpHandler):
@@ -58,7 +58,7 @@ class WaitHandler(OpHandler):
 
 
 def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | None:
-    """Pair the oldest unread signal that somebody waits for with the oldest wait that it fits."""
+    """Match the oldest unread signal that has a wait to the oldest wait that can decode it."""
     signals = run.signals
     assert signals is not None
     while True:
@@ -75,7 +75,8 @@ def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | No
                 signals.withheld = True
                 text = withheld_text(run, name, program.continued_at)
                 core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
-            return None  # The arguments of the next run are fixed: it is that one's (CN-6).
+            # The next run's arguments are fixed, so the signal goes to that run (CN-6).
+            return None
         fitting = _oldest_that_fits(core, run, program, name)
         if fitting is not None:
             break
@@ -89,9 +90,9 @@ def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | No
 def _oldest_that_fits(
     core: Core, run: RunState, program: Program, name: str
 ) -> tuple[Wait, Any] | None:
-    """Return who can read the oldest signal of a name, and what it reads; else set that aside.
+    """Return the oldest wait that can decode the oldest signal of a name, with the value.
 
-    Whoever sent it must not stop the run (SG-7).
+    If there is none, set the signal aside: a sender's mistake must not stop the run (SG-7).
     """
     signals = run.signals
     assert signals is not None
@@ -107,7 +108,9 @@ def _oldest_that_fits(
     if len(signals.told) < UNFIT_TOLD_MAX and signal.number not in signals.told:
         signals.told.add(signal.number)
         why = next(iter(refusals.values()))
-        text = f"{run.key} leaves signal {signal.number} unread, for it does not fit: {why}"
+        text = (
+            f"{run.key} leaves signal {signal.number} unread because no wait can decode it: {why}"
+        )
         core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
     return None
 
@@ -121,7 +124,7 @@ def signals_of(core: Core, run: RunState) -> Signals:
             received[signal.number] = signal
         for number in sorted(received):
             signals.add(received[number], unread=number not in consumed)
-        run.signals = signals  # Whole or not at all: what is missing may be damaged.
+        run.signals = signals  # Assigned last, because reading the missing signals may fail.
     return run.signals
 
 
@@ -148,7 +151,7 @@ def next_signal(
 
 
 def offer(core: Core, run: RunState, name: str) -> None:
-    """A signal of this name is unread: hand it to a waiter, bringing the run back if need be."""
+    """Give a run a turn for a new unread signal if it waits for that name, or load the run."""
     program = run.program
     if run.held is not None:
         return

@@ -1,12 +1,11 @@
-"""The fold of committed batches into rows of the run store. Pure: the rows so far are given.
+"""Turn committed batches into rows of the run store. Pure: the caller passes the existing rows.
 
-    batches ── add ──> groups by run ── finish(rows so far) ──> changes, one a run
+    batches ── add ──> groups by run ── finish(existing rows) ──> one change for each run
 
-A run has one change however many of its groups the batches hold: one that begins and ends between
-two transactions costs one row. Only groups with marks are decoded; of the others the fold reads the
-ID and appends the bytes. Nothing in a row depends on where one transaction ends and the next begins
-(RS-4): it counts the turns of the journal and has a running checksum of them, and does not know in
-which pieces they are stored.
+A run gets one change however many groups it has, so a run that starts and ends between two
+transactions costs one row. Only groups with marks are decoded; the others are appended as bytes. No
+row depends on where one transaction ends and the next begins (RS-4): it has a count and a running
+checksum of the journal's turns, but not the pieces in which they are stored.
 """
 
 from __future__ import annotations
@@ -54,11 +53,11 @@ _Start = tuple[int, int, RunKey, int, Started, bool]
 
 
 class RunRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The row of a run, but for its journal. The names are those of the columns.
+    """The row of a run, without its journal. The field names are the column names.
 
-    `closed_us` and `status` are 0 while the run is open, `due_us` is 0 but for a parked run with a
-    timer. `request` is the tag of the request that began the run. `inherits` is 1 while the run
-    lacks something that the run which it continues has left it.
+    `closed_us` and `status` are 0 while the run is open. `due_us` is 0 unless the run is parked and
+    has a timer. `request` is the tag of the request that started it. `inherits` is 1 while the run
+    has not copied all unread signals of its predecessor.
     """
 
     number: int
@@ -83,7 +82,7 @@ class RunRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Change(msgspec.Struct, frozen=True, gc=False):
-    """What batches did to one run: its row as it is now, and the turns that its journal got."""
+    """The effect of some batches on one run: its new row, and the turns added to its journal."""
 
     row: RunRow
     digest: int
@@ -91,13 +90,14 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     """Where in the journal these turns begin; 0 for a run that is new."""
     journal: bytes
     is_described: bool = False
-    """Whether the search attributes of a run have changed that had a row before."""
+    """Whether the search attributes of an existing row have changed."""
 
 
 class StoreState(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """Where a store is. Changes with every transaction, together with the rows (RS-3).
+    """The position and totals of a store. Each transaction updates it with the rows (RS-3).
 
-    `last_number` is how many runs have begun, `content` the sum of the digests of all rows.
+    `last_number` counts the runs that have started. `content` is the sum of the digests of all
+    rows.
     """
 
     group_id: bytes
@@ -117,7 +117,7 @@ _records_of = attrgetter("records")
 
 
 def digest_of(row: msgspec.Struct) -> int:
-    """Return what a row adds to the content of its store. Rows of two tables never look alike."""
+    """Return a row's share of `StoreState.content`. It includes the row's type."""
     named = _encode((type(row).__name__, row))
     return int.from_bytes(blake2b(named, digest_size=DIGEST_BYTES).digest())
 
@@ -128,27 +128,27 @@ def checksum_of(digest: int) -> int:
 
 
 def request_tag(request_id: bytes) -> int:
-    """Return what a row keeps of a request ID: enough to find the few runs it may have begun."""
+    """Return the part of a request ID that a row stores: enough to find a few candidate runs."""
     return int.from_bytes(request_id[:4])
 
 
 T = TypeVar("T")
 PACED_ROWS = 32
 GROUPS_AT_ONCE = 200
-"""So many rows, and so many groups, are some 300 µs of work."""
+"""This many groups, or `PACED_ROWS` rows, take about 300 µs."""
 DECODED_BYTES = 16 * KIB
-"""Small batches are decoded together, up to about as much work."""
+"""Small batches are decoded together up to this size, which takes about as long."""
 
 
 def no_pause() -> None:
-    """Give way to nobody."""
+    """Do not pause."""
 
 
 def paced(items: Iterable[T], pause: Callable[[], None]) -> Iterator[T]:
-    """Iterate over items, with a pause now and then.
+    """Iterate over items, and call `pause` after every `PACED_ROWS` of them.
 
-    A store is written beside a busy loop, and Python lets a thread that only computes go on for
-    5 ms while the loop, back from its disk, waits for the GIL.
+    The store is written in a background thread. Without pauses it would keep the GIL for 5 ms at a
+    time while the application's loop waits.
     """
     return chain.from_iterable(_pieces(iter(items), pause))
 
@@ -161,7 +161,7 @@ def _pieces(items: Iterator[T], pause: Callable[[], None]) -> Iterator[list[T]]:
 
 
 class Fold:
-    """Gathers what the batches of one transaction did."""
+    """Collects the effects of the batches of one transaction."""
 
     __slots__ = ("_groups", "_new", "_pause", "deleted", "state")
 
@@ -170,12 +170,12 @@ class Fold:
         self._pause = pause
         self._groups: defaultdict[RunKey, list[Group]] = defaultdict(list)
         self._new: dict[RunKey, RunRow] = {}
-        """The rows of runs that begin here, before their first turn."""
+        """The initial rows of the runs that start in these batches."""
         self.deleted: list[tuple[RunRow, int]] = []
-        """After `finish`: runs that are to be deleted, with digests that `state` still counts."""
+        """After `finish`: the rows to delete, with the digests that `state` still includes."""
 
     def add(self, batches: Iterable[Batch]) -> None:
-        """Take in the next committed batches. Raises `RunStoreDamaged` if they are others."""
+        """Add the next committed batches. Raises `RunStoreDamaged` if they leave a gap."""
         piece: list[Batch] = []
         size_bytes = 0
         for batch in batches:
@@ -223,7 +223,7 @@ class Fold:
         number, last_us = self.state.last_number, self.state.last_started_us
         for _, at_us, key, shard, started, continues in began:
             number += 1
-            # A start that waited for the disk may tell of an earlier moment (FR-1).
+            # A start that waited for the disk may have an earlier timestamp (FR-1).
             last_us = max(last_us, at_us)
             self._new[key] = RunRow(
                 number,
@@ -242,13 +242,13 @@ class Fold:
         )
 
     def needs(self) -> list[RunKey]:
-        """Return the runs whose rows `finish` wants to see: those that began before."""
+        """Return the runs whose existing rows `finish` needs: those that started earlier."""
         return [key for key in self._groups if key not in self._new]
 
     def finish(self, rows: Mapping[RunKey, tuple[RunRow, int]]) -> list[Change]:
-        """Return one change a run that stays, and bring `state` and `deleted` up to date.
+        """Return one change for each run that is not deleted, and update `state` and `deleted`.
 
-        `rows` come with their digests.
+        `rows` has the existing rows with their digests.
         """
         changes: list[Change] = []
         content = int.from_bytes(self.state.content)
@@ -330,7 +330,7 @@ def _grow(row: RunRow, groups: list[Group]) -> Change:
 
 
 def _attributes_after(search: str, groups: Iterable[Group]) -> str:
-    """Return the attributes of a run after groups, as the text that its row has."""
+    """Return a row's `search` text after the attribute changes in `groups`."""
     changes = [
         record.changes
         for group in groups

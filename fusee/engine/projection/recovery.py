@@ -1,6 +1,6 @@
-"""The run table from a log: a fold of committed batches, in order, behind those of a store.
+"""Rebuild the run table from the committed batches that the run store has not applied yet.
 
-Looks at ids and marks only; what a run's records hold is read when the run is needed.
+Only IDs and marks are read. A run's records are decoded when the run is needed.
 """
 
 from __future__ import annotations
@@ -37,16 +37,16 @@ class Recovery:
         self.table = RunTable(shard_count, index)
         self.op = self.table.index.applied_op
         self.dues = dues
+        """Due times, for a replica that may become primary. A standalone engine has none."""
         if dues is not None:
             self.table.on_recalled = dues.expect
             self.table.on_released = dues.forget
-        """Kept where somebody may have to lead at once; a process that opens alone reads them
-        with the rest of each run."""
 
     def apply(self, batch: Batch) -> None:
-        """Apply the next committed batch. A batch that does not fit stops the open (E-4).
+        """Apply the next committed batch. Raises `DamagedTable` if it contradicts the table (E-4).
 
-        Raises `DirectoryRefused` for one of a later release, and has not applied it then (K-4).
+        Raises `DirectoryRefused`, without applying it, for a batch that needs a later release
+        (K-4).
         """
         assert batch.op > self.op, "batches come in order"
         index = self.table.index
@@ -54,7 +54,7 @@ class Recovery:
             raise DamagedTable(f"batch {batch.op} does not follow what the run store holds")
         before, self.op = self.op, batch.op
         if batch.kind != DATA:
-            return  # The protocol's own.
+            return  # A batch of the replication protocol has no records.
         (shards,), joined = joined_sections((batch,))
         try:
             self.apply_groups(chain.from_iterable(decode_sections(len(shards), joined)))

@@ -1,8 +1,8 @@
-"""What a closed run leaves when its time is over (RS-9). Pure.
+"""Delete closed runs whose retention period has ended (RS-9). Pure.
 
-Runs go at marks in the log, by the time of the mark, never by a clock: so every replica deletes the
-same rows at the same batch. What stays is the last ordinal of their IDs, for the keys of a run must
-never come again.
+Runs are deleted at mark batches, by the mark's timestamp and never by a clock, so every replica
+deletes the same rows at the same batch. The last ordinal of each ID is kept, because idempotency
+keys must never repeat.
 """
 
 from __future__ import annotations
@@ -20,17 +20,19 @@ if TYPE_CHECKING:
     from fusee.engine.projection.fold import RunRow, StoreState
 
 GONE_AT_ONCE_MAX = 20_000
-"""So many runs go at one mark, those first whose time was over first. Replicas must agree on it, so
-another number is another version of the schema."""
+"""How many runs one mark deletes, earliest expiry first. All replicas must agree on this number, so
+changing it needs a new schema version.
+"""
 MARK_US_MIN = 10_000_000
-"""There is no mark sooner after another because of old runs."""
+"""The shortest interval between two marks that retention requests."""
 MORE_US = 1_000_000
-"""But where one has left some, which were more than go at once, the next one follows so soon: else
-runs that end faster than that would stay for ever."""
+"""The interval after a mark that could not delete all expired runs. With a longer one, runs could
+expire faster than they are deleted.
+"""
 
 
 class GoneRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The row of an ID that has lost runs: the last ordinal among those."""
+    """The row of an ID with deleted runs: the highest ordinal among them."""
 
     id_hash: int
     ordinal: int
@@ -41,9 +43,9 @@ def forget(
     runs: Iterable[tuple[RunRow, int]],
     gone: Mapping[int, tuple[GoneRow, int]],
 ) -> tuple[StoreState, dict[int, tuple[GoneRow, int]]]:
-    """Return the state without these runs, and the rows of their IDs.
+    """Return the state without these runs, and the new `GoneRow` of each of their IDs.
 
-    All rows come and go with their digests. `gone` holds what earlier marks left of the IDs.
+    Every row is paired with its digest. `gone` has the existing `GoneRow`s of these IDs.
     """
     content = int.from_bytes(state.content)
     changed: dict[int, tuple[GoneRow, int]] = {}
@@ -63,9 +65,9 @@ def forget(
 
 
 def next_mark_us(expiry_us: int | None, mark_us: int) -> int | None:
-    """Return when old runs want the next mark; None if there will be none to delete.
+    """Return when retention needs the next mark; None if no run will expire.
 
-    `expiry_us` is when the time of the first closed run is over, `mark_us` when the last mark was.
+    `expiry_us` is the earliest expiry of a closed run, and `mark_us` the time of the last mark.
     """
     if expiry_us is None:
         return None

@@ -1,8 +1,8 @@
-"""Taking back what was appended and not decided: the run table as if it had never been.
+"""Undo the uncommitted groups of a deposed primary in its run table.
 
-Groups go newest first, so each is the last of its run when its turn comes. What one of them
-began is gone, what one ended is open again. Exactly: the next primary may have kept any of
-them, and then they come back as committed batches, into a table that must take them (LD-2).
+Groups are undone newest first, so each is the last of its run. An undone start removes the run, and
+an undone end reopens it. The undo must be exact: the next primary may keep any of these groups,
+which then arrive again as committed batches (LD-2).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 def take_back(table: RunTable, undecided: Sequence[AtomicGroup]) -> None:
-    """Take groups back out of the table. They come oldest first, as they were appended."""
+    """Remove groups from the table. `undecided` lists them oldest first."""
     for atomic in reversed(undecided):
         for _, encoded in reversed(atomic):
             _take_back_group(table, encoded)
@@ -29,7 +29,7 @@ def take_back(table: RunTable, undecided: Sequence[AtomicGroup]) -> None:
 def _take_back_group(table: RunTable, encoded: bytes) -> None:
     group = decode_group(encoded)
     if group.marks & DELETES:
-        return  # Memory forgets a run when that is committed (RS-15).
+        return  # A deletion changes the table only when it commits (RS-15).
     run = table.find(group.workflow_id, group.ordinal)
     assert isinstance(run, RunState), "a run stays whole until its end is committed"
     records = run.groups.pop()

@@ -1,10 +1,10 @@
-"""What runs keep in memory has a budget: above it those leave that have waited longest.
+"""Keep the runs in memory within a budget, by parking those that have waited longest.
 
-Who rests leaves memory anyway, after some seconds (PK-1). That bounds neither how many runs wake
-and wait within these seconds, nor how long their journals are.
+An idle run is parked after a few seconds anyway (PK-1), but that limits neither how many runs wake
+within those seconds nor how long their journals are.
 
-A step pays nothing for this. What runs may have gained is read off counters that there are anyway,
-and only when that reaches the budget are they weighed, one by one.
+The budget adds no cost to a step. Existing counters give an upper bound of the memory gained, and
+the runs are weighed one by one only when that bound reaches the budget.
 """
 
 from __future__ import annotations
@@ -21,24 +21,25 @@ if TYPE_CHECKING:
 
 RUN_BYTES = 3_000
 TURN_BYTES = 50
-"""What a run and each of its turns take besides the bytes of its journal."""
+"""The memory of a run, and of each of its turns, apart from the journal's bytes."""
 CODE_BYTES = 4_500
 OPERATION_BYTES = 1_500
-"""What its code takes, and each operation that this waits for.
-`tests/embed/lifecycle/test_memory_budget.py` compares such sums with what is taken."""
+"""The memory of a run's code, and of each pending operation.
+`tests/embed/lifecycle/test_memory_budget.py` compares these estimates with measurements.
+"""
 COPIES = 2
-"""Of what journals hold there is more in memory: inputs, signals, values that code keeps."""
+"""How often journal data is in memory: also as inputs, signals and values that the code keeps."""
 WAITING_BYTES = RUN_BYTES + CODE_BYTES + OPERATION_BYTES
 STAY_US = 1_000_000
-"""Who had a turn so recently stays, however little room there is."""
+"""A run that had a turn this recently is never parked for the budget."""
 SPARE = 8
-"""One of so many parts of the budget is freed as well: else runs would be weighed all the time."""
+"""An extra 1/SPARE of the budget is freed, so that runs are not weighed all the time."""
 WEIGHED_TURNS_MAX = 20_000
-"""So many turns are weighed at a time: half a millisecond."""
+"""How many turns one call weighs. This takes half a millisecond."""
 
 
 class MemoryBudget:
-    """Weighs the runs in memory when they may be over their budget, and lets some of them leave."""
+    """Weighs the runs in memory when they may exceed the budget, and parks some of them."""
 
     __slots__ = (
         "_bytes_max",
@@ -57,26 +58,26 @@ class MemoryBudget:
         self._parking = parking
         self._bytes_max = bytes_max
         self._recalled = 0
-        """Bytes of all runs that came back from the store, also of those that have left again."""
+        """The total weight of all runs that were ever read back from the store."""
         self._weigh_at = 0
-        """Runs are weighed when they may have gained more than this since the engine opened."""
+        """The runs are weighed when the estimated gain since the engine opened exceeds this."""
         self._kept = 0
-        """What the runs weigh that were looked at and stay."""
+        """The weight of the runs that were weighed and stay in memory."""
         self._leaving = 0
-        """What those weigh that wait for the store to have them."""
+        """The weight of the parked runs that the store has not applied yet."""
         self._left: list[RunState] = []
         """Runs that are still to be weighed."""
         self._waiting: list[tuple[int, str, RunState]] = []
-        """Those that may leave, by since when they wait: a heap."""
+        """A heap of the runs that may be parked, longest wait first."""
 
     def recalled(self, run: RunState) -> None:
-        """A run came back from the store."""
+        """Count a run that was read back from the store."""
         self._recalled += weight_of(run)
 
     def begin(self, appended: int) -> bool:
-        """Begin to weigh the runs if they may be over their budget; return whether that begins.
+        """Start a scan if the runs may exceed the budget; return whether one was started.
 
-        `appended` is how many bytes the journals have grown by since the engine opened.
+        `appended` is the growth of all journals since the engine opened, in bytes.
         """
         table = self._core.table
         gained = COPIES * appended + self._recalled + table.open_count * WAITING_BYTES
@@ -88,11 +89,11 @@ class MemoryBudget:
         return True
 
     def advance(self, parked_max: int) -> bool:
-        """Weigh some runs, or let some leave; return whether there is more to do."""
+        """Weigh some runs, or park some; return whether there is more to do."""
         if self._core.draining:
             self._left.clear()
             self._waiting.clear()
-            self._weigh_at = 0  # Whoever leads next weighs them anew.
+            self._weigh_at = 0  # The next reign weighs them again.
         elif self._left:
             self._weigh()
         else:
@@ -100,7 +101,7 @@ class MemoryBudget:
         return bool(self._left or self._waiting)
 
     def recheck(self) -> None:
-        """Time has passed: who had just had a turn when there was no room may leave now."""
+        """Weigh again if the budget is exceeded: runs that were too recent may be parked by now."""
         if self._kept > self._bytes_max:
             self._weigh_at = 0
 
@@ -108,7 +109,7 @@ class MemoryBudget:
         now_us, turns = self._core.log.now_us(), 0
         while self._left and turns < WEIGHED_TURNS_MAX:
             run = self._left.pop()
-            turns += 10 + len(run.groups)  # A look at a run takes as long as ten turns.
+            turns += 10 + len(run.groups)  # Visiting a run costs as much as ten turns.
             if not run.is_open:
                 continue
             if run.program is None and run.is_parked and run.held is None:
@@ -139,13 +140,13 @@ class MemoryBudget:
 
     def _end(self) -> None:
         self._waiting.clear()
-        # Who leaves may be back before he is gone.
+        # Parked runs still count: they may wake before they have left memory.
         room = self._bytes_max - self._kept - self._leaving
         self._weigh_at += max(room, self._bytes_max // SPARE)
 
 
 def weight_of(run: RunState) -> int:
-    """Return what a run takes with its code, which one that is awake will soon have again."""
+    """Estimate the memory of a run, including its code, which an active run soon loads again."""
     groups, program = run.groups, run.program
     operations = 1 if program is None else len(program.pending)
     journal_bytes = COPIES * sum(map(len, groups)) + TURN_BYTES * len(groups)
@@ -164,10 +165,10 @@ def _may_leave(run: RunState, now_us: int) -> bool:
 
 
 def _waits_since_us(run: RunState) -> int:
-    """Return since when a run counts as waiting.
+    """Return the time since which a run counts as waiting.
 
-    Were it always since its last turn, and too many runs took turns one after the other, each would
-    leave shortly before its next one, and all would be replayed. So who was away leaves first.
+    With the time of its last turn alone, runs that take turns in a cycle would each be parked just
+    before their next turn, and all would be replayed. So a run that was parked for long goes first.
     """
     program = run.program
     assert program is not None, "its code is in memory"

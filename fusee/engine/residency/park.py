@@ -1,10 +1,10 @@
-"""Runs that only wait leave memory, and come back when something happens to them.
+"""Parking: remove idle runs from memory, and wake them when something happens.
 
-    code in memory ──nothing happened between two looks──> parked ──the store has it──> gone
-          ^                                                                               │
-          └───────── a signal, a question, or the first of its timers is due ─────────────┘
+    loaded ──no turn between two scans──> parked ──the store has it──> not in memory
+       ^                                                                    │
+       └────────── a signal, a query, or its first timer is due ────────────┘
 
-That a run is parked is recorded (RS-8), so no later process replays it before it has to.
+Parking is recorded (RS-8), so a later process does not replay the run before it has to.
 """
 
 from __future__ import annotations
@@ -24,19 +24,21 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
 
 WINDOW_US = 60_000_000
-"""Parked runs that are due within this time are among the engine's own timers."""
+"""Parked runs that are due within this time have a timer in memory."""
 WINDOW_RUNS_MAX = 10_000
-"""So many are read at a time: a storm of them costs no more memory than this."""
+"""How many of those timers are read at a time. This bounds the memory of a burst."""
 COMING_MAX = 500
-"""So many of those that are due are replayed at a time, and the others wait where they are."""
+"""How many due runs are replayed at a time. The others stay parked."""
 SHORT_TURNS_MAX = 100
 REST_US_PER_TURN = 50_000
-"""PK-9, for each turn beyond those: some 4,000 times what its replay takes."""
+"""The extra idle time before parking, for each turn above `SHORT_TURNS_MAX`. It is about 4,000
+times the cost of replaying that turn (PK-9).
+"""
 _NOT_COMMITTED = 1 << 62
 
 
 class RunParker:
-    """Looks at the runs in memory, pass after pass, and ahead at those that are parked."""
+    """Scans the runs in memory for idle ones, and wakes parked runs when they are due."""
 
     __slots__ = (
         "_armed",
@@ -55,28 +57,28 @@ class RunParker:
     def __init__(self, core: Core) -> None:
         self._core = core
         self._left: deque[RunState] = deque()
-        """Runs that this pass has still to look at."""
+        """The runs that the current scan has not visited yet."""
         self._leaving: deque[tuple[int, RunState]] = deque()
-        """Parked runs, and the batch that the store must have applied before they may go."""
+        """Parked runs, each with the batch that the store must apply before it may leave memory."""
         self._read_to: Due | None = None
-        """Stored runs that are due up to here are among the engine's timers."""
+        """Stored runs that are due up to here have a timer in memory."""
         self.window_runs_max = WINDOW_RUNS_MAX
         self._armed = 0
-        """How many stored runs are among them, at most."""
+        """An upper bound of the number of those timers."""
         self._look_key: TimerKey | None = None
         self._look_is_due = False
-        """Whether to look ahead as soon as those that are due are on their way."""
+        """Whether to call `look_ahead` as soon as `due` is empty."""
         self.due: deque[TimerKey] = deque()
-        """Parked runs whose time has come, in the order in which it has. Always the same deque."""
+        """The timers of parked runs that have fired, oldest first. The deque is never replaced."""
         self._coming: deque[tuple[TimerKey, RunState]] = deque()
-        """Those of them that are being replayed, in the same order."""
+        """The due runs that are being replayed, in the same order."""
         self.wants_pass = False
-        """Whether another pass may find something to do, though nothing happens until then."""
+        """Whether another scan may find work even if nothing else happens."""
 
     # ------------------------------------------------------------ coming back
 
     def begin(self) -> None:
-        """This process leads: it wakes what is parked."""
+        """Start waking parked runs: this replica is the primary."""
         for run in self._core.table.open_runs():
             if run.is_parked:
                 self._arm(run)
@@ -84,7 +86,7 @@ class RunParker:
         self._core.wake()  # Some may be due.
 
     def end(self) -> None:
-        """Another one leads, and wakes what is parked."""
+        """Stop waking parked runs: another replica is the primary."""
         self._read_to = self._look_key = None
         self._look_is_due = False
         self.due.clear()
@@ -93,11 +95,11 @@ class RunParker:
         self._core.timers.clear()
 
     def mark_due(self, key: TimerKey) -> None:
-        """The time of a parked run has come: it comes back when there is room (PK-6)."""
+        """Queue a parked run whose timer has fired. It is replayed when there is room (PK-6)."""
         self.due.append(key)
 
     def wake_due(self, *, in_takeover: bool) -> None:
-        """Let the next ones come back, in place of those that are."""
+        """Start to replay due runs, up to `COMING_MAX` at a time."""
         core, due = self._core, self.due
         if core.draining or not due:
             return
@@ -118,7 +120,7 @@ class RunParker:
             self.look_ahead()
 
     def first_coming(self) -> TimerKey | None:
-        """Return the timer of the earliest parked run that is due and is not back yet."""
+        """Return the timer of the earliest due parked run whose replay has not finished."""
         coming = self._coming
         while coming and not is_loading(coming[0][1]):
             coming.popleft()
@@ -127,7 +129,7 @@ class RunParker:
         return self.due[0] if self.due else None
 
     def look_ahead(self) -> None:
-        """Read from the store which parked runs are due soon, and say when to do so again."""
+        """Arm the timers of the stored runs that are due soon, and schedule the next such read."""
         core, index = self._core, self._core.table.index
         self._look_is_due = bool(self.due)
         if core.draining or self._look_is_due:
@@ -138,7 +140,7 @@ class RunParker:
         self._armed += len(found)
         for due in found:
             if due.ordinal <= core.table.last_gone(due.workflow_id):
-                continue  # It has ended, which the store is still to learn.
+                continue  # The run has ended, but the store has not applied that yet.
             key = TimerKey(*due, PARKED_POSITION)
             run = core.table.remembered(due.workflow_id)
             # What memory knows of a run is newer.
@@ -155,7 +157,7 @@ class RunParker:
                 self._look_at(due.due_us - WINDOW_US // 2)
 
     def _look_at(self, look_us: int) -> None:
-        """Look ahead at this time, or earlier."""
+        """Schedule `look_ahead` for this time, unless it is scheduled earlier."""
         timers, before = self._core.timers, self._look_key
         if before is not None:
             if before.due_us <= look_us:
@@ -172,13 +174,13 @@ class RunParker:
     # ------------------------------------------------------------ leaving memory
 
     def begin_pass(self) -> None:
-        """Look at all runs in memory once more, unless that is still going on."""
+        """Begin a scan of all runs in memory, unless one is in progress."""
         if not self._left:
             self._left.extend(self._core.table.open_runs())
             self.wants_pass = False
 
     def scan(self, runs_max: int) -> bool:
-        """Look at some runs; return whether this pass has more."""
+        """Visit at most `runs_max` runs; return whether the scan has more."""
         now_us = self._core.log.now_us()
         for _ in range(min(runs_max, len(self._left))):
             run = self._left.popleft()
@@ -196,18 +198,18 @@ class RunParker:
         return bool(self._left)
 
     def park(self, run: RunState) -> None:
-        """Take the code of a run out of memory, and say so in its journal."""
+        """Unload the code of a run, and append a `Parked` record."""
         core, program = self._core, run.program
         if program is not None and program.woken:
             hold_woken(core, run, program)
             return
         assert not run.inbox, "what has arrived would be lost (RS-8)"
-        assert not run.in_flight, "nobody would run its function again after a crash (RS-8)"
+        assert not run.in_flight, "a parked run's step would not restart after a crash (RS-8)"
         self.wants_pass = True
         due_us = min((key.due_us for key in run.timers.values()), default=0)
         unload(core, run)
         if run.is_parked:
-            self._arm(run)  # It was only asked something.
+            self._arm(run)  # It was loaded only for a query.
             return
         run.parked_op = _NOT_COMMITTED
         ticket = core.append(run, [Parked(core.log.now_us(), due_us)], PARKS)
@@ -223,20 +225,20 @@ class RunParker:
             self._leaving.append((run.parked_op, run))
 
     def release_stored(self) -> None:
-        """Let go of the runs of which the store has now applied that they are parked."""
+        """Drop from memory the parked runs that the store has applied by now."""
         leaving, applied_op = self._leaving, self._core.table.index.applied_op
         while leaving and leaving[0][0] <= applied_op:
             self.release(leaving.popleft()[1])
 
     def release(self, run: RunState) -> bool:
-        """Let go of a parked run if the store has it and nobody is interested in it; say if so."""
+        """Drop a parked run if the store has it and nothing uses it; return whether it is gone."""
         core = self._core
         if not run.is_parked or not run.is_open:
             return False
         if core.table.remembered(run.workflow_id) is not run:
             return True  # It has left already.
         if run.held is not None:
-            return False  # Memory alone knows that, and operators have to see it (PK-5).
+            return False  # A hold exists only in memory, and operators must see it (PK-5).
         if run.parked_op > core.table.index.applied_op:
             self.wants_pass = True
             return False
@@ -245,7 +247,7 @@ class RunParker:
         key = run.timers.get(PARKED_POSITION)
         if key is not None and self._read_to is not None and key[:4] > self._read_to:
             core.timers.cancel(key)
-            self._look_at(key.due_us - WINDOW_US // 2)  # The store names it then.
+            self._look_at(key.due_us - WINDOW_US // 2)  # `look_ahead` finds it then.
         core.table.release(run)
         if key is not None:
             self._armed += 1
@@ -254,7 +256,7 @@ class RunParker:
         return True
 
     def _narrow(self) -> None:
-        """Leave the first of the stored runs among the timers: more are due soon than expected."""
+        """Keep only the earliest timers of stored runs: too many are due within the window."""
         timers, table = self._core.timers, self._core.table
         stored = sorted(
             key
@@ -271,7 +273,7 @@ class RunParker:
 
 
 def only_waits(run: RunState, now_us: int) -> bool:
-    """Whether nothing but a time to come or a message from outside can make the code go on."""
+    """Return whether a run may be parked: only a future timer or a signal can advance it."""
     program = run.program
     assert program is not None
     if run.queued or run.inbox or run.in_flight or run.queries or program.ending is not None:
@@ -279,5 +281,5 @@ def only_waits(run: RunState, now_us: int) -> bool:
     if program.machine.history is not None or not program.pending:
         return False
     if any(key.due_us <= now_us for key in run.timers.values()):
-        return False  # It has its turn when those before it have had theirs.
+        return False  # The timer is overdue, and fires after the earlier ones.
     return all(HANDLERS[op.kind].may_park(run, op) for op in program.pending.values())

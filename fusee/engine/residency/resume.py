@@ -1,6 +1,6 @@
-"""Runs that were awake when their engine ended: read back from the store, a few at a time.
+"""Read the runs that were active at the last shutdown from the store, a few at a time.
 
-A call wakes the run it concerns at once, whatever its place here.
+A call loads the run that it needs at once, without waiting for this.
 """
 
 from __future__ import annotations

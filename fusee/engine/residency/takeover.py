@@ -1,15 +1,14 @@
-"""Bringing the open runs of a new primary back by replay: a few at a time, due ones first.
+"""Replay the open runs of a new primary, a few at a time and due ones first.
 
-A call wakes the run it concerns at once, whatever its place here; so new work waits for a
-handful of replays at most, never for all of them (rule LD-4).
+A call loads the run that it needs at once. New work therefore waits for a few replays at most,
+never for all of them (LD-4).
 
-Timers that were overdue when the lead began fire in (due, shard, run, position) order, though
-one replay is long and another short: a timer is withheld while an earlier one may still turn
-up in a run that is not back yet, parked runs included. Later timers are not: they are new work
-(rule LD-5).
+Timers that were overdue at the start of the reign fire in (due, shard, run, position) order, even
+though replays differ in length. A timer is withheld while a run that is not replayed yet, parked or
+not, may have an earlier one. Timers that become due later are never withheld (LD-5).
 
-A standalone engine replays all its runs that are not parked as it finds them, without reading their
-due times first. It therefore withholds every overdue timer until those runs are back.
+A standalone engine replays its unparked runs as it finds them, without reading their due times
+first. It therefore withholds every overdue timer until those runs are replayed.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ _BEFORE_ALL = TimerKey(0, 0, "", 0, LOOK_POSITION)
 
 
 class TakeoverReplay:
-    """The open runs that are not back yet."""
+    """The inherited open runs that are not replayed yet."""
 
     __slots__ = (
         "_core",
@@ -80,7 +79,7 @@ class TakeoverReplay:
         self._queued.append(run)
 
     def advance(self) -> bool:
-        """After turns and timers: replace the runs that are back by the next ones."""
+        """Start the next replays and release withheld timers; return whether all is done."""
         core, replaying = self._core, self._replaying
         if core.draining:
             return False
@@ -103,7 +102,7 @@ class TakeoverReplay:
         )
 
     def _wake_next(self) -> None:
-        """Wake a run that is due, then one that waits for no time, then the next one due."""
+        """Replay the next run: first overdue ones, then those without a timer, then by due time."""
         timed, first = self._timed, None
         if timed and (not self._untimed or timed[0].due_us <= self._core.log.recent_us):
             first = heappop(timed)
@@ -118,7 +117,7 @@ class TakeoverReplay:
             self._replaying[run] = first
 
     def withholds(self, key: TimerKey) -> bool:
-        """Whether a timer that is due has to wait for an earlier one; it is kept here then."""
+        """Return whether a due timer must wait for an earlier one, and keep it if so."""
         if key.due_us > self._led_at_us:
             return False
         if self._may_fire(key, self._first()):
@@ -147,10 +146,10 @@ class TakeoverReplay:
         return min(keys, default=None)
 
     def _let_fire(self) -> None:
-        """Arm again what was withheld and has nothing before it any more."""
+        """Re-arm the withheld timers that no earlier timer can precede any more."""
         core, withheld, first = self._core, self._withheld, self._first()
         while withheld and self._may_fire(withheld[0], first):
             key = heappop(withheld)
-            # Of parked runs it is asked when there is room for them (PK-6).
+            # A parked run's timer is checked later, when there is room for the run (PK-6).
             if key.position in (PARKED_POSITION, LOOK_POSITION) or core.table.waiting_for(key):
                 core.timers.add(key)

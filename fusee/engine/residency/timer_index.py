@@ -1,7 +1,7 @@
-"""When the open runs of a backup want to be woken, read from their records and kept as facts.
+"""The due times of a backup's open runs, read from their records.
 
-A backup runs no workflow code, so it cannot know that the code has cancelled a timer: that
-leaves no record. A due time here is a reason to wake a run, never to record that it fired.
+A backup runs no workflow code, and cancelling a timer leaves no record. A due time here is
+therefore only a reason to replay a run early, never proof that its timer should fire.
 """
 
 from __future__ import annotations
@@ -19,19 +19,20 @@ if TYPE_CHECKING:
 
 
 class TimerIndex:
-    """Due times by run and position. Knows nothing of runs without any."""
+    """Due times by run and position. Runs without a timer have no entry."""
 
     __slots__ = ("_is_kept", "_of", "_unread")
 
     def __init__(self) -> None:
         self._of: dict[RunState, dict[int, int]] = {}
         self._unread: dict[RunState, None] = {}
-        """Runs whose records are to be read from the first."""
+        """Runs whose whole journal has still to be read."""
         self._is_kept = True
 
     def note(self, run: RunState, records: bytes | memoryview) -> None:
-        """Take in the next group of a run."""
-        found = decode_records(records)  # Unread or not: what is foreign must not get by (K-4).
+        """Update the due times from a run's next group."""
+        # Always decode, so that an unknown record is detected (K-4).
+        found = decode_records(records)
         if run in self._unread:
             return
         dues = self._of.get(run, {})
@@ -48,23 +49,23 @@ class TimerIndex:
             self._of.pop(run, None)
 
     def forget(self, run: RunState) -> None:
-        """A run has ended, or has left memory: then the store knows when it is due."""
+        """Drop a run that has ended, or that has left memory for the store."""
         self._of.pop(run, None)
         self._unread.pop(run, None)
 
     def expect(self, run: RunState) -> None:
-        """A run has come from the store: its records are read later, as a whole."""
+        """Add a run that was read from the store. `read` decodes its journal later."""
         if self._is_kept:
             self._unread[run] = None
 
     def begin(self, runs: Iterable[RunState]) -> None:
-        """Begin anew with these runs, whose records are read later, a few at a time."""
+        """Start again with these runs. `read` decodes their journals later."""
         self._of.clear()
         self._unread = dict.fromkeys(runs)
         self._is_kept = True
 
     def end(self) -> None:
-        """Keep no run until the next beginning: who leads has timers, and reads nothing here."""
+        """Track no runs until the next `begin`: a primary has real timers."""
         self.begin(())
         self._is_kept = False
 

@@ -3,8 +3,8 @@ MODULE = "fusee.engine.ops.step"
 FRAGMENT = """\
         if has_arrived(run, op.position):
             return
-        # Behind its gate"""
+        # The step waits"""
 INSTEAD = """\
-        # Behind its gate"""
+        # The step waits"""
 LEVEL = "full"
 SCENARIO = "one_step_has_one_outcome"

@@ -101,7 +101,7 @@ async def test_close_returns_though_functions_and_workflow_code_refuse_to_end(
     async with opened(refuses, drain=0.1) as world:
         await world.engine.start(refuses, "w")
         await world.settle()
-    assert "refused to unwind and was left behind" in caplog.text
+    assert "refused to unwind when its run was unloaded" in caplog.text
     ignoring.set()
     stuck.set()
     await spin()

@@ -27,7 +27,9 @@ async def test_a_signal_that_does_not_fit_stays_unread_and_stops_nobody(
         await world.settle()
         info = await run.describe()
         assert (info.held, info.unread_signals) == (None, {"note": 2})
-        assert "w/1 leaves signal 1 unread, for it does not fit: signal 'note'" in caplog.text
+        assert (
+            "w/1 leaves signal 1 unread because no wait can decode it: signal 'note'" in caplog.text
+        )
         log = list(world.log)
     async with opened(reads, log=log) as world:
         run = world.engine.get(reads, "w")

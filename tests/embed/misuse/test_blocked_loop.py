@@ -113,7 +113,7 @@ async def test_blocked_code_is_told_with_its_stack_while_it_still_blocks() -> No
     first, *stack = bell.text.splitlines()
     assert re.match(r"run w/1 has blocked the event loop for \d+\.\d s at ", first)
     assert "test_blocked_loop.py" in first
-    assert first.endswith("move what takes long into ctx.step(...)")
+    assert first.endswith("move slow work into ctx.step(...)")
     assert "in blocks_until_somebody_says_so" in stack[0]
     assert "return bell.rang.wait(300)" in stack[1]
     assert not any("workflow_loop" in line for line in stack)
