@@ -77,9 +77,9 @@ class SimNode(NodeThread):
     _loop: ThreadLoop
 
     def __init__(
-        self, process: ReplicaProcess, *args: Any, shelf: CheckpointStore, loop: ThreadLoop
+        self, process: ReplicaProcess, *args: Any, checkpoints: CheckpointStore, loop: ThreadLoop
     ) -> None:
-        super().__init__(*args, checkpoints=shelf, short_switches=False, loop=loop)
+        super().__init__(*args, checkpoints=checkpoints, short_switches=False, loop=loop)
         self._process = process
         self._main: asyncio.Task[None]
 
