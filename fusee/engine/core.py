@@ -37,11 +37,11 @@ WARNING = 30
 """`logging.WARNING`. The engine is pure, so it does not import `logging`."""
 
 
-def _say_nothing(lines: list[tuple[int, str]]) -> None:
+def _discard_lines(lines: list[tuple[int, str]]) -> None:
     """Discard log lines."""
 
 
-def _note_nothing(failure: tuple[str, str]) -> None:
+def _ignore_failure(failure: tuple[str, str]) -> None:
     """Ignore a failure that no caller waits for."""
 
 
@@ -54,8 +54,8 @@ class Core:
         "draining",
         "gate",
         "has_answered",
-        "held_told",
         "held_until_us",
+        "holds_logged",
         "is_awake",
         "journal_limits",
         "load_program",
@@ -85,7 +85,7 @@ class Core:
         load_program: Callable[[RunState, Machine], Program | Held],
         wake: Callable[[], None],
         random: RandomSource,
-        say: Callable[[list[tuple[int, str]]], None] = _say_nothing,
+        say: Callable[[list[tuple[int, str]]], None] = _discard_lines,
         journal_limits: JournalLimits = USUAL_LIMITS,
     ) -> None:
         self.journal_limits = journal_limits
@@ -101,7 +101,7 @@ class Core:
         """Counts the work for metrics; None unless the engine has a health endpoint."""
         self.on_append: Callable[[RunState, Sequence[AnyRecord]], None] | None = None
         """Sees each group of records after it is appended, under the run's `last_ticket`."""
-        self.on_unheard: Callable[[tuple[str, str]], object] = _note_nothing
+        self.on_unheard: Callable[[tuple[str, str]], object] = _ignore_failure
         """Called with the key and the error of a run that failed while no caller waited for it."""
         self.table = table
         self.gate = Gate()
@@ -119,7 +119,7 @@ class Core:
         """A caller got its answer since the runtime last reset this, and needs the event loop."""
         self.watch = TurnMonitor()
         self.storage_full = False
-        self.held_told = self.held_until_us = 0
+        self.holds_logged = self.held_until_us = 0
         """How many runs were held in the hour that ends at `held_until_us`."""
         self.detached: deque[tuple[RunState, Program]] = deque()
         """Programs that were removed from their runs and still have to be unwound."""

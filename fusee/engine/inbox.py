@@ -22,7 +22,7 @@ def has_arrived(run: RunState, position: int) -> bool:
     return any(type(item) is OpResult and item.position == position for item in run.inbox)
 
 
-def forget_arrived(core: Core, run: RunState, position: int) -> None:
+def drop_from_inbox(core: Core, run: RunState, position: int) -> None:
     """Drop the outcome of an operation that was cancelled, or that has another outcome.
 
     Otherwise unloading the run would record it, and an operation has only one outcome (J-10).
@@ -30,12 +30,12 @@ def forget_arrived(core: Core, run: RunState, position: int) -> None:
     for item in run.inbox:
         if type(item) is OpResult and item.position == position:
             if item.weight:
-                lift(core, item)
+                release_weight(core, item)
             run.inbox.remove(item)
             return
 
 
-def record_unseen(core: Core, run: RunState, arrival: OpResult) -> None:
+def record_undelivered(core: Core, run: RunState, arrival: OpResult) -> None:
     """Record an outcome that the code cannot receive yet, so that its step never runs again."""
     now_us = core.log.now_us()
     record = Completed(
@@ -69,7 +69,7 @@ def keep_arrived(core: Core, run: RunState) -> None:
         core.wake()
 
 
-def lift(core: Core, arrival: OpResult) -> None:
+def release_weight(core: Core, arrival: OpResult) -> None:
     """Stop counting a large outcome as pressure on the log: it has left the inbox."""
     weight, arrival.weight = arrival.weight, 0
     core.log.weigh(-weight)
@@ -79,5 +79,5 @@ def clear_inbox(core: Core, run: RunState) -> None:
     """Empty the run's inbox without recording anything."""
     for item in run.inbox:
         if type(item) is OpResult and item.weight:
-            lift(core, item)
+            release_weight(core, item)
     run.inbox.clear()

@@ -32,7 +32,7 @@ def unload(core: Core, run: RunState) -> None:
     """Remove a run's code from memory. This records nothing and runs none of its effects."""
     program, run.program = run.program, None
     if program is not None and (refused := program.evict()):
-        _tell_unwilling(core, run, refused)
+        _log_leaked_tasks(core, run, refused)
     _forget(core, run)
 
 
@@ -48,7 +48,7 @@ def unwind_some(core: Core, programs_max: int) -> bool:
     """Unwind at most `programs_max` detached programs; return whether more are left."""
     for _ in range(min(programs_max, len(core.detached))):
         run, program = core.detached.popleft()
-        _tell_unwilling(core, run, program.evict())
+        _log_leaked_tasks(core, run, program.evict())
     return bool(core.detached)
 
 
@@ -73,7 +73,7 @@ def reload(core: Core, run: RunState) -> None:
 
 
 def hold(core: Core, run: RunState, held: Held) -> None:
-    """Stop a run that cannot continue. It has not failed, and uses no CPU while it is held."""
+    """Hold a run that cannot continue. It has not failed, and uses no CPU."""
     keep_arrived(core, run)
     run.held = held
     unload(core, run)
@@ -83,7 +83,7 @@ def hold(core: Core, run: RunState, held: Held) -> None:
     for _, _, reply in waiting:
         core.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))
     if run.is_open and not held.is_meant:
-        _tell_held(core, run, held)
+        _log_hold(core, run, held)
 
 
 def hold_woken(core: Core, run: RunState, program: Program) -> None:
@@ -119,28 +119,28 @@ def is_loading(run: RunState) -> bool:
     return program.machine.history is not None
 
 
-def _tell_unwilling(core: Core, run: RunState, names: list[str]) -> None:
+def _log_leaked_tasks(core: Core, run: RunState, names: list[str]) -> None:
     """Count and log the tasks of a run that refused to unwind."""
     for name in names:
         core.unwilling += 1
         if core.unwilling.bit_count() == 1:  # Powers of two: it can happen at every parking.
             text = (
-                f"workflow task {run.key} {name} refused to unwind when its run was unloaded, so its"
-                f" memory is leaked (number {core.unwilling} so far). Re-raise in every"
+                f"workflow task {run.key} {name} refused to unwind when its run was unloaded, so"
+                f" its memory is leaked ({core.unwilling} such tasks so far). Re-raise in every"
                 " `except BaseException` and bare `except` of workflow code"
             )
             core.say([(WARNING, text)])
 
 
-def _tell_held(core: Core, run: RunState, held: Held) -> None:
+def _log_hold(core: Core, run: RunState, held: Held) -> None:
     """Log that a run is held. A caller that waits for its result gets no error."""
     now_us = core.log.now_us()
     if now_us >= core.held_until_us:
-        core.held_told, core.held_until_us = 0, now_us + HOUR_US
-    core.held_told += 1
-    if core.held_told > HELD_TOLD_MAX:
+        core.holds_logged, core.held_until_us = 0, now_us + HOUR_US
+    core.holds_logged += 1
+    if core.holds_logged > HELD_TOLD_MAX:
         return
     text = f"run {run.key} is held ({held.reason}): {held.text}"
-    if core.held_told == HELD_TOLD_MAX:
+    if core.holds_logged == HELD_TOLD_MAX:
         text += "\n  If more runs are held, `fusee runs list --status held` lists them"
     core.gate.when(run.last_ticket, core.say, [(WARNING, text)])

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged, StepCancelled
-from fusee.engine.inbox import has_arrived, record_unseen
+from fusee.engine.inbox import has_arrived, record_undelivered
 from fusee.engine.lifecycle import reload
 from fusee.engine.ops.step import cancel_attempt, schedule_retry
 from fusee.engine.program import OpResult
@@ -207,7 +207,7 @@ def _record(core: Core, run: RunState, outcome: StepOutcome) -> None:
     core.disarm_timer(run, position)
     if outcome.retry is None:
         kind = Outcome.FAILURE if outcome.is_failure else Outcome.VALUE
-        record_unseen(core, run, OpResult(position, kind, outcome.payload, attempt=attempt))
+        record_undelivered(core, run, OpResult(position, kind, outcome.payload, attempt=attempt))
     else:
         now_us = core.log.now_us()
         due_us = min(now_us + outcome.retry.delay_us, LATEST_US)

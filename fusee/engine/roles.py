@@ -184,7 +184,7 @@ class Roles:
         uncommitted = collect_uncommitted(core, undecided)
         in_memory = [run for run in core.table.in_memory() if isinstance(run, RunState)]
         for run in [*in_memory, *core.ready]:  # Copies for queries are in no table.
-            _leave_memory(core, run)
+            _reset_to_records(core, run)
         core.table.awaited.clear()
         core.ready.clear()
         core.starting.clear()
@@ -197,7 +197,7 @@ class Roles:
         return transferable(uncommitted)
 
 
-def _leave_memory(core: Core, run: RunState) -> None:
+def _reset_to_records(core: Core, run: RunState) -> None:
     """Reduce a run to its records, dropping all state that belongs to the ended reign."""
     run.timers.clear()
     detach(core, run)

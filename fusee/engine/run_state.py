@@ -54,12 +54,12 @@ class Finished(msgspec.Struct, frozen=True, gc=False):
 
     def facts(self) -> Started:
         """Return the record that began the run."""
-        return _beginning(first_and_last(self.journal)[0])[0]
+        return _start_records(first_and_last(self.journal)[0])[0]
 
     @property
     def continues(self) -> Continues | None:
         """The record that links this run to its predecessor, if it continues one."""
-        return _beginning(first_and_last(self.journal)[0])[1]
+        return _start_records(first_and_last(self.journal)[0])[1]
 
     @property
     def first_ordinal(self) -> int:
@@ -74,7 +74,7 @@ class Finished(msgspec.Struct, frozen=True, gc=False):
         return record
 
 
-def _beginning(group: bytes | memoryview) -> tuple[Started, Continues | None]:
+def _start_records(group: bytes | memoryview) -> tuple[Started, Continues | None]:
     """Return the records that began a run."""
     started, *more = decode_records(group)
     assert isinstance(started, Started), f"a run begins with {started!r}"
@@ -183,7 +183,6 @@ class RunState:
     __slots__ = (
         "_continues",
         "attempts",
-        "away_us",
         "blocked_turns",
         "closed_status",
         "finishing",
@@ -196,16 +195,17 @@ class RunState:
         "last_ticket",
         "ordinal",
         "outbox",
+        "parked_for_us",
         "parked_op",
         "parked_turns",
         "program",
         "queries",
         "queued",
-        "rested_turns",
         "shard",
         "signals",
         "started",
         "timers",
+        "turns_at_last_scan",
         "viewing",
         "workflow_id",
     )
@@ -225,9 +225,9 @@ class RunState:
         """The length of `groups` when the run was last parked."""
         self.parked_op = 0
         """The batch that committed the last `Parked` record, or a later one."""
-        self.away_us = 0
+        self.parked_for_us = 0
         """How long the run had been parked when it was last loaded."""
-        self.rested_turns = 0
+        self.turns_at_last_scan = 0
         """The length of `groups` at the previous parking scan. If it is unchanged at the next scan,
         the run is idle and may be parked.
         """
@@ -286,7 +286,7 @@ class RunState:
     def facts(self) -> Started:
         """Return the run's `Started` record, decoding it on first use."""
         if self.started is None:
-            self.started, self._continues = _beginning(self.groups[0])
+            self.started, self._continues = _start_records(self.groups[0])
         return self.started
 
     @property

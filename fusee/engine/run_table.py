@@ -272,13 +272,13 @@ class RunTable:
         run.closed_status = status
         self.open_count -= 1
 
-    def take_back_end(self, run: RunState) -> None:
+    def undo_close(self, run: RunState) -> None:
         """Reopen a run whose end was not committed."""
         assert run.closed_status is not None
         run.closed_status = None
         self.open_count += 1
 
-    def take_back_start(self, run: RunState) -> None:
+    def undo_start(self, run: RunState) -> None:
         """Remove a run whose start was not committed. Its ordinal and request ID are free again."""
         workflow_id = run.workflow_id
         assert run.is_open

@@ -92,7 +92,7 @@ class Scheduler:
             if takeover is not None and takeover.withholds(key):
                 continue
             if key.position == LOOK_POSITION:
-                parking.look_ahead()
+                parking.prefetch_timers()
             elif key.position == PARKED_POSITION:
                 parking.mark_due(key)
             elif (run := core.table.waiting_for(key)) is not None:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.commands.query import answer_queries, query
 from fusee.engine.core import WARNING
-from fusee.engine.inbox import lift
+from fusee.engine.inbox import release_weight
 from fusee.engine.lifecycle import hold, hold_for, unload
 from fusee.engine.ops import HANDLERS, continue_as_new
 from fusee.engine.ops.message import append_with_messages
@@ -55,7 +55,7 @@ def load(core: Core, run: RunState) -> None:
     if run.timers:
         core.disarm_timer(run, PARKED_POSITION)
     if run.parked_turns:
-        run.away_us = core.log.recent_us - run.parked().at_us
+        run.parked_for_us = core.log.recent_us - run.parked().at_us
     started = run.facts()
     facts = RunFacts(
         run.workflow_id,
@@ -127,7 +127,7 @@ def deliver(core: Core, run: RunState, program: Program) -> None:
             return
         arrival = found
     if arrival.weight:
-        lift(core, arrival)
+        release_weight(core, arrival)
     position = arrival.position
     assert position in program.pending, "what waits for a turn is wanted (J-10)"
     machine = program.machine

@@ -35,7 +35,7 @@ class EagerTask:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._used = loop.create_future()
         self._coroutine: Coroutine[Any, Any, Any] | None = None
-        self.task: asyncio.Task[None] = asyncio.Task(_Begun(self._carry()), loop=loop)
+        self.task: asyncio.Task[None] = asyncio.Task(_AlwaysStarted(self._carry()), loop=loop)
 
     def carry(
         self, coroutine: Coroutine[Any, Any, Any], awaited: Any, context: Context, on_end: OnEnd
@@ -64,7 +64,7 @@ class EagerTask:
             raise error
 
 
-class _Begun(Coroutine[Any, Any, None]):
+class _AlwaysStarted(Coroutine[Any, Any, None]):
     """Wraps a coroutine so that it always starts.
 
     A task that is cancelled before its first step skips its body, and the step function that it was

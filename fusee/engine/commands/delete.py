@@ -46,7 +46,7 @@ def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, 
         if not error.gone:
             raise SignalRefusal(error, core.log.appended)
         return Deleted(error.gone, was_there=False), core.log.appended
-    _check_ended(core, run)
+    _check_deletable(core, run)
     shard = ShardId(shard_of(workflow_id, core.table.shard_count))
     ticket = core.log.append(shard, encode_deletion(workflow_id, run.ordinal))
     core.gate.when(ticket, _is_committed, (core, run))
@@ -59,7 +59,7 @@ def _is_committed(deleted: tuple[Core, RunState | Finished]) -> None:
     core.table.delete(run.workflow_id, run.ordinal, core.log.committed_op)
 
 
-def _check_ended(core: Core, run: RunState | Finished) -> None:
+def _check_deletable(core: Core, run: RunState | Finished) -> None:
     """Refuse to delete an open run, or one whose successor has not copied all of its signals."""
     key = f"{run.workflow_id}/{run.ordinal}"
     if run.closed_status is None:

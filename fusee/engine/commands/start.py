@@ -53,7 +53,7 @@ class StartPolicy(msgspec.Struct, frozen=True):
     reuse: Reuse = "allow_failed_only"
 
 
-class Admitted(msgspec.Struct):
+class StartAdmission(msgspec.Struct):
     """The run that a start created or found, and the ticket that its acknowledgement waits for."""
 
     run: RunState | Finished
@@ -64,7 +64,7 @@ class Admitted(msgspec.Struct):
     """A warning to log if the new run may repeat the effects of an earlier one."""
 
 
-def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -> Admitted:
+def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -> StartAdmission:
     """Start a run, or return the existing one that the policy selects. Raises `SignalRefusal`."""
     if not core.table.last_ordinal(workflow_id):
         return _begin(core, workflow_id, started)
@@ -74,8 +74,10 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
         first = core.table.find(workflow_id, known.first_ordinal)
         if first is None:
             # That run and its input were deleted, so return the newest run that continues it.
-            return Admitted(known, ticket_of(core, known), True)
-        return Admitted(first, ticket_of(core, first), True, _input_differs(first.facts(), started))
+            return StartAdmission(known, ticket_of(core, known), True)
+        return StartAdmission(
+            first, ticket_of(core, first), True, _input_differs(first.facts(), started)
+        )
     before = core.table.latest(workflow_id)
     if before is None:
         return _begin(core, workflow_id, started)
@@ -137,7 +139,7 @@ def _has_effects(record: Scheduled) -> bool:
     return OP_TRAITS[record.op].has_effects and not record.flags & SCHEDULED_READ_ONLY
 
 
-def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) -> Admitted:
+def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) -> StartAdmission:
     """Apply `on_conflict` to an ID that has an open run."""
     facts = run.facts()
     if facts.workflow != started.workflow and policy.on_conflict == "use_existing":
@@ -147,10 +149,10 @@ def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) 
         )
     match policy.on_conflict:
         case "use_existing":
-            return Admitted(run, run.last_ticket, False, _input_differs(facts, started))
+            return StartAdmission(run, run.last_ticket, False, _input_differs(facts, started))
         case "terminate_existing":
             if core.storage_full:
-                raise _no_room(core)
+                raise _storage_full(core)
             return _replace(core, run, started)
         case "fail":
             error = AlreadyRunning(
@@ -161,16 +163,16 @@ def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) 
             raise SignalRefusal(error, run.last_ticket)
 
 
-def _begin(core: Core, workflow_id: str, started: Started) -> Admitted:
+def _begin(core: Core, workflow_id: str, started: Started) -> StartAdmission:
     if core.storage_full:
-        raise _no_room(core)
+        raise _storage_full(core)
     run = core.table.add(workflow_id, started)
     ticket = core.append(run, [started], STARTS)
     core.queue(run)
-    return Admitted(run, ticket, True)
+    return StartAdmission(run, ticket, True)
 
 
-def _replace(core: Core, run: RunState, started: Started) -> Admitted:
+def _replace(core: Core, run: RunState, started: Started) -> StartAdmission:
     """End the open run and begin the next one in one atomic group: no gap, no overlap."""
     end = Closed(Status.TERMINATED, core.log.now_us(), reason="replaced by a newer start")
     core.table.close(run, Status.TERMINATED)
@@ -178,10 +180,10 @@ def _replace(core: Core, run: RunState, started: Started) -> Admitted:
     ticket = core.append_together([(run, [end], CLOSES), (fresh, [started], STARTS)])
     closed(core, run)
     core.queue(fresh)
-    return Admitted(fresh, ticket, True)
+    return StartAdmission(fresh, ticket, True)
 
 
-def _no_room(core: Core) -> SignalRefusal:
+def _storage_full(core: Core) -> SignalRefusal:
     error = StorageFull(
         "the disk is nearly full: runs in progress may finish, new ones are refused; keep "
         f"{STORAGE_RESERVE_BYTES // MIB} MiB free on the file system of the engine's directory"

@@ -58,7 +58,7 @@ def start_next_run(core: Core, run: RunState, started: Started, unseen: Collecti
     end = Closed(Status.CONTINUED, now_us)
     core.append_together([(run, [end], CLOSES), (fresh, [started, continues], marks)])
     if left:
-        _take_over(core, fresh, _renumbered(left))
+        _copy_signals(core, fresh, _renumbered(left))
     core.queue(fresh)
 
 
@@ -74,7 +74,7 @@ def inherit(core: Core, run: RunState, received: Container[int]) -> bool:
     """Record some of the signals that are still missing; return whether there were any."""
     missing = missing_signals(core.table, run, received)
     if missing:
-        _take_over(core, run, missing)
+        _copy_signals(core, run, missing)
     return bool(missing)
 
 
@@ -118,7 +118,7 @@ def _renumbered(signals: Sequence[SignalReceived]) -> list[SignalReceived]:
     return [replace(signal, number=number) for number, signal in enumerate(signals, start=1)]
 
 
-def _take_over(core: Core, run: RunState, missing: Sequence[SignalReceived]) -> None:
+def _copy_signals(core: Core, run: RunState, missing: Sequence[SignalReceived]) -> None:
     """Record as many of the missing signals as fit into one batch."""
     records: list[AnyRecord] = []
     size_bytes = 0

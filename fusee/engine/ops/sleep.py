@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.inbox import forget_arrived
+from fusee.engine.inbox import drop_from_inbox
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
 from fusee.record.kinds import Outcome
@@ -32,7 +32,7 @@ class SleepHandler(OpHandler):
     def cancel(self, core: Core, run: RunState, op: PendingOp) -> None:
         """Disarm the timer, and drop an outcome that the code has not received yet."""
         core.disarm_timer(run, op.position)
-        forget_arrived(core, run, op.position)
+        drop_from_inbox(core, run, op.position)
 
     def blocks_close(self, op: PendingOp) -> bool:
         """Return False: a sleep has no effects."""

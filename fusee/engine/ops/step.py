@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import WEIGHED_BYTES_MIN
-from fusee.engine.inbox import forget_arrived, has_arrived, record_unseen
+from fusee.engine.inbox import drop_from_inbox, has_arrived, record_undelivered
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
 from fusee.engine.retry import retry_or_fail
@@ -62,7 +62,7 @@ class StepHandler(OpHandler):
         if program is None:
             return
         if program.pending.get(op.position) is not op:
-            forget_arrived(core, run, op.position)
+            drop_from_inbox(core, run, op.position)
             return
         if has_arrived(run, op.position):
             return
@@ -158,7 +158,7 @@ def finish_attempt(core: Core, task: StepTask, result: StepResult) -> None:
         return
     assert type(ended) is OpResult
     if program is None or core.draining or program.machine.history is not None:
-        record_unseen(core, run, ended)
+        record_undelivered(core, run, ended)
     elif position in program.pending:
         if len(ended.payload) >= WEIGHED_BYTES_MIN:
             ended.weight = len(ended.payload)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, cast
 from fusee.base.errors import Backlogged, DecodeError
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.core import WARNING
-from fusee.engine.inbox import forget_arrived
+from fusee.engine.inbox import drop_from_inbox
 from fusee.engine.lookup import SignalRefusal
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in, withheld_text
 from fusee.engine.ops.handler import OpHandler
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from fusee.engine.program import PendingOp, Program, Wait
     from fusee.engine.run_state import RunState
 
-UNFIT_TOLD_MAX = 10
+UNFIT_LOGGED_MAX = 10
 """How many undecodable signals are logged each time that a run is loaded."""
 
 
@@ -46,7 +46,7 @@ class WaitHandler(OpHandler):
     def cancel(self, core: Core, run: RunState, op: PendingOp) -> None:
         """Disarm the timer, and drop an outcome that the code has not received yet."""
         core.disarm_timer(run, op.position)
-        forget_arrived(core, run, op.position)
+        drop_from_inbox(core, run, op.position)
 
     def blocks_close(self, op: PendingOp) -> bool:
         """Return False: a wait has no effects."""
@@ -82,7 +82,7 @@ def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | No
             break
     waiter, value = fitting
     signals.waiting[name].remove(waiter)
-    forget_arrived(core, run, waiter.position)
+    drop_from_inbox(core, run, waiter.position)
     record = signals.take(name)
     return OpResult(waiter.position, Outcome.SIGNAL, record.payload, value, number=record.number)
 
@@ -105,7 +105,7 @@ def _oldest_that_fits(
             except DecodeError as error:
                 refusals[waiter.codec] = str(error)
     signals.set_aside(name, set(refusals))
-    if len(signals.told) < UNFIT_TOLD_MAX and signal.number not in signals.told:
+    if len(signals.told) < UNFIT_LOGGED_MAX and signal.number not in signals.told:
         signals.told.add(signal.number)
         why = next(iter(refusals.values()))
         text = (

@@ -208,7 +208,7 @@ class Fold:
                     key = group.workflow_id, group.ordinal
                     groups[key].append(group)
                     if group.marks & STARTS:
-                        started, continues = _beginning(group)
+                        started, continues = _start_records(group)
                         began.append((op, started.at_us, key, shard, started, continues))
         self._number(began)
         last = batches[-1]
@@ -290,7 +290,7 @@ class Fold:
         self.deleted.append((row, digest))
 
 
-def _beginning(group: Group) -> tuple[Started, bool]:
+def _start_records(group: Group) -> tuple[Started, bool]:
     """Return how a run begins, and whether it continues another."""
     record, *rest = decode_records(group.records)
     if not isinstance(record, Started):

@@ -23,10 +23,10 @@ def take_back(table: RunTable, undecided: Sequence[AtomicGroup]) -> None:
     """Remove groups from the table. `undecided` lists them oldest first."""
     for atomic in reversed(undecided):
         for _, encoded in reversed(atomic):
-            _take_back_group(table, encoded)
+            _undo_group(table, encoded)
 
 
-def _take_back_group(table: RunTable, encoded: bytes) -> None:
+def _undo_group(table: RunTable, encoded: bytes) -> None:
     group = decode_group(encoded)
     if group.marks & DELETES:
         return  # A deletion changes the table only when it commits (RS-15).
@@ -35,9 +35,9 @@ def _take_back_group(table: RunTable, encoded: bytes) -> None:
     records = run.groups.pop()
     assert records == bytes(group.records), f"run {run.key} ends with another group"
     if group.marks & CLOSES:
-        table.take_back_end(run)
+        table.undo_close(run)
     if group.marks & STARTS:
         assert not run.groups, "a run begins with its start"
-        table.take_back_start(run)
+        table.undo_start(run)
     else:
         run.read_parked()

@@ -12,7 +12,7 @@ from __future__ import annotations
 from heapq import heappop, heappush
 from typing import TYPE_CHECKING
 
-from fusee.engine.residency.park import only_waits
+from fusee.engine.residency.park import can_park
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -158,9 +158,7 @@ def weight_of(run: RunState) -> int:
 def _may_leave(run: RunState, now_us: int) -> bool:
     program = run.program
     return (
-        program is not None
-        and program.machine.now_us + STAY_US <= now_us
-        and only_waits(run, now_us)
+        program is not None and program.machine.now_us + STAY_US <= now_us and can_park(run, now_us)
     )
 
 
@@ -172,4 +170,4 @@ def _waits_since_us(run: RunState) -> int:
     """
     program = run.program
     assert program is not None, "its code is in memory"
-    return program.machine.now_us - 2 * run.away_us
+    return program.machine.now_us - 2 * run.parked_for_us

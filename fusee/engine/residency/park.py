@@ -42,12 +42,12 @@ class RunParker:
 
     __slots__ = (
         "_armed",
-        "_coming",
         "_core",
         "_leaving",
         "_left",
-        "_look_is_due",
-        "_look_key",
+        "_loading",
+        "_prefetch_is_due",
+        "_prefetch_key",
         "_read_to",
         "due",
         "wants_pass",
@@ -65,12 +65,12 @@ class RunParker:
         self.window_runs_max = WINDOW_RUNS_MAX
         self._armed = 0
         """An upper bound of the number of those timers."""
-        self._look_key: TimerKey | None = None
-        self._look_is_due = False
-        """Whether to call `look_ahead` as soon as `due` is empty."""
+        self._prefetch_key: TimerKey | None = None
+        self._prefetch_is_due = False
+        """Whether to call `prefetch_timers` as soon as `due` is empty."""
         self.due: deque[TimerKey] = deque()
         """The timers of parked runs that have fired, oldest first. The deque is never replaced."""
-        self._coming: deque[tuple[TimerKey, RunState]] = deque()
+        self._loading: deque[tuple[TimerKey, RunState]] = deque()
         """The due runs that are being replayed, in the same order."""
         self.wants_pass = False
         """Whether another scan may find work even if nothing else happens."""
@@ -82,16 +82,16 @@ class RunParker:
         for run in self._core.table.open_runs():
             if run.is_parked:
                 self._arm(run)
-        self.look_ahead()
+        self.prefetch_timers()
         self._core.wake()  # Some may be due.
 
     def end(self) -> None:
         """Stop waking parked runs: another replica is the primary."""
-        self._read_to = self._look_key = None
-        self._look_is_due = False
+        self._read_to = self._prefetch_key = None
+        self._prefetch_is_due = False
         self.due.clear()
         self._leaving.clear()
-        self._coming.clear()
+        self._loading.clear()
         self._core.timers.clear()
 
     def mark_due(self, key: TimerKey) -> None:
@@ -104,11 +104,11 @@ class RunParker:
         if core.draining or not due:
             return
         if not in_takeover:
-            self._coming = deque(entry for entry in self._coming if is_loading(entry[1]))
+            self._loading = deque(entry for entry in self._loading if is_loading(entry[1]))
         else:
             # Runs that are back wait in memory for the earlier ones (LD-5), so they still count.
-            self.first_coming()
-        coming = self._coming
+            self.first_loading()
+        coming = self._loading
         while due and len(coming) < COMING_MAX:
             key = due.popleft()
             run = core.table.waiting_for(key)
@@ -116,25 +116,25 @@ class RunParker:
                 del run.timers[PARKED_POSITION]
                 core.queue(run)  # Its own replay finds the timer overdue.
                 coming.append((key, run))
-        if self._look_is_due and not due:
-            self.look_ahead()
+        if self._prefetch_is_due and not due:
+            self.prefetch_timers()
 
-    def first_coming(self) -> TimerKey | None:
+    def first_loading(self) -> TimerKey | None:
         """Return the timer of the earliest due parked run whose replay has not finished."""
-        coming = self._coming
+        coming = self._loading
         while coming and not is_loading(coming[0][1]):
             coming.popleft()
         if coming:
             return coming[0][0]
         return self.due[0] if self.due else None
 
-    def look_ahead(self) -> None:
+    def prefetch_timers(self) -> None:
         """Arm the timers of the stored runs that are due soon, and schedule the next such read."""
         core, index = self._core, self._core.table.index
-        self._look_is_due = bool(self.due)
-        if core.draining or self._look_is_due:
+        self._prefetch_is_due = bool(self.due)
+        if core.draining or self._prefetch_is_due:
             return
-        self._look_key = None
+        self._prefetch_key = None
         until_us = core.log.now_us() + WINDOW_US
         found = index.due(self._read_to, until_us, self.window_runs_max)
         self._armed += len(found)
@@ -150,21 +150,21 @@ class RunParker:
                 core.timers.add(key)
         if len(found) == self.window_runs_max:
             self._read_to = found[-1]
-            self._look_at(found[-1].due_us)
+            self._schedule_prefetch(found[-1].due_us)
         else:
             self._read_to = Due(until_us, core.table.shard_count, "", 0)
             for due in index.due(self._read_to, _NOT_COMMITTED, 1):
-                self._look_at(due.due_us - WINDOW_US // 2)
+                self._schedule_prefetch(due.due_us - WINDOW_US // 2)
 
-    def _look_at(self, look_us: int) -> None:
-        """Schedule `look_ahead` for this time, unless it is scheduled earlier."""
-        timers, before = self._core.timers, self._look_key
+    def _schedule_prefetch(self, prefetch_us: int) -> None:
+        """Schedule `prefetch_timers` for this time, unless it is scheduled earlier."""
+        timers, before = self._core.timers, self._prefetch_key
         if before is not None:
-            if before.due_us <= look_us:
+            if before.due_us <= prefetch_us:
                 return
             timers.cancel(before)
-        self._look_key = TimerKey(look_us, 0, "", 0, LOOK_POSITION)
-        timers.add(self._look_key)
+        self._prefetch_key = TimerKey(prefetch_us, 0, "", 0, LOOK_POSITION)
+        timers.add(self._prefetch_key)
 
     def _arm(self, run: RunState) -> None:
         due_us = run.parked().due_us
@@ -186,10 +186,12 @@ class RunParker:
             run = self._left.popleft()
             if run.program is None:
                 self.release(run)
-            elif run.rested_turns != len(run.groups):
-                run.rested_turns = len(run.groups)  # Something has happened since the last pass.
+            elif run.turns_at_last_scan != len(run.groups):
+                run.turns_at_last_scan = len(
+                    run.groups
+                )  # Something has happened since the last pass.
                 self.wants_pass = True
-            elif not self._core.draining and only_waits(run, now_us):
+            elif not self._core.draining and can_park(run, now_us):
                 rest_us = REST_US_PER_TURN * (len(run.groups) - SHORT_TURNS_MAX)
                 if rest_us > 0 and now_us < run.program.machine.now_us + rest_us:
                     self.wants_pass = True
@@ -247,7 +249,7 @@ class RunParker:
         key = run.timers.get(PARKED_POSITION)
         if key is not None and self._read_to is not None and key[:4] > self._read_to:
             core.timers.cancel(key)
-            self._look_at(key.due_us - WINDOW_US // 2)  # `look_ahead` finds it then.
+            self._schedule_prefetch(key.due_us - WINDOW_US // 2)  # `prefetch_timers` finds it then.
         core.table.release(run)
         if key is not None:
             self._armed += 1
@@ -269,10 +271,10 @@ class RunParker:
         self._armed = len(stored)
         if self._armed == self.window_runs_max:
             self._read_to = Due(*stored[-1][:4])
-            self._look_at(stored[-1].due_us)
+            self._schedule_prefetch(stored[-1].due_us)
 
 
-def only_waits(run: RunState, now_us: int) -> bool:
+def can_park(run: RunState, now_us: int) -> bool:
     """Return whether a run may be parked: only a future timer or a signal can advance it."""
     program = run.program
     assert program is not None

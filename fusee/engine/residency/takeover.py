@@ -87,7 +87,7 @@ class TakeoverReplay:
             del replaying[run]
         while len(replaying) < REPLAYS_MAX and (self._timed or self._untimed):
             self._wake_next()
-        self._let_fire()
+        self._release_timers()
         if not replaying and self._first() is None and not self._has_overdue():
             assert not self._withheld, "nothing is left that could come before"
             return True
@@ -95,7 +95,7 @@ class TakeoverReplay:
 
     def _has_overdue(self) -> bool:
         """Whether an overdue timer is still armed, or an overdue parked run is not back yet."""
-        parked = self._parking.first_coming()
+        parked = self._parking.first_loading()
         armed_us = self._core.timers.next_due_us()
         return (parked is not None and parked.due_us <= self._led_at_us) or (
             armed_us is not None and armed_us <= self._led_at_us
@@ -131,7 +131,7 @@ class TakeoverReplay:
             return False
         if key.position in (PARKED_POSITION, LOOK_POSITION):
             return True  # These only begin replays, which may overlap.
-        parked = self._parking.first_coming()
+        parked = self._parking.first_loading()
         return parked is None or key <= parked
 
     def _first(self) -> TimerKey | None:
@@ -145,7 +145,7 @@ class TakeoverReplay:
         keys.extend(self._timed[:1])
         return min(keys, default=None)
 
-    def _let_fire(self) -> None:
+    def _release_timers(self) -> None:
         """Re-arm the withheld timers that no earlier timer can precede any more."""
         core, withheld, first = self._core, self._withheld, self._first()
         while withheld and self._may_fire(withheld[0], first):

@@ -3,7 +3,7 @@ DESCRIPTION = (
 )
 MODULE = "fusee.engine.ops.wait"
 FRAGMENT = """\
-    forget_arrived(core, run, waiter.position)
+    drop_from_inbox(core, run, waiter.position)
 """
 INSTEAD = ""
 LEVEL = "full"

@@ -1,7 +1,7 @@
 DESCRIPTION = "A run that is parked for long is never read back from the store."
 MODULE = "fusee.engine.residency.park"
 FRAGMENT = """\
-            self._look_at(key.due_us - WINDOW_US // 2)  # `look_ahead` finds it then.
+            self._schedule_prefetch(key.due_us - WINDOW_US // 2)  # `prefetch_timers` finds it then.
 """
 INSTEAD = """\
             pass
