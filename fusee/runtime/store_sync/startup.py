@@ -86,7 +86,7 @@ class OpenedStore:
         on_damage: Callable[[], object] | None = None,
         store_op: int = 0,
     ) -> None:
-        """`on_damage` replaces `place.condemn`; it is called on any thread that finds corruption.
+        """`on_damage` replaces `place.condemn`. Any thread may call it.
 
         Raises `DirectoryRefused`, after closing the database.
         """

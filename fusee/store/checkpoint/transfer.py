@@ -54,9 +54,9 @@ class _Snapshot(NamedTuple):
 class CheckpointTransfer:
     """The store's side of checkpoint transfer. Implements the node's `CheckpointStore`.
 
-    Calls may come from any thread, but one at a time. Only `come_to_mark`, `stand_at` and `close`
-    may run concurrently with others. On a nearly full disk a transfer waits, because the log needs
-    the remaining space.
+    Calls may come from any thread, but one at a time. Only `come_to_mark`, `stand_at` and
+    `close` may run concurrently with others. On a nearly full disk a transfer waits, because the
+    log needs the remaining space.
     """
 
     def __init__(self, stores: Stores, room_look_s: float = SPACE_CHECK_S) -> None:

@@ -264,7 +264,7 @@ def test_blank_replicas_are_told_how_to_become_a_group(fusee):
         group.kill(0)
         result = ask(fusee, group, "status")
         assert "\nTo create the group" in result.stdout
-        assert f"wanted too: connection refused at {named[0]}\n" in result.stdout
+        assert f"also needed: connection refused at {named[0]}\n" in result.stdout
         assert result.stdout.endswith(f"init --seed {seeds} --from r1\n")
 
         group.change([2], group_id=alone)

@@ -76,7 +76,7 @@ async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
         look = await fusee("status", *seed)
         assert (look.exit_code, "fusee cluster decide" in look.stdout) == (4, True)
         other = await fusee("decide", *seed, "--drop-op", op + 1, "--accept-data-loss")
-        assert (other.exit_code, f"it is op {op} that is open" in other.stderr) == (5, True)
+        assert (other.exit_code, f"unreadable batch is op {op}" in other.stderr) == (5, True)
 
         given_up = await fusee("decide", *seed, "--drop-op", op, "--accept-data-loss")
         assert given_up.exit_code == 0, given_up.stderr

@@ -198,7 +198,7 @@ async def test_a_replica_that_drains_gets_no_traffic_and_lives(tmp_path):
         await running.wait()
 
         closing = asyncio.ensure_future(group.engines[first].close(drain=300))
-        await until_said(health[first], "/readyz", "[-]serving failed: takes no new work")
+        await until_said(health[first], "/readyz", "[-]serving failed: is closing")
 
         assert (await ask(health[first], "/primary"))[0] == 503
         assert (await ask(health[first], "/livez"))[0] == 200

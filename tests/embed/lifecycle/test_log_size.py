@@ -95,5 +95,5 @@ async def test_a_store_that_ends_before_the_log_begins_is_told_with_what_to_do(
     old = (tmp_path / FILE).read_bytes()
     await work(tmp_path, device, range(2, 6))
     (tmp_path / FILE).write_bytes(old)
-    with pytest.raises(DirectoryRefused, match="an older one.*backup"):
+    with pytest.raises(DirectoryRefused, match="older than the log.*backup"):
         await engine_in(tmp_path, device).__aenter__()
