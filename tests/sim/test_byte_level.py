@@ -156,7 +156,7 @@ class ForgetsPromises(World):
     ("world", "says"),
     [
         (LyingDisk, "acknowledged|atlas|does not open|a read fails"),
-        (AckTooEarly, "acknowledged|atlas|op"),
+        (AckTooEarly, "acknowledged|damage model|op"),
         (DropsTheLast, "comes next|ends at op"),
         (ChangesContent, "differs from what was written"),
         (RefusesForNothing, "without cause"),
