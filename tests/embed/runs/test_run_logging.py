@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee import Context, WorkflowFailed, workflow
-from fusee.engine.core import HELD_TOLD_MAX
+from fusee.engine.lifecycle import HELD_TOLD_MAX
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
 
