@@ -82,7 +82,7 @@ def test_memory_is_called_memory():
 
 
 def test_a_missing_directory_is_refused_with_the_command_that_helps(tmp_path):
-    with pytest.raises(DirectoryRefused, match=r"does not exist; create it \(mkdir -p "):
+    with pytest.raises(DirectoryRefused, match=r"does not exist; make it first \(mkdir -p "):
         check_disk(tmp_path / "missing")
 
 
