@@ -28,7 +28,7 @@ LOOKS = 4
 """How many samples are taken within `blocked_after`."""
 REPORTED_SITES_MAX = 100
 """How many different source lines are reported. Each is reported once."""
-TURN_ADVICE = "nothing else in this process runs meanwhile: move what takes long into ctx.step(...)"
+TURN_ADVICE = "nothing else in this process runs meanwhile: move slow work into ctx.step(...)"
 LOOP_ADVICE = (
     "no run can continue meanwhile: make a step that blocks a plain `def`, which runs in a"
     " thread; elsewhere, use `await asyncio.to_thread(...)`"
