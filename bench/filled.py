@@ -21,7 +21,7 @@ from bench.parked import id_of, impatient, until_parked, waits
 from fusee import Context, SearchKey, WorkflowFailed, workflow
 from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT
-from fusee.store.checkpoint.export import Builder, Chunk, read_chunks
+from fusee.store.checkpoint.export import StoreBuilder, StoreChunk, read_chunks
 from fusee.store.location import FILE, FileLocation
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ def read(directory: Path) -> tuple[StoreState, dict[str, list[Journaled]]]:
     """Return where the store is, and its runs by workflow."""
     connection = FileLocation(directory).connect()
     connection.execute("BEGIN")
-    chunks = [msgspec.msgpack.decode(data, type=Chunk) for data in read_chunks(connection)]
+    chunks = [msgspec.msgpack.decode(data, type=StoreChunk) for data in read_chunks(connection)]
     connection.close()
     state = chunks[0].state
     assert state is not None
@@ -101,12 +101,12 @@ def fill(directory: Path, parked: int, finished: int) -> None:
     assert min(counts.values()) >= CUSTOMERS, "the runs that are copied stay"
     asyncio.run(run_some(directory))
     state, runs = read(directory)
-    builder = Builder(FileLocation(directory, "filled.db"))
+    builder = StoreBuilder(FileLocation(directory, "filled.db"))
     state = msgspec.structs.replace(state, last_number=parked + finished)
-    builder.add(msgspec.msgpack.encode(Chunk(state)))
+    builder.add(msgspec.msgpack.encode(StoreChunk(state)))
     copied = copies(runs, counts, state.last_started_us)
     while chunk := list(islice(copied, CHUNK_RUNS)):
-        builder.add(msgspec.msgpack.encode(Chunk(runs=chunk)))
+        builder.add(msgspec.msgpack.encode(StoreChunk(runs=chunk)))
     builder.finish().close()
     (directory / "filled.db").replace(directory / FILE)
 

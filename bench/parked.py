@@ -24,7 +24,7 @@ from bench.stats import p50, p99
 from fusee import Context, Engine, Signal, Workflow, workflow
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
 from fusee.io.host.environment import Environment
-from fusee.runtime.backends.standalone import assemble_directory
+from fusee.runtime.backends.standalone import open_directory_backend
 from fusee.sdk.registry import Registry
 
 STORM, STORM_QUICK = 10_000, 500
@@ -90,7 +90,7 @@ async def signal_some(engine: Engine, ids: list[str]) -> None:
 
 def impatient(directory: Path, workflows: list[Workflow[Any, Any]]) -> Engine:
     """Return an engine whose runs leave memory as soon as they wait, and not after seconds."""
-    assemble = functools.partial(assemble_directory, directory)
+    assemble = functools.partial(open_directory_backend, directory)
     return Engine(assemble, Registry(workflows), surroundings=Environment(park_after_s=0.0))
 
 

@@ -32,7 +32,7 @@ from fusee.engine.run_index import NothingStored
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
-from fusee.runtime.backends.standalone import Assembly, Wake, assemble_on
+from fusee.runtime.backends.standalone import StandaloneBackend, Wake, open_device_backend
 from fusee.runtime.store_sync.feeder import RunStoreService
 from fusee.sdk.registry import Registry
 from fusee.store.location import FileLocation
@@ -139,8 +139,8 @@ async def build(directory: Path, mib: int, wave: int) -> dict[str, float]:
     calibration = calibrate(directory)
     device = CountingDevice(directory, calibration.method, calibration.flush_ns)
 
-    def assemble(clock: Clock, wake: Wake) -> Assembly:
-        return assemble_on(device, held, clock, wake, place=FileLocation(directory))
+    def assemble(clock: Clock, wake: Wake) -> StandaloneBackend:
+        return open_device_backend(device, held, clock, wake, place=FileLocation(directory))
 
     begun = perf_counter()
     number = 0

@@ -23,7 +23,7 @@ import time
 from statistics import median
 from threading import get_ident
 
-from fusee.io.disk.submitter import Submitter
+from fusee.io.disk.submitter import DeviceSubmitter
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.wakeup import wake_loop
 
@@ -66,7 +66,7 @@ async def run(delay_us, path, yields, turns, loops, seconds):
     starve the writer thread for longer than `seconds`, and that is then the figure.
     """
     loop = asyncio.get_running_loop()
-    submitter = Submitter(SleepingDevice(delay_us), wake_loop(loop), SystemClock())
+    submitter = DeviceSubmitter(SleepingDevice(delay_us), wake_loop(loop), SystemClock())
     submitter.mode.forced = path
     ended_ns = [time.perf_counter_ns()]
     done_turns = 0

@@ -57,9 +57,9 @@ def pytest_configure(config: pytest.Config) -> None:
         # Many distributions keep /tmp in memory. Engines warn of that, and tests expect no warning.
         tempfile.tempdir = os.environ["TMPDIR"] = "/var/tmp"
     if config.getoption("evict"):
-        from tests.support.eviction_loop import ForgettingLoop
+        from tests.support.eviction_loop import EvictionLoop
 
-        sitecustomize.set_loop_factory(ForgettingLoop)
+        sitecustomize.set_loop_factory(EvictionLoop)
     if library := config.getoption("loop"):
         if config.getoption("evict"):
             raise pytest.UsageError("--evict has its own event loop; leave out --loop")

@@ -22,9 +22,9 @@ from collections import Counter
 from pathlib import Path
 from random import Random
 
-from cluster.crashtest.faults import FAULTS, Trouble
+from cluster.crashtest.faults import FAULTS, FaultInjector
 from cluster.crashtest.logs import prove_logs, read_log
-from cluster.local.demo import Story, say, show_proofs
+from cluster.local.demo import Timeline, say, show_proofs
 from cluster.local.disks import NoFault
 from cluster.local.failover import NoSuccessor, fail_over, kill, summary
 from cluster.local.group import Group, NotReady, local_group
@@ -39,7 +39,7 @@ OWN_PLACE = Path(__file__).with_name("run")
 
 
 async def inject_faults(
-    trouble: Trouble, names: list[str], until_s: float, story: Story, ack_ms: list[float]
+    trouble: FaultInjector, names: list[str], until_s: float, story: Timeline, ack_ms: list[float]
 ) -> Counter[str]:
     """Inject one fault after another, and return how often each was injected.
 
@@ -81,7 +81,7 @@ async def kill_primaries(group: Group, kills: int) -> list[float]:
 
 async def run(directory: Path, given: argparse.Namespace) -> int:
     """Run the crash test and return the exit code."""
-    story = Story()
+    story = Timeline()
     names = [name for name in FAULTS if any(word in name for word in given.only.split(","))]
     until = f"{given.kills} kills" if given.kills else f"{given.minutes:g} minutes"
     say(f"seed {given.seed}: {given.size} replicas, {until}")
@@ -96,7 +96,7 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
             if given.kills:
                 took_ms = await kill_primaries(group, given.kills)
             else:
-                trouble = Trouble(group, Random(given.seed))
+                trouble = FaultInjector(group, Random(given.seed))
                 done = await inject_faults(trouble, names, until_s, story, customers.ledger.ack_ms)
         await group.level()
         await asyncio.gather(*(one.process.kill() for one in group.replicas.values()))

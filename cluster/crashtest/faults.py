@@ -1,7 +1,7 @@
 """The faults of the crash test. Each lasts for a random time and returns its description.
 
-`peace` removes what a fault left behind: it heals the links, restarts the replicas and waits until
-all of them follow the primary.
+`heal_all` removes what a fault left behind: it heals the links, restarts the replicas and waits
+until all of them follow the primary.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ REMOVED_S = 60.0
 TAKEN_STORES = "runs-*.db"
 
 
-class Trouble:
+class FaultInjector:
     """Injects faults into one group, drawn from one seed."""
 
     def __init__(self, group: Group, random: Random) -> None:
@@ -65,21 +65,21 @@ class Trouble:
         await group.complete()
 
 
-async def kill_the_primary(trouble: Trouble) -> str:
+async def kill_the_primary(trouble: FaultInjector) -> str:
     """Kill the primary with SIGKILL."""
     primary = await trouble.primary()
     await primary.process.kill()
     return f"{primary.place.name} was down for {await trouble.lasts(2)}"
 
 
-async def kill_a_backup(trouble: Trouble) -> str:
+async def kill_a_backup(trouble: FaultInjector) -> str:
     """Kill a backup. The group keeps committing."""
     backup = await trouble.backup()
     await backup.process.kill()
     return f"{backup.place.name} was down for {await trouble.lasts(2)}"
 
 
-async def kill_all_replicas(trouble: Trouble) -> str:
+async def kill_all_replicas(trouble: FaultInjector) -> str:
     """Kill all replicas at once. Unlike a power loss, this keeps the page cache."""
     for replica in trouble.group.alive:
         replica.process.send(signal.SIGKILL)
@@ -87,7 +87,7 @@ async def kill_all_replicas(trouble: Trouble) -> str:
     return f"for {await trouble.lasts(0.5)}"
 
 
-async def kill_again_at_once(trouble: Trouble) -> str:
+async def kill_again_at_once(trouble: FaultInjector) -> str:
     """Kill a replica several times while it restarts."""
     replica = await trouble.anybody()
     lived: list[str] = []
@@ -99,7 +99,7 @@ async def kill_again_at_once(trouble: Trouble) -> str:
     return f"{replica.place.name} ran for {', '.join(lived)}"
 
 
-async def pause_a_replica(trouble: Trouble) -> str:
+async def pause_a_replica(trouble: FaultInjector) -> str:
     """Pause a replica with SIGSTOP, as if its machine hung."""
     replica = await trouble.anybody()
     replica.process.send(signal.SIGSTOP)
@@ -108,7 +108,7 @@ async def pause_a_replica(trouble: Trouble) -> str:
     return f"{replica.place.name} for {text}"
 
 
-async def isolate_the_primary(trouble: Trouble) -> str:
+async def isolate_the_primary(trouble: FaultInjector) -> str:
     """Cut the primary off from the other replicas. Clients can still reach it."""
     name = (await trouble.primary()).place.name
     for pair in trouble.group.links:
@@ -117,14 +117,14 @@ async def isolate_the_primary(trouble: Trouble) -> str:
     return f"{name} for {await trouble.lasts(4)}"
 
 
-async def cut_one_way(trouble: Trouble) -> str:
+async def cut_one_way(trouble: FaultInjector) -> str:
     """Cut one direction of a link."""
     one, other = trouble.random.choice(list(trouble.group.links))
     trouble.group.links[one, other].cut()
     return f"from {one} to {other} for {await trouble.lasts(4)}"
 
 
-async def partial_partition(trouble: Trouble) -> str:
+async def partial_partition(trouble: FaultInjector) -> str:
     """Cut the link between the primary and one backup. The others still reach both."""
     one, other = (await trouble.primary()).place.name, (await trouble.backup()).place.name
     trouble.group.links[one, other].cut()
@@ -132,7 +132,7 @@ async def partial_partition(trouble: Trouble) -> str:
     return f"between {one} and {other} for {await trouble.lasts(4)}"
 
 
-async def swizzle(trouble: Trouble) -> str:
+async def swizzle(trouble: FaultInjector) -> str:
     """Cut all links one by one, then restore them in a different order."""
     links = list(trouble.group.links)
     for heals in (False, True):
@@ -144,7 +144,7 @@ async def swizzle(trouble: Trouble) -> str:
     return "every link"
 
 
-async def slow_links(trouble: Trouble) -> str:
+async def slow_links(trouble: FaultInjector) -> str:
     """Delay two links by 5 to 80 ms."""
     slow = trouble.random.sample(list(trouble.group.links), 2)
     for pair in slow:
@@ -153,7 +153,7 @@ async def slow_links(trouble: Trouble) -> str:
     return f"{text} for {await trouble.lasts(4)}"
 
 
-async def restart_in_turn(trouble: Trouble) -> str:
+async def restart_in_turn(trouble: FaultInjector) -> str:
     """Restart each replica cleanly, one at a time, as a deployment does."""
     for replica in trouble.group.replicas.values():
         await replica.process.close()
@@ -162,7 +162,7 @@ async def restart_in_turn(trouble: Trouble) -> str:
     return "one after the other"
 
 
-async def fail_a_disk(trouble: Trouble) -> str:
+async def fail_a_disk(trouble: FaultInjector) -> str:
     """Make one write or flush fail with EIO.
 
     If it hits the log, the replica exits, and the next process recovers the log. If it hits the run
@@ -179,14 +179,14 @@ async def fail_a_disk(trouble: Trouble) -> str:
     return f"{replica.place.name} exited"
 
 
-async def fill_a_disk(trouble: Trouble) -> str:
+async def fill_a_disk(trouble: FaultInjector) -> str:
     """Fill a replica's disk."""
     replica = await trouble.anybody()
     disks.fill(replica)
     return f"{replica.place.name} for {await trouble.lasts(4)}"
 
 
-async def set_a_clock(trouble: Trouble) -> str:
+async def set_a_clock(trouble: FaultInjector) -> str:
     """Set a replica's clock an hour ahead or behind. No sleep may end early or last forever."""
     replica = await trouble.anybody()
     step = trouble.random.choice((signal.SIGUSR1, signal.SIGUSR2))
@@ -197,14 +197,14 @@ async def set_a_clock(trouble: Trouble) -> str:
     return f"{replica.place.name} was an hour {way} for {text}"
 
 
-async def replace_a_replica(trouble: Trouble) -> str:
+async def replace_a_replica(trouble: FaultInjector) -> str:
     """Erase a replica's disk, and replace the member with an empty one."""
     replica = await trouble.anybody()
     epoch = await replace(trouble.group, replica)
     return f"{replica.place.name}, in epoch {epoch}"
 
 
-async def flip_a_bit(trouble: Trouble) -> str:
+async def flip_a_bit(trouble: FaultInjector) -> str:
     """Kill a replica and flip one bit in its log. Its peers still have the intact batch."""
     replica = await trouble.anybody()
     await replica.process.kill()
@@ -219,7 +219,7 @@ async def flip_a_bit(trouble: Trouble) -> str:
     return f"{replica.place.name}, {name}, byte {offset}"
 
 
-Fault = Callable[[Trouble], Awaitable[str]]
+Fault = Callable[[FaultInjector], Awaitable[str]]
 FAULTS: dict[str, Fault] = {
     fault.__name__: fault
     for fault in (

@@ -8,8 +8,8 @@ import time
 from typing import TYPE_CHECKING
 
 from cluster.local.group import LOOK_S, READY_S, NotReady
-from fusee.admin.plans.add_learners import epoch_of, teach
-from fusee.admin.status.evaluate import judge
+from fusee.admin.plans.add_learners import epoch_of, make_learner
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.admin.status.replies import Reply
 from fusee.base.addresses import join_address
@@ -35,7 +35,7 @@ async def replace(group: Group, lost: Replica) -> int:
     view = await _look(group)
     old = view.named(lost.place.name)
     assert old is not None, "the table has every replica"
-    member = await teach(view, old.slot, new, lambda question: _ask(lost, question))
+    member = await make_learner(view, old.slot, new, lambda question: _ask(lost, question))
     return await _until_member(group, member)
 
 
@@ -60,7 +60,9 @@ async def _look(group: Group) -> GroupView:
     """Wait for a primary, and return the group's state as an operator sees it."""
     await group.primary()
     said = (await group.standings()).values()
-    view = judge([Reply(one.address, one, 0, one.at_us) for one in said if one is not None])
+    view = evaluate_group(
+        [Reply(one.address, one, 0, one.at_us) for one in said if one is not None]
+    )
     assert view is not None, "the primary has answered"
     return view
 

@@ -16,8 +16,8 @@ from cluster.local.replica import serve
 from fusee import Engine
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
-from fusee.runtime.backends.replicated import assemble_member
-from fusee.runtime.backends.standalone import OpenParameters
+from fusee.runtime.backends.replicated import open_replicated_backend
+from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.vr.state import MS, ProtocolTiming
@@ -52,12 +52,12 @@ TIMING = ProtocolTiming(silence_ns=150 * MS, quorum_ns=100 * MS, silence_max_ns=
 
 def open_engine(directory: str, workflows: list[Any], cluster: Cluster) -> Engine:
     """Like `Engine.open`, but with a clock that signals can shift."""
-    clock, opening = SetClock(), OpenParameters()
+    clock, opening = SetClock(), OpenProgress()
     for number in AHEAD_US:
         signal.signal(number, clock.set)
     around = Environment(clock=clock, timing=TIMING)
     return Engine(
-        partial(assemble_member, Path(directory), cluster, around, opening),
+        partial(open_replicated_backend, Path(directory), cluster, around, opening),
         Registry(workflows),
         EngineConfig(on_stop="exit"),
         surroundings=around,

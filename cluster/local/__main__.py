@@ -16,7 +16,7 @@ import sys
 from contextlib import AsyncExitStack
 from pathlib import Path
 
-from cluster.local.commands import HELP, NoSuchVerb, Verbs
+from cluster.local.commands import HELP, CommandRunner, UnknownCommand
 from cluster.local.disks import NoFault
 from cluster.local.group import NotReady, local_group
 from cluster.local.layout import NoNamespaces
@@ -31,14 +31,14 @@ END = b"\0"
 """The last byte of every reply."""
 
 
-async def serve(verbs: Verbs, directory: Path) -> asyncio.Server:
+async def serve(verbs: CommandRunner, directory: Path) -> asyncio.Server:
     """Accept commands from other terminals, one on each connection."""
 
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         line = (await reader.readline()).decode(errors="replace")
         try:
             said = (await verbs.do(line)).encode()
-        except (NoSuchVerb, NoFault, NotReady) as error:
+        except (UnknownCommand, NoFault, NotReady) as error:
             said = REFUSED + str(error).encode()
         writer.write(said + END)
         writer.close()
@@ -79,7 +79,7 @@ async def up(directory: Path, given: argparse.Namespace) -> None:
         group = await held.enter_async_context(
             local_group(directory, size=given.size, isolated=not given.plain, own_disks=given.disks)
         )
-        verbs = Verbs(group)
+        verbs = CommandRunner(group)
         await group.complete()
         server = await serve(verbs, directory)
         held.callback(server.close)

@@ -37,11 +37,11 @@ R is a replica's name, or `primary`, or `backup`.
   fail R               make R's next write or flush fail with EIO"""
 
 
-class NoSuchVerb(ValueError):
+class UnknownCommand(ValueError):
     """The command is not valid. The message lists the valid ones."""
 
 
-class Verbs:
+class CommandRunner:
     """Executes commands on one group."""
 
     def __init__(self, group: Group) -> None:
@@ -65,17 +65,17 @@ class Verbs:
         }
 
     async def do(self, line: str) -> str:
-        """Execute a command and return its reply. Raises `NoSuchVerb` or `disks.NoFault`."""
+        """Execute a command and return its reply. Raises `UnknownCommand` or `disks.NoFault`."""
         verb, *words = line.split() or ["help"]
         if verb not in self._verbs:
-            raise NoSuchVerb(HELP)
+            raise UnknownCommand(HELP)
         method, replicas, numbers = self._verbs[verb]
         if not replicas <= len(words) <= replicas + numbers:
-            raise NoSuchVerb(f"wrong number of arguments for {verb}\n{HELP}")
+            raise UnknownCommand(f"wrong number of arguments for {verb}\n{HELP}")
         try:
             more = [float(word) for word in words[replicas:]]
         except ValueError:
-            raise NoSuchVerb(f"{words[replicas]} is not a number of milliseconds") from None
+            raise UnknownCommand(f"{words[replicas]} is not a number of milliseconds") from None
         return await method(*[await self._replica(word) for word in words[:replicas]], *more)
 
     async def _replica(self, word: str) -> Replica:
@@ -85,7 +85,9 @@ class Verbs:
             backups = [r for r in group.alive if r.place.name != primary]
             return group[primary] if word == "primary" else backups[0]
         if word not in group.replicas:
-            raise NoSuchVerb(f"no replica is named {word}; use one of {', '.join(group.replicas)}")
+            raise UnknownCommand(
+                f"no replica is named {word}; use one of {', '.join(group.replicas)}"
+            )
         return group[word]
 
     async def _status(self) -> str:
@@ -139,7 +141,7 @@ class Verbs:
 
     async def _cut_one_way(self, one: Replica, other: Replica) -> str:
         if one is other:
-            raise NoSuchVerb("name two different replicas")
+            raise UnknownCommand("name two different replicas")
         self._group.links[one.place.name, other.place.name].cut()
         return f"traffic from {one.place.name} to {other.place.name} is blocked"
 
@@ -156,7 +158,7 @@ class Verbs:
 
     async def _slow(self, one: Replica, other: Replica, by_ms: float = 50.0) -> str:
         if one is other:
-            raise NoSuchVerb("name two different replicas")
+            raise UnknownCommand("name two different replicas")
         self._group.links[one.place.name, other.place.name].delay_s = by_ms / 1e3
         return f"traffic from {one.place.name} to {other.place.name} is delayed by {by_ms:g} ms"
 

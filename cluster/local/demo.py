@@ -39,7 +39,7 @@ def say(text: str = "") -> None:
     print(text, flush=True)
 
 
-class Story:
+class Timeline:
     """Prints lines with the time since the start."""
 
     def __init__(self) -> None:
@@ -51,7 +51,7 @@ class Story:
 
 
 async def kill_under_load(
-    group: Group, customers: Customers, kills: int, rate: float, story: Story
+    group: Group, customers: Customers, kills: int, rate: float, story: Timeline
 ) -> None:
     """Place orders, and kill the current primary `kills` times."""
     took_ms: list[float] = []
@@ -103,7 +103,7 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
     assert task is not None
     # `make` and service managers stop a process with SIGTERM.
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
-    story = Story()
+    story = Timeline()
     say(
         f"checkout: {given.size} replicas, in {shown(directory)}; "
         f"the primary will be killed {given.kills} times"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.admin.messages import RefusalKind, Refused
+from fusee.admin.messages import Refusal, RefusalKind
 from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
@@ -55,9 +55,9 @@ _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
 )
 
 
-def refusal_of(error: BaseException) -> Refused:
+def refusal_of(error: BaseException) -> Refusal:
     """Convert an exception to a refusal. An unlisted class is reported as a bug in Fusee."""
     for cls, kind in _KINDS:
         if isinstance(error, cls):
-            return Refused(kind, text_of(error))
-    return Refused(RefusalKind.INTERNAL, f"{type(error).__name__}: {text_of(error)}")
+            return Refusal(kind, text_of(error))
+    return Refusal(RefusalKind.INTERNAL, f"{type(error).__name__}: {text_of(error)}")

@@ -9,7 +9,7 @@ from msgspec.structs import astuple
 
 from fusee.admin import messages
 from fusee.admin.error_mapping import refusal_of
-from fusee.admin.messages import RefusalKind, Refused
+from fusee.admin.messages import Refusal, RefusalKind
 from fusee.admin.run_tree import tree_of
 from fusee.api import requests
 from fusee.api.requests import Caller
@@ -42,7 +42,7 @@ async def answer_request(target: AdminTarget, request: Request) -> Answer:
     try:
         target.check_usable()
     except FuseeError as error:
-        return Refused(RefusalKind.CLOSING, f"process {os.getpid()}: {error}")
+        return Refusal(RefusalKind.CLOSING, f"process {os.getpid()}: {error}")
     try:
         return await _carry_out(target, request)
     except Exception as error:
@@ -58,15 +58,15 @@ def encode_answer(answer: Answer) -> bytes:
     if len(body) <= ADMIN_ANSWER_BYTES_MAX:
         return body
     text = f"the answer has {len(body)} bytes, which is too large; ask for less (runs list --limit)"
-    return messages.encode_message(Refused(RefusalKind.TOO_LARGE, text))
+    return messages.encode_message(Refusal(RefusalKind.TOO_LARGE, text))
 
 
 async def _describe_run(target: AdminTarget, request: messages.AskRun) -> messages.RunReply:
-    show = requests.Show(check_id(request.id), request.ordinal, True, request.full_inputs)
+    show = requests.ShowRequest(check_id(request.id), request.ordinal, True, request.full_inputs)
     info, journal = await target.call(show)
     if not request.with_result or info.status != RunStatus.COMPLETED:
         return messages.RunReply(info, journal)
-    _, closed = await target.call(requests.Result(info.id, info.ordinal))
+    _, closed = await target.call(requests.ResultRequest(info.id, info.ordinal))
     return messages.RunReply(info, journal, closed.payload)
 
 
@@ -80,22 +80,24 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
         case messages.AskInfo():
             return target.info()
         case messages.AskRuns(wanted):
-            found = await call(requests.Runs(*astuple(wanted)))
+            found = await call(requests.ListRunsRequest(*astuple(wanted)))
             return messages.RunListReply(found.rows, found.cursor)
         case messages.AskCount(query):
-            return messages.CountReply(await call(requests.Count(query)))
+            return messages.CountReply(await call(requests.CountRunsRequest(query)))
         case messages.AskRun():
             return await _describe_run(target, request)
         case messages.SendSignal(workflow_id, name, payload, signal_id, ordinal):
             check_id(workflow_id)
             check_id(signal_id, what="signal's ID")
             check_name(name, what="signal's name")
-            signal = requests.Signal(workflow_id, ordinal, name, payload, signal_id)
+            signal = requests.SignalRequest(workflow_id, ordinal, name, payload, signal_id)
             return messages.SignalAck(await call(signal))
         case messages.AskQuery(workflow_id, name, payload, ordinal):
-            asked = requests.Query(check_id(workflow_id), ordinal, name, payload)
+            asked = requests.QueryRequest(check_id(workflow_id), ordinal, name, payload)
             return messages.QueryReply(await call(asked))
         case messages.DeleteRun(workflow_id, ordinal):
-            return messages.DeleteReply(await call(requests.Delete(check_id(workflow_id), ordinal)))
+            return messages.DeleteReply(
+                await call(requests.DeleteRequest(check_id(workflow_id), ordinal))
+            )
         case messages.AskTree(workflow_id, ordinal):
             return messages.TreeReply(await tree_of(target, check_id(workflow_id), ordinal))

@@ -198,7 +198,7 @@ class RefusalKind(StrEnum):
     INTERNAL = "internal"
 
 
-class Refused(OwnerMessage, frozen=True, tag="refused"):
+class Refusal(OwnerMessage, frozen=True, tag="refused"):
     """A refused request. `text` is the message for the operator."""
 
     kind: str
@@ -215,7 +215,7 @@ Answer = (
     | DeleteReply
     | TreeReply
     | CallResult
-    | Refused
+    | Refusal
 )
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from fusee.api.requests import Show
+from fusee.api.requests import ShowRequest
 from fusee.base.errors import RunNotFound
 from fusee.engine.tree import grow
 
@@ -17,14 +17,14 @@ if TYPE_CHECKING:
 
 async def tree_of(client: Caller, workflow_id: str, ordinal: int | None) -> RunTree:
     """Return the tree of runs linked to a run. Raises `RunNotFound`."""
-    growing = grow((await client.call(Show(workflow_id, ordinal)))[0])
+    growing = grow((await client.call(ShowRequest(workflow_id, ordinal)))[0])
     run: RunInfo | None = None
     try:
         wanted = next(growing)
         while True:
             await asyncio.sleep(0)
             try:
-                shown = await client.call(Show(*wanted))
+                shown = await client.call(ShowRequest(*wanted))
                 run = shown[0]
             except RunNotFound:
                 run = None

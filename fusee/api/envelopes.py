@@ -64,22 +64,22 @@ class More(CallStruct, frozen=True, tag="more"):
     number: Number
 
 
-Said = Call | Forget | Answer | Part | More
+Envelope = Call | Forget | Answer | Part | More
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(Said).decode
+_decode = msgspec.msgpack.Decoder(Envelope).decode
 
 
 class BadCall(Exception):
     """The received bytes are not a valid envelope."""
 
 
-def encode(envelope: Said) -> bytes:
+def encode(envelope: Envelope) -> bytes:
     """Encode an envelope."""
     return _encode(envelope)
 
 
-def decode(data: bytes | bytearray | memoryview) -> Said:
+def decode(data: bytes | bytearray | memoryview) -> Envelope:
     """Decode an envelope. Raises `BadCall` if the bytes are not one."""
     try:
         return _decode(data)

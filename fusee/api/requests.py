@@ -99,7 +99,7 @@ def unreadable_answer(text: str) -> EngineError:
     )
 
 
-class Start(Request[StartReply], frozen=True, tag="start"):
+class StartRequest(Request[StartReply], frozen=True, tag="start"):
     """Start a run, or return an existing one if `on_conflict` or the request ID says so."""
 
     workflow_id: Id
@@ -133,7 +133,7 @@ class Start(Request[StartReply], frozen=True, tag="start"):
         return answer
 
 
-class Signal(Request[bool], frozen=True, tag="signal"):
+class SignalRequest(Request[bool], frozen=True, tag="signal"):
     """Record a signal. The result says whether its ID was already used with another value."""
 
     workflow_id: Id
@@ -156,7 +156,7 @@ class Signal(Request[bool], frozen=True, tag="signal"):
         return answer.input_differs
 
 
-class Query(Request[bytes], frozen=True, tag="query"):
+class QueryRequest(Request[bytes], frozen=True, tag="query"):
     """Call a query handler of a run. Its input and its answer are JSON."""
 
     workflow_id: Id
@@ -171,7 +171,7 @@ class Query(Request[bytes], frozen=True, tag="query"):
         return answer.payload
 
 
-class Delete(Request[Deleted], frozen=True, tag="delete"):
+class DeleteRequest(Request[Deleted], frozen=True, tag="delete"):
     """Delete a run that has ended. A router replaces an ordinal of None before it sends this."""
 
     workflow_id: Id
@@ -183,7 +183,7 @@ class Delete(Request[Deleted], frozen=True, tag="delete"):
         return f"{self.workflow_id}/{self.ordinal}"
 
 
-class Result(Request[tuple[int, Closed]], frozen=True, tag="result"):
+class ResultRequest(Request[tuple[int, Closed]], frozen=True, tag="result"):
     """Wait for a run to end. The result is its ordinal and the record that closed its chain."""
 
     workflow_id: Id
@@ -202,7 +202,7 @@ class Result(Request[tuple[int, Closed]], frozen=True, tag="result"):
         return self.ordinal, closed
 
 
-class Show(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag="show"):
+class ShowRequest(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag="show"):
     """Describe a run, and list its operations as of the same moment if they are wanted."""
 
     workflow_id: Id
@@ -213,14 +213,14 @@ class Show(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag="show")
     result_type: ClassVar[Any] = tuple[RunInfo, list[JournalEntry]]
 
 
-class Newest(Request[int], frozen=True, tag="newest"):
-    """Return the ordinal of the newest run of an ID. Unlike `Show`, it reads no journal."""
+class NewestRequest(Request[int], frozen=True, tag="newest"):
+    """Return the ordinal of the newest run of an ID. Unlike `ShowRequest`, it reads no journal."""
 
     workflow_id: Id
     result_type: ClassVar[Any] = int
 
 
-class Runs(Request[RunPage], frozen=True, tag="runs"):
+class ListRunsRequest(Request[RunPage], frozen=True, tag="runs"):
     """Return one page of a list of runs; the fields are those of `ListRequest`."""
 
     query: str = ""
@@ -230,7 +230,7 @@ class Runs(Request[RunPage], frozen=True, tag="runs"):
     result_type: ClassVar[Any] = RunPage
 
 
-class Count(Request[RunCount], frozen=True, tag="count"):
+class CountRunsRequest(Request[RunCount], frozen=True, tag="count"):
     """Count runs."""
 
     query: str
@@ -238,12 +238,22 @@ class Count(Request[RunCount], frozen=True, tag="count"):
     result_type: ClassVar[Any] = RunCount
 
 
-class Outcomes(Request[None], frozen=True, tag="outcomes"):
+class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):
     """Record the outcomes of steps that ran on an earlier primary. Needs format level 2 (K-4)."""
 
     outcomes: Annotated[list[StepOutcome], Meta(max_length=FORWARDED_OUTCOMES_MAX)]
     result_type: ClassVar[Any] = None
 
 
-ClientRequest = Start | Signal | Query | Delete | Result | Show | Newest | Runs | Count
-AnyRequest = ClientRequest | Outcomes
+ClientRequest = (
+    StartRequest
+    | SignalRequest
+    | QueryRequest
+    | DeleteRequest
+    | ResultRequest
+    | ShowRequest
+    | NewestRequest
+    | ListRunsRequest
+    | CountRunsRequest
+)
+AnyRequest = ClientRequest | OutcomesRequest

@@ -30,7 +30,7 @@ STOP_STEPS_BYTES = 32 * MIB
 WEIGHED_BYTES_MIN = 16 * KIB
 """A record group or result of this size is counted at once; a smaller one when it is written."""
 WAITING_CALLS_MAX = 10_000
-DECIDED_BATCHES_MAX = 1024
+CACHED_BATCHES_MAX = 1024
 """The most committed batches cached in memory. `WINDOW_BYTES_MAX` limits their total size."""
 VIEW_CHANGES_KEPT_MAX = 64
 """The length of the view history that a replica keeps for operators."""
@@ -146,26 +146,26 @@ HANDOVER_GRACE_S = 2.0
 """The default time for running step functions to finish before a handover."""
 HANDOVER_SETTLE_S = 0.5
 """The engine's extra time for a handover after the grace period. Then the node proceeds anyway."""
-STRANGERS_MAX = 64
+UNIDENTIFIED_CONNECTIONS_MAX = 64
 """The most connections that have not sent a hello yet. Beyond it, the oldest is dropped."""
 HANDSHAKES_MAX = 64
 """The most connections in a TLS handshake. Beyond it, the oldest is dropped."""
-CALLS_AWAY_MAX = 1_000
+FORWARDED_CALLS_MAX = 1_000
 """The most calls that a replica may be forwarding to the primary. The next limit is their size."""
-CALLS_AWAY_BYTES_MAX = 16 * MIB
+FORWARDED_CALL_BYTES_MAX = 16 * MIB
 ANSWER_PART_BYTES_MAX = WIRE_FRAME_BYTES_MAX - 4 * KIB
 """A larger answer between replicas is sent in parts, up to `ADMIN_ANSWER_BYTES_MAX` in all."""
 FORWARDED_OUTCOMES_MAX = 10_000
 """The most step outcomes that a deposed primary holds for its successor. Their size follows."""
 FORWARDED_BYTES_MAX = 64 * MIB
-VISITS_MAX = 32
+OPERATOR_CONNECTIONS_MAX = 32
 """The most operator connections that a replica serves at a time."""
 PEER_QUEUE_BYTES_MAX = 16 * MIB
 """The most bytes queued for a peer that is not reading. One message is always accepted."""
-CALLS_HEARD_BYTES_MAX = 16 * MIB
+RECEIVED_CALL_BYTES_MAX = 16 * MIB
 """Reading from a peer pauses when this many bytes of its calls are waiting for the engine."""
-CALLS_HEARD_ONCE_MAX = 64
-CALLS_HEARD_ONCE_BYTES_MAX = 1 * MIB
+CALLS_PER_ITERATION_MAX = 64
+CALL_BYTES_PER_ITERATION_MAX = 1 * MIB
 """After handling this many forwarded calls or bytes, the application's loop runs other work."""
 
 assert BLOCK_SIZE % UNIT_SIZE == 0

@@ -8,7 +8,7 @@ from enum import IntEnum
 import click
 
 from fusee.admin.error_mapping import refusal_of
-from fusee.admin.messages import RefusalKind, Refused
+from fusee.admin.messages import Refusal, RefusalKind
 from fusee.admin.socket.client import NoOwner, OwnerLost
 from fusee.base.errors import (
     AcknowledgedDataLost,
@@ -89,7 +89,7 @@ _OF_KIND = {
 assert set(_OF_KIND) == set(RefusalKind)
 
 
-def failure_of_refusal(refused: Refused, *, changes: bool) -> CommandFailed:
+def failure_of_refusal(refused: Refusal, *, changes: bool) -> CommandFailed:
     """Convert a refusal to a command failure. `changes` is true if the request writes."""
     try:
         code = _OF_KIND[RefusalKind(refused.kind)]

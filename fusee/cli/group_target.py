@@ -13,9 +13,9 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 import click
 import msgspec
 
-from fusee.admin.status.evaluate import judge
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import GroupView
-from fusee.admin.status.poll import NoAnswer, ask_group
+from fusee.admin.status.poll import NoAnswer, poll_group
 from fusee.admin.status.replies import PollFailure, PollResult, Reply, group_of
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import DirectoryRefused
@@ -43,7 +43,7 @@ class GroupTarget(msgspec.Struct, frozen=True):
 
     def poll(self) -> GroupView:
         """Poll the group and return its state. Fails with exit code 7 or 8 if none answers."""
-        return self.evaluate_or_fail(asyncio.run(ask_group(self.seeds, self.tls)))
+        return self.evaluate_or_fail(asyncio.run(poll_group(self.seeds, self.tls)))
 
     def evaluate_or_fail(self, asked: Sequence[PollResult]) -> GroupView:
         """Evaluate poll results. Fails with exit code 7 or 8 if no member answered."""
@@ -56,7 +56,7 @@ class GroupTarget(msgspec.Struct, frozen=True):
         self, asked: Sequence[PollResult], earlier: Sequence[Reply] = ()
     ) -> GroupView | None:
         """Evaluate poll results. Return None if no member answered."""
-        view = judge(asked, earlier, self.group_id or group_of(asked, self.seeds))
+        view = evaluate_group(asked, earlier, self.group_id or group_of(asked, self.seeds))
         # If the group is known to exist, blank replicas at its addresses must not make it look
         # uninitialised.
         return None if self.group_id and view is not None and not view.is_initialised else view

@@ -12,7 +12,7 @@ import click
 
 from fusee.admin.plans.failover import FailoverRefused, plan_failover
 from fusee.admin.status.candidates import loss_of
-from fusee.admin.status.poll import ask_group
+from fusee.admin.status.poll import poll_group
 from fusee.cli.cluster.handover import grace_option, hand_over, lead_timeout_option, set_drained
 from fusee.cli.cluster.status_output import document_of, print_replicas
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -165,7 +165,7 @@ async def _wait_until_spare(
     """
     deadline = time.monotonic() + timeout_s
     while True:
-        now = target.evaluate(await ask_group(target.seeds, target.tls))
+        now = target.evaluate(await poll_group(target.seeds, target.tls))
         loss = None if now is None else loss_of(now, replica.name)
         if loss is not None and loss.is_bearable and not loss.leads:
             return loss

@@ -13,9 +13,7 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import replace
 
 from fusee.api.envelopes import Answer, Part, Unread, encode
-from fusee.api.requests import (
-    Start,
-)
+from fusee.api.requests import StartRequest
 from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
@@ -31,7 +29,7 @@ from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
 from fusee.base.limits import (
     ADMIN_ANSWER_BYTES_MAX,
     ANSWER_PART_BYTES_MAX,
-    CALLS_AWAY_MAX,
+    FORWARDED_CALLS_MAX,
     WAITING_CALLS_MAX,
 )
 from fusee.base.names import check_id
@@ -50,7 +48,7 @@ if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
     from fusee.wire.calls import CallReply, CallTransport
 
-_CALLS_MAX = CALLS_AWAY_MAX + WAITING_CALLS_MAX
+_CALLS_MAX = FORWARDED_CALLS_MAX + WAITING_CALLS_MAX
 """The limit on calls from one origin. The origin enforces it too, so more means a bug there."""
 
 
@@ -191,10 +189,12 @@ class ForwardedRequestHandler:
                 f"the primary, replica {self._replica} of release {__version__}, does not"
                 f" understand this call: {sent.text}"
             )
-        request: Request[Any] = self._checked_start(sent) if isinstance(sent, Start) else sent
+        request: Request[Any] = (
+            self._checked_start(sent) if isinstance(sent, StartRequest) else sent
+        )
         return request.answer_of(await self._local.call(request))
 
-    def _checked_start(self, sent: Start) -> Start:
+    def _checked_start(self, sent: StartRequest) -> StartRequest:
         """Check a start against this engine's workflows, and return it with its retention set."""
         check_id(sent.workflow_id, what="workflow ID")
         workflow = self._registry.find(sent.workflow, sent.version)
@@ -207,7 +207,7 @@ class ForwardedRequestHandler:
             retention_s = workflow.retention_s
         return replace(sent, retention_s=retention_s, is_acknowledged=True)
 
-    def _retention_without_code(self, sent: Start) -> int:
+    def _retention_without_code(self, sent: StartRequest) -> int:
         """Return the retention for a workflow that only the origin has, or raise `UnknownWorkflow`.
 
         An accepted run is held until a replica with its code is the primary.
@@ -234,7 +234,7 @@ class ForwardedRequestHandler:
             f" replica {self._replica} (registered versions: {known}): {advice}"
         )
 
-    def _check_input(self, workflow: Workflow[Any, Any], sent: Start) -> None:
+    def _check_input(self, workflow: Workflow[Any, Any], sent: StartRequest) -> None:
         try:
             workflow.signature.decode_call(sent.input)
         except DecodeError as error:

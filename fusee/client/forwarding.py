@@ -20,8 +20,8 @@ from fusee.api.requests import unreadable_answer
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, EngineError, PayloadTooLarge
 from fusee.base.limits import (
     ADMIN_ANSWER_BYTES_MAX,
-    CALLS_AWAY_BYTES_MAX,
-    CALLS_AWAY_MAX,
+    FORWARDED_CALL_BYTES_MAX,
+    FORWARDED_CALLS_MAX,
     WAITING_CALLS_MAX,
     WIRE_FRAME_BYTES_MAX,
 )
@@ -129,8 +129,8 @@ class PendingRequests:
             is_full = self._unlimited_count >= WAITING_CALLS_MAX
         else:
             count = len(self._calls) - self._unlimited_count
-            is_full = count >= CALLS_AWAY_MAX or (
-                count > 0 and self._bytes + call.size_bytes > CALLS_AWAY_BYTES_MAX
+            is_full = count >= FORWARDED_CALLS_MAX or (
+                count > 0 and self._bytes + call.size_bytes > FORWARDED_CALL_BYTES_MAX
             )
         if is_full:
             raise TooManyRequests

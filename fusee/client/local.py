@@ -29,7 +29,7 @@ from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commit_log import Pressure
 from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import SignalRefusal, not_found
-from fusee.engine.run_state import Finished, RunState
+from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import Closed, Started, Status
 from fusee.wire.calls import StartReply
@@ -83,16 +83,16 @@ class LocalDispatcher:
         self._room: asyncio.Event = asyncio.Event()
         self._python = python
         self._handlers: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
-            requests.Start: self._start,
-            requests.Signal: self._signal,
-            requests.Query: self._query,
-            requests.Delete: self._delete,
-            requests.Result: self._result,
-            requests.Show: self._show,
-            requests.Newest: self._newest,
-            requests.Runs: self._runs,
-            requests.Count: self._count,
-            requests.Outcomes: self._accept_outcomes,
+            requests.StartRequest: self._start,
+            requests.SignalRequest: self._signal,
+            requests.QueryRequest: self._query,
+            requests.DeleteRequest: self._delete,
+            requests.ResultRequest: self._result,
+            requests.ShowRequest: self._show,
+            requests.NewestRequest: self._newest,
+            requests.ListRunsRequest: self._runs,
+            requests.CountRunsRequest: self._count,
+            requests.OutcomesRequest: self._accept_outcomes,
         }
 
     @property
@@ -219,7 +219,7 @@ class LocalDispatcher:
 
     # ------------------------------------------------------------ calls
 
-    async def _start(self, request: requests.Start) -> StartReply:
+    async def _start(self, request: requests.StartRequest) -> StartReply:
         workflow_id, policy = request.workflow_id, StartPolicy(request.on_conflict, request.reuse)
         assert request.retention_s is not None, "the engine that has the workflow has set it"
         await self._admit()
@@ -255,7 +255,7 @@ class LocalDispatcher:
                 await self._confirmed()
         return StartReply(admitted.run.ordinal, admitted.started_by_me, admitted.input_differs)
 
-    async def _signal(self, request: requests.Signal) -> bool:
+    async def _signal(self, request: requests.SignalRequest) -> bool:
         workflow_id, ordinal, name, payload, signal_id, since = astuple(request)
         await self._admit()
         if len(payload) > PAYLOAD_BYTES_WARN:
@@ -273,7 +273,7 @@ class LocalDispatcher:
         await self.committed(signalled.ticket)
         return signalled.input_differs
 
-    async def _delete(self, request: requests.Delete) -> Deleted:
+    async def _delete(self, request: requests.DeleteRequest) -> Deleted:
         workflow_id, ordinal = request.workflow_id, request.ordinal
         await self._admit()
         deleted, ticket = await self._call_or_refuse(delete.delete, self.core, workflow_id, ordinal)
@@ -282,7 +282,7 @@ class LocalDispatcher:
             await self._confirmed()
         return deleted
 
-    async def _accept_outcomes(self, request: requests.Outcomes) -> None:
+    async def _accept_outcomes(self, request: requests.OutcomesRequest) -> None:
         """Record the step outcomes of an earlier primary, for the steps that are still pending.
 
         Returns once they are durable, so that the sender may forget them.
@@ -295,7 +295,7 @@ class LocalDispatcher:
         await self.committed(self.core.log.appended)
         await self._confirmed()  # A primary that is itself deposed may not know these steps.
 
-    async def _query(self, request: requests.Query) -> bytes:
+    async def _query(self, request: requests.QueryRequest) -> bytes:
         """Call a query handler; the answer waits until the state that it read is durable."""
         self._check_usable()
         workflow_id, ordinal, name, payload = astuple(request)
@@ -316,10 +316,10 @@ class LocalDispatcher:
         return error
 
     async def _show(
-        self, request: requests.Show
+        self, request: requests.ShowRequest
     ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
         def read(
-            found: RunState | Finished,
+            found: RunState | FinishedRun,
         ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
             info = describe.describe(found, self.core.journal_limits)
             if not request.with_journal:
@@ -328,11 +328,11 @@ class LocalDispatcher:
 
         return await self._read_run(request.workflow_id, request.ordinal, read)
 
-    async def _newest(self, request: requests.Newest) -> int:
+    async def _newest(self, request: requests.NewestRequest) -> int:
         return await self._read_run(request.workflow_id, None, lambda found: found.ordinal)
 
     async def _read_run(
-        self, workflow_id: str, ordinal: int | None, read: Callable[[RunState | Finished], T]
+        self, workflow_id: str, ordinal: int | None, read: Callable[[RunState | FinishedRun], T]
     ) -> T:
         self._check_usable()
         found = self.core.table.find(workflow_id, ordinal)
@@ -343,10 +343,10 @@ class LocalDispatcher:
         await self._confirmed()
         return value
 
-    async def _runs(self, request: requests.Runs) -> RunPage:
+    async def _runs(self, request: requests.ListRunsRequest) -> RunPage:
         return await self._search(lambda search: search.find(ListRequest(*astuple(request))))
 
-    async def _count(self, request: requests.Count) -> RunCount:
+    async def _count(self, request: requests.CountRunsRequest) -> RunCount:
         wanted = ListRequest(request.query, keys=request.keys)
         return await self._search(lambda search: search.count(wanted))
 
@@ -376,7 +376,7 @@ class LocalDispatcher:
         finally:
             task.cancel()
 
-    async def _result(self, request: requests.Result) -> tuple[int, Closed]:
+    async def _result(self, request: requests.ResultRequest) -> tuple[int, Closed]:
         """Wait for the end of a run, or of the last of those that continue it (CN-4)."""
         self._check_usable()
         table, workflow_id, asked = self.core.table, request.workflow_id, request.ordinal
@@ -386,7 +386,7 @@ class LocalDispatcher:
         ordinal = asked or found.ordinal
         if request.timeout_s is not None:
             del found
-            unlimited = self._result(requests.Result(workflow_id, ordinal))
+            unlimited = self._result(requests.ResultRequest(workflow_id, ordinal))
             return await within(unlimited, request.timeout_s, workflow_id)
         while True:
             key = found.workflow_id, found.ordinal
@@ -417,5 +417,5 @@ class LocalDispatcher:
         return ordinal, found.closed()
 
 
-def _ticket_of(found: RunState | Finished) -> Ticket:
-    return Ticket(0) if isinstance(found, Finished) else found.last_ticket
+def _ticket_of(found: RunState | FinishedRun) -> Ticket:
+    return Ticket(0) if isinstance(found, FinishedRun) else found.last_ticket

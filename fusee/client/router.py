@@ -20,12 +20,12 @@ from msgspec.structs import replace
 
 from fusee.api.envelopes import Answer, BadCall, Call, Forget, More, Part, decode, unread
 from fusee.api.requests import (
-    Delete,
-    Newest,
-    Outcomes,
-    Result,
-    Signal,
-    Start,
+    DeleteRequest,
+    NewestRequest,
+    OutcomesRequest,
+    ResultRequest,
+    SignalRequest,
+    StartRequest,
 )
 from fusee.base.errors import (
     EngineError,
@@ -45,7 +45,7 @@ from fusee.record.kinds import Closed
 from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
-    from fusee.api.envelopes import Said
+    from fusee.api.envelopes import Envelope
     from fusee.api.requests import Request
     from fusee.client.forwarded_handler import ForwardedRequestHandler
     from fusee.client.local import LocalDispatcher
@@ -85,10 +85,10 @@ class RequestRouter:
         """The calls that wait for a primary: those with a time limit, and those without."""
         self._result_waiters = ResultWaiters(loop)
         self._routes: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
-            Start: self._start,
-            Signal: self._signal,
-            Delete: self._delete,
-            Result: self._result,
+            StartRequest: self._start,
+            SignalRequest: self._signal,
+            DeleteRequest: self._delete,
+            ResultRequest: self._result,
         }
         """The requests that need preparation before they can be retried safely."""
         transport.listen(self._on_message, self._disconnected)
@@ -111,7 +111,7 @@ class RequestRouter:
 
     def _on_message(self, slot: int, data: bytes) -> None:
         try:
-            message: Said | None = decode(data)
+            message: Envelope | None = decode(data)
             if isinstance(message, Part):
                 message = self._pending.take_part(slot, message)
         except BadCall as error:
@@ -146,11 +146,11 @@ class RequestRouter:
         route = self._routes.get(type(request), self._execute)
         return route(request)
 
-    def _start(self, request: Start) -> Coroutine[Any, Any, StartReply]:
+    def _start(self, request: StartRequest) -> Coroutine[Any, Any, StartReply]:
         # Always wait for the commit: the caller may ask a later primary for the result.
         return self._execute(replace(request, is_acknowledged=True))
 
-    async def _signal(self, request: Signal) -> bool:
+    async def _signal(self, request: SignalRequest) -> bool:
         workflow_id, ordinal, signal_id = request.workflow_id, request.ordinal, request.signal_id
         given = self._local.entropy(16).hex() if signal_id is None else signal_id
         request = replace(request, signal_id=check_id(given, what="signal_id"))
@@ -161,16 +161,16 @@ class RequestRouter:
             newest = ordinal or max(1, committed_ordinal(self._local.core, workflow_id))
         else:
             try:
-                newest = await self._execute(Newest(workflow_id))
+                newest = await self._execute(NewestRequest(workflow_id))
             except RunNotFound as error:
                 newest = error.gone or 1
         return await self._execute(request, again=replace(request, since=newest))
 
-    async def _delete(self, request: Delete) -> Deleted:
+    async def _delete(self, request: DeleteRequest) -> Deleted:
         if request.ordinal is None:
             # Fix the ordinal now, so that a retry cannot delete a later run.
             try:
-                ordinal = await self._execute(Newest(request.workflow_id))
+                ordinal = await self._execute(NewestRequest(request.workflow_id))
             except RunNotFound as error:
                 if error.gone:
                     return Deleted(error.gone, was_there=False)
@@ -180,9 +180,9 @@ class RequestRouter:
 
     async def forward_outcomes(self, outcomes: list[StepOutcome]) -> None:
         """Send step outcomes to the primary, waiting without limit until there is one."""
-        await self._execute(Outcomes(outcomes), wait_s=None, has_waited=True)
+        await self._execute(OutcomesRequest(outcomes), wait_s=None, has_waited=True)
 
-    def _result(self, request: Result) -> Coroutine[Any, Any, tuple[int, Closed]]:
+    def _result(self, request: ResultRequest) -> Coroutine[Any, Any, tuple[int, Closed]]:
         ending = self._end_of(request.workflow_id, request.ordinal)
         if request.timeout_s is None:
             return ending
@@ -192,8 +192,8 @@ class RequestRouter:
         """Wait for a run to end. All waiters for one run on a backup share one forwarded call."""
         if ordinal is None:
             # Fix the ordinal now, so that a retry cannot return the result of a later run.
-            ordinal = await self._execute(Newest(workflow_id), wait_s=None)
-        request = Result(workflow_id, ordinal)
+            ordinal = await self._execute(NewestRequest(workflow_id), wait_s=None)
+        request = ResultRequest(workflow_id, ordinal)
         if was_taken := self._roles.takes_calls:
             with suppress(NotPrimary):
                 return await self._local.call(request)

@@ -23,8 +23,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.list_types import Held, ListRequest, RunCount, RunPage
-    from fusee.engine.run_state import Finished
+    from fusee.engine.list_types import HoldReasons, ListRequest, RunCount, RunPage
+    from fusee.engine.run_state import FinishedRun
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake
     from fusee.store.location import DatabaseLocation
@@ -99,7 +99,7 @@ class SearchService:
             lambda executor, held, now_us: executor.count(request, held, now_us)
         )
 
-    async def _answer(self, query: Callable[[SearchExecutor, Held, int], T]) -> T:
+    async def _answer(self, query: Callable[[SearchExecutor, HoldReasons, int], T]) -> T:
         if self._query_count >= SEARCHES_MAX:
             raise Overloaded(f"{SEARCHES_MAX} queries for runs are under way; try again later")
         self._query_count += 1
@@ -169,7 +169,7 @@ class SearchService:
             self._executor.break_off()
 
 
-def held_of(runs: Iterable[RunState | Finished]) -> Held:
+def held_of(runs: Iterable[RunState | FinishedRun]) -> HoldReasons:
     """Return the reason for each of these runs that is held."""
     return {
         (run.workflow_id, run.ordinal): run.held.reason

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Iterable
 
-TOLD_MAX = 100
+WOKEN_MAX = 100
 """How many futures are completed in one iteration of the loop."""
 
 
@@ -35,7 +35,7 @@ def settle(
     left = deque(waiters)
 
     def settle_batch() -> None:
-        for _ in range(min(len(left), TOLD_MAX)):
+        for _ in range(min(len(left), WOKEN_MAX)):
             future = left.popleft()
             if not future.done():
                 end(future)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
 
 from fusee.admin.run_tree import tree_of
-from fusee.api.requests import Caller, Count, Delete
+from fusee.api.requests import Caller, CountRunsRequest, DeleteRequest
 from fusee.base.names import check_id, check_ordinal
 from fusee.embed.run_handle import Run
 from fusee.embed.run_list import RunList, matching
@@ -152,7 +152,7 @@ class EngineCalls:
         The arguments and errors are those of `runs`.
         """
         wanted = matching(query, match)
-        return await self._client().call(Count(wanted.query, wanted.keys))
+        return await self._client().call(CountRunsRequest(wanted.query, wanted.keys))
 
     async def tree(self, workflow_id: str, ordinal: int | None = None) -> RunTree:
         """Return a run together with the runs that are linked to it.
@@ -188,7 +188,9 @@ class EngineCalls:
             RunNotFound: There never was such a run.
         """
         check_id(workflow_id, what="workflow ID")
-        return (await self._client().call(Delete(workflow_id, check_ordinal(ordinal)))).was_there
+        return (
+            await self._client().call(DeleteRequest(workflow_id, check_ordinal(ordinal)))
+        ).was_there
 
     async def _start(
         self,

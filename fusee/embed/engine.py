@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from msgspec import UNSET, UnsetType
 
-from fusee.api.requests import Caller, Start
+from fusee.api.requests import Caller, StartRequest
 from fusee.base.addresses import HEALTH_PORT, split_address
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
@@ -36,12 +36,12 @@ from fusee.embed.sync import SyncEngine
 from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.runtime.backends.standalone import (
-    OpenParameters,
-    assemble_directory,
-    assemble_memory,
+    OpenProgress,
+    open_directory_backend,
+    open_memory_backend,
 )
 from fusee.runtime.config import MEMORY, EngineConfig, OnStop, StrPath, Wait
-from fusee.runtime.lifecycle import Assemble, Runtime
+from fusee.runtime.lifecycle import OpenBackend, Runtime
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration
@@ -78,13 +78,13 @@ class Engine(EngineCalls):
 
     def __init__(
         self,
-        assemble: Assemble,
+        assemble: OpenBackend,
         registry: Registry,
         config: EngineConfig | None = None,
         *,
         has_admin: bool = True,
         surroundings: Environment | None = None,
-        opening: OpenParameters | None = None,
+        opening: OpenProgress | None = None,
         joins_group: bool = False,
     ) -> None:
         self.config = config or EngineConfig()
@@ -94,7 +94,7 @@ class Engine(EngineCalls):
         self._has_admin = has_admin
         self._surroundings = surroundings or Environment()
         self._state = _OpenState()
-        self._opening = opening or OpenParameters()
+        self._opening = opening or OpenProgress()
         self._has_health_app = False
         self._options = StartOptions()
         self._joins_group = joins_group
@@ -189,7 +189,7 @@ class Engine(EngineCalls):
             telemetry=telemetry,
             accept_unknown_workflows=accept_unknown_workflows,
         )
-        surroundings, opening = Environment(), OpenParameters()
+        surroundings, opening = Environment(), OpenProgress()
         return Engine(
             _open_backend(os.fspath(settings.dir), cluster, surroundings, opening),
             Registry(workflows),
@@ -383,7 +383,7 @@ class Engine(EngineCalls):
             payload = check(args, kwargs)
         request_id = self._options.request_id or self._surroundings.entropy(16).hex()
         policy = self._options.policy
-        request = Start(
+        request = StartRequest(
             workflow_id,
             definition.name,
             definition.version,
@@ -441,13 +441,13 @@ class Engine(EngineCalls):
 
 
 def _open_backend(
-    path: str, cluster: Cluster | None, surroundings: Environment, opening: OpenParameters
-) -> Assemble:
+    path: str, cluster: Cluster | None, surroundings: Environment, opening: OpenProgress
+) -> OpenBackend:
     if cluster is None:
         if path == MEMORY:
-            return assemble_memory
-        return functools.partial(assemble_directory, Path(path))
+            return open_memory_backend
+        return functools.partial(open_directory_backend, Path(path))
     # Imported here because a standalone engine needs neither sockets nor TLS.
-    from fusee.runtime.backends.replicated import assemble_member
+    from fusee.runtime.backends.replicated import open_replicated_backend
 
-    return functools.partial(assemble_member, Path(path), cluster, surroundings, opening)
+    return functools.partial(open_replicated_backend, Path(path), cluster, surroundings, opening)

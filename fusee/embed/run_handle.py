@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
-from fusee.api.requests import Caller, Query, Result, Show, Signal
+from fusee.api.requests import Caller, QueryRequest, ResultRequest, ShowRequest, SignalRequest
 from fusee.base.durations import seconds
 from fusee.base.format_levels import call_at_level
 from fusee.client.results import outcome_of
-from fusee.sdk.messages import Asking, Sending, query_of, signal_of
+from fusee.sdk.messages import QueryCaller, SignalSender, query_of, signal_of
 
 if TYPE_CHECKING:
     from fusee.engine.describe import JournalEntry, RunInfo
@@ -69,22 +69,24 @@ class Run(Generic[R]):
             TimeoutError: `timeout` has passed. The run itself continues.
         """
         timeout_s = None if timeout is None else seconds(timeout)
-        ordinal, closed = await self._client.call(Result(self.id, self.ordinal, timeout_s))
+        ordinal, closed = await self._client.call(ResultRequest(self.id, self.ordinal, timeout_s))
         value: R = outcome_of(f"{self.id}/{ordinal}", closed, self._codec)
         return value
 
     @overload
-    async def signal(self, signal: Sending[None], /, *, signal_id: str | None = None) -> None: ...
+    async def signal(
+        self, signal: SignalSender[None], /, *, signal_id: str | None = None
+    ) -> None: ...
     @overload
     async def signal(
-        self, signal: Sending[T], value: T, /, *, signal_id: str | None = None
+        self, signal: SignalSender[T], value: T, /, *, signal_id: str | None = None
     ) -> None: ...
     @overload
     async def signal(
         self, signal: str, value: Any = None, /, *, signal_id: str | None = None
     ) -> None: ...
     async def signal(
-        self, signal: Sending[Any] | str, value: Any = None, /, *, signal_id: str | None = None
+        self, signal: SignalSender[Any] | str, value: Any = None, /, *, signal_id: str | None = None
     ) -> None:
         """Send a signal to the run, and return once the signal is durable.
 
@@ -102,15 +104,17 @@ class Run(Generic[R]):
         """
         typed = signal_of(signal)
         payload = call_at_level(self._client.format_level, typed.encode, value)
-        await self._client.call(Signal(self.id, self.ordinal, typed.name, payload, signal_id))
+        await self._client.call(
+            SignalRequest(self.id, self.ordinal, typed.name, payload, signal_id)
+        )
 
     @overload
-    async def query(self, query: Asking[None, O], /) -> O: ...
+    async def query(self, query: QueryCaller[None, O], /) -> O: ...
     @overload
-    async def query(self, query: Asking[I, O], value: I, /) -> O: ...
+    async def query(self, query: QueryCaller[I, O], value: I, /) -> O: ...
     @overload
     async def query(self, query: str, value: Any = None, /) -> Any: ...
-    async def query(self, query: Asking[Any, Any] | str, value: Any = None, /) -> Any:
+    async def query(self, query: QueryCaller[Any, Any] | str, value: Any = None, /) -> Any:
         """Call a query handler of the run, and return its answer once the state it read is durable.
 
         Args:
@@ -126,7 +130,7 @@ class Run(Generic[R]):
         typed = query_of(query)
         level = self._client.format_level
         payload = b"" if value is None else call_at_level(level, typed.encode, value)
-        answer = await self._client.call(Query(self.id, self.ordinal, typed.name, payload))
+        answer = await self._client.call(QueryRequest(self.id, self.ordinal, typed.name, payload))
         return typed.decode(answer)
 
     async def describe(self) -> RunInfo:
@@ -135,7 +139,7 @@ class Run(Generic[R]):
         Raises:
             RunNotFound: There is no such run.
         """
-        return (await self._client.call(Show(self.id, self.ordinal)))[0]
+        return (await self._client.call(ShowRequest(self.id, self.ordinal)))[0]
 
     async def journal(self, *, full_inputs: bool = True) -> list[JournalEntry]:
         """Return the run's operations, in the order in which its code called them.
@@ -148,5 +152,5 @@ class Run(Generic[R]):
         Raises:
             RunNotFound: There is no such run.
         """
-        request = Show(self.id, self.ordinal, with_journal=True, full_inputs=full_inputs)
+        request = ShowRequest(self.id, self.ordinal, with_journal=True, full_inputs=full_inputs)
         return (await self._client.call(request))[1]

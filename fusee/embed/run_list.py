@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Self
 
-from fusee.api.requests import Caller, Runs
+from fusee.api.requests import Caller, ListRunsRequest
 from fusee.engine.list_types import PAGE_RUNS, ListRequest
 from fusee.record.attributes import AttributeKind
 from fusee.sdk.ops.search import SearchChange
-from fusee.search.expressions import Compare, Contains, Field, Instant, narrowed, text_of
+from fusee.search.expressions import Compare, Contains, Instant, QueryField, narrowed, text_of
 from fusee.search.parser import parse
 
 if TYPE_CHECKING:
@@ -54,7 +54,7 @@ class RunList:
 
     async def _fetch_page(self) -> None:
         size = PAGE_RUNS if self._left is None else min(self._left, PAGE_RUNS)
-        page = Runs(self._request.query, size, self.cursor, self._request.keys)
+        page = ListRunsRequest(self._request.query, size, self.cursor, self._request.keys)
         found = await self._client.call(page)
         self._rows = found.rows[::-1]
         self.cursor = found.cursor
@@ -87,7 +87,7 @@ def matching(query: str, match: Iterable[SearchChange], cursor: str | None = Non
                 f" for all runs, or write '{name} IS NULL' for those without items"
             )
         keys[name] = attribute.kind
-        field, value = Field(name), attribute.value
+        field, value = QueryField(name), attribute.value
         if isinstance(value, tuple):
             tests += [Contains(field, item) for item in value]
         elif attribute.kind == AttributeKind.TIME:

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from fusee.engine.describe import JournalEntry, RunInfo, RunListRow
     from fusee.engine.list_types import RunCount
     from fusee.engine.tree import RunTree
-    from fusee.sdk.messages import Asking, Sending
+    from fusee.sdk.messages import QueryCaller, SignalSender
     from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.retry import Duration
     from fusee.sdk.workflow import Workflow
@@ -154,9 +154,11 @@ class SyncRun(Generic[R]):
         return self._bridge.call(lambda: self._run.result(timeout))
 
     @overload
-    def signal(self, signal: Sending[None], /, *, signal_id: str | None = None) -> None: ...
+    def signal(self, signal: SignalSender[None], /, *, signal_id: str | None = None) -> None: ...
     @overload
-    def signal(self, signal: Sending[T], value: T, /, *, signal_id: str | None = None) -> None: ...
+    def signal(
+        self, signal: SignalSender[T], value: T, /, *, signal_id: str | None = None
+    ) -> None: ...
     @overload
     def signal(
         self, signal: str, value: Any = None, /, *, signal_id: str | None = None
@@ -166,9 +168,9 @@ class SyncRun(Generic[R]):
         self._bridge.call(lambda: self._run.signal(signal, value, signal_id=signal_id))
 
     @overload
-    def query(self, query: Asking[None, A], /) -> A: ...
+    def query(self, query: QueryCaller[None, A], /) -> A: ...
     @overload
-    def query(self, query: Asking[T, A], value: T, /) -> A: ...
+    def query(self, query: QueryCaller[T, A], value: T, /) -> A: ...
     @overload
     def query(self, query: str, value: Any = None, /) -> Any: ...
     def query(self, query: Any, value: Any = None, /) -> Any:

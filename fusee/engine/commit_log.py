@@ -29,14 +29,14 @@ class Pressure(IntEnum):
     """No step function starts either; running ones may finish."""
 
 
-class Leading(msgspec.Struct, frozen=True):
+class PrimaryRole(msgspec.Struct, frozen=True):
     """This replica is the primary. Its groups become batches from `start_op` on."""
 
     reign: Reign
     start_op: OpNumber
 
 
-class Following(msgspec.Struct, frozen=True):
+class BackupRole(msgspec.Struct, frozen=True):
     """This replica is a backup. Uncommitted tickets of its last reign may or may not survive."""
 
     view: View
@@ -51,7 +51,7 @@ class Stopped(msgspec.Struct, frozen=True):
     reason: BaseException | None
 
 
-Role = Leading | Following | Stopped
+Role = PrimaryRole | BackupRole | Stopped
 
 AtomicGroup = Sequence[tuple["ShardId", bytes]]
 """The groups of one ticket, each with its shard. A crash keeps all of them or none."""
@@ -137,7 +137,9 @@ class GroupCommitLog(CommitLog, Protocol):
     """
 
     def follow(
-        self, on_role: Callable[[Leading | Following], None], on_decided: Callable[[OpNumber], None]
+        self,
+        on_role: Callable[[PrimaryRole | BackupRole], None],
+        on_decided: Callable[[OpNumber], None],
     ) -> None:
         """Register callbacks for role changes, and for newly readable committed batches."""
         ...

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.gate import Gate
-from fusee.engine.run_state import Held, RunState
+from fusee.engine.run_state import Hold, RunState
 from fusee.engine.run_table import RunTable
 from fusee.engine.timers import TimerKey, Timers
 from fusee.engine.turn_monitor import TurnMonitor
@@ -82,7 +82,7 @@ class Core:
         *,
         table: RunTable,
         steps: StepExecutor,
-        load_program: Callable[[RunState, Machine], Program | Held],
+        load_program: Callable[[RunState, Machine], Program | Hold],
         wake: Callable[[], None],
         random: RandomSource,
         say: Callable[[list[tuple[int, str]]], None] = _discard_lines,

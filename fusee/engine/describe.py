@@ -13,7 +13,7 @@ import msgspec
 
 from fusee.base.durations import instant
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
-from fusee.engine.run_state import Finished, RunState, records_of
+from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.journal.history import build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of
 from fusee.record.attributes import Attributes
@@ -156,7 +156,7 @@ def status_word(status: Status | None) -> RunStatus:
     return RunStatus.RUNNING if status is None else RunStatus[status.name]
 
 
-def row(run: RunState | Finished) -> RunListRow:
+def row(run: RunState | FinishedRun) -> RunListRow:
     """Return a run as a row of a list."""
     started = run.facts()
     held = run.held if isinstance(run, RunState) else None
@@ -173,7 +173,7 @@ def row(run: RunState | Finished) -> RunListRow:
     )
 
 
-def describe(run: RunState | Finished, limits: JournalLimits | None = None) -> RunInfo:
+def describe(run: RunState | FinishedRun, limits: JournalLimits | None = None) -> RunInfo:
     """Return the description of one run."""
     history = build_history(records_of(run))
     started = history.started
@@ -211,7 +211,7 @@ def describe(run: RunState | Finished, limits: JournalLimits | None = None) -> R
     )
 
 
-def _newest_unread(run: RunState | Finished, history: History) -> UnreadSignal | None:
+def _newest_unread(run: RunState | FinishedRun, history: History) -> UnreadSignal | None:
     unread = history.unread()
     if not unread:
         return None
@@ -274,7 +274,7 @@ def _failure_text(payload: bytes) -> str:
     return f"{kind}: {message}"
 
 
-def _pending(run: RunState | Finished, history: History) -> list[PendingOperation]:
+def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOperation]:
     done = {c.position for c in history.deliveries} | set(history.undelivered)
     done |= set(history.immediate)
     found: list[PendingOperation] = []
@@ -303,7 +303,7 @@ def _pending(run: RunState | Finished, history: History) -> list[PendingOperatio
     return found
 
 
-def journal(run: RunState | Finished, *, full_inputs: bool = True) -> list[JournalEntry]:
+def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[JournalEntry]:
     """Return the operations of a run in the order its code called them.
 
     With `full_inputs`, the newest inputs that are stored as deltas are rebuilt, up to
@@ -419,7 +419,7 @@ def text_of(payload: bytes) -> str:
         return payload.hex()
 
 
-def count_records(run: RunState | Finished) -> int:
+def count_records(run: RunState | FinishedRun) -> int:
     """Return how many records a run has."""
     return sum(len(turn) for turn in records_of(run))
 

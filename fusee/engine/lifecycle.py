@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import NonDeterminism, PayloadError, RunHeld
 from fusee.engine.core import WARNING
 from fusee.engine.inbox import clear_inbox, keep_arrived
-from fusee.engine.run_state import Held
+from fusee.engine.run_state import Hold
 from fusee.journal.history import DamagedJournal
 from fusee.journal.texts import woken_from_outside
 
@@ -72,7 +72,7 @@ def reload(core: Core, run: RunState) -> None:
     core.queue(run)
 
 
-def hold(core: Core, run: RunState, held: Held) -> None:
+def hold(core: Core, run: RunState, held: Hold) -> None:
     """Hold a run that cannot continue. It has not failed, and uses no CPU."""
     keep_arrived(core, run)
     run.held = held
@@ -100,7 +100,7 @@ def hold_for(core: Core, run: RunState, error: CodeError | PayloadError | Damage
         reason = "damaged-journal"
     else:
         reason = "decode" if isinstance(error, PayloadError) else "journal-full"
-    hold(core, run, Held(reason, str(error)))
+    hold(core, run, Hold(reason, str(error)))
 
 
 def _withdraw_messages(sender: RunState) -> None:
@@ -132,7 +132,7 @@ def _log_leaked_tasks(core: Core, run: RunState, names: list[str]) -> None:
             core.say([(WARNING, text)])
 
 
-def _log_hold(core: Core, run: RunState, held: Held) -> None:
+def _log_hold(core: Core, run: RunState, held: Hold) -> None:
     """Log that a run is held. A caller that waits for its result gets no error."""
     now_us = core.log.now_us()
     if now_us >= core.held_until_us:

@@ -11,7 +11,7 @@ from fusee.engine.describe import RunListRow
 PAGE_RUNS = 100
 """The default number of runs in one page of a list."""
 
-Held = Mapping[tuple[str, int], str]
+HoldReasons = Mapping[tuple[str, int], str]
 """The reason why each held run is held, by ID and ordinal. Only a live engine knows this."""
 NO_CODE = "no-code"
 """The reason for holding a run whose workflow version is not registered."""

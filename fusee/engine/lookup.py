@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunNotFound, WorkflowFinished
-from fusee.engine.run_state import Finished
+from fusee.engine.run_state import FinishedRun
 from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
@@ -46,7 +46,7 @@ def find_open(core: Core, workflow_id: str, ordinal: int | None) -> RunState:
     run = core.table.follow(workflow_id, ordinal)
     if run is None:
         raise SignalRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
-    if isinstance(run, Finished) or not run.is_open:
+    if isinstance(run, FinishedRun) or not run.is_open:
         raise SignalRefusal(
             WorkflowFinished(f"run {workflow_id}/{run.ordinal} has finished; it takes no messages"),
             ticket_of(core, run),
@@ -54,9 +54,9 @@ def find_open(core: Core, workflow_id: str, ordinal: int | None) -> RunState:
     return run
 
 
-def ticket_of(core: Core, run: RunState | Finished) -> Ticket:
+def ticket_of(core: Core, run: RunState | FinishedRun) -> Ticket:
     """Return the ticket that an answer about this run must wait for."""
-    return core.gate.committed if isinstance(run, Finished) else run.last_ticket
+    return core.gate.committed if isinstance(run, FinishedRun) else run.last_ticket
 
 
 def committed_ordinal(core: Core, workflow_id: str) -> int:

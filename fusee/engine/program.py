@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Sized
 
     from fusee.journal.machine import Machine
-    from fusee.journal.texts import Called
+    from fusee.journal.texts import CodeAction
     from fusee.record.kinds import OpKind, Outcome, Started, Status
 
 
@@ -45,7 +45,7 @@ class RunOutcome(msgspec.Struct, frozen=True):
 
     status: Status
     payload: bytes
-    called: Called
+    called: CodeAction
     """The same end in the form that mismatch messages use."""
     hold: str = ""
     """If set, the run does not end but is held for this reason."""
@@ -134,7 +134,7 @@ class Program(Protocol):
         """Give one outcome to the code, and run the code until it waits again."""
         ...
 
-    def rest(self) -> Called:
+    def rest(self) -> CodeAction:
         """Return the code's current state: what it waits for, or that it returned or raised."""
         ...
 

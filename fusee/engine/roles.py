@@ -14,20 +14,20 @@ from typing import TYPE_CHECKING
 
 from fusee.base.checksum import NO_HASH
 from fusee.base.ids import OpNumber, Ticket
-from fusee.engine.commit_log import Leading
+from fusee.engine.commit_log import PrimaryRole
 from fusee.engine.inbox import keep_arrived
 from fusee.engine.lifecycle import detach, unwind_some
 from fusee.engine.outcome_transfer import collect_uncommitted, transferable
-from fusee.engine.projection.undo import take_back
+from fusee.engine.projection.undo import undo_groups
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import DamagedTable
 
 if TYPE_CHECKING:
-    from fusee.engine.commit_log import Following, GroupCommitLog
+    from fusee.engine.commit_log import BackupRole, GroupCommitLog
     from fusee.engine.core import Core
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
-    from fusee.engine.scheduler import Scheduler
+    from fusee.engine.scheduler import RunScheduler
     from fusee.wire.calls import StepOutcome
 
 FOLD_BYTES_MAX = 1 << 20
@@ -43,7 +43,7 @@ DUES_READ_MAX = 200
 class Roles:
     """Connects an engine to a replicated log. The engine starts as a backup."""
 
-    def __init__(self, scheduler: Scheduler, log: GroupCommitLog, fold: Recovery) -> None:
+    def __init__(self, scheduler: RunScheduler, log: GroupCommitLog, fold: Recovery) -> None:
         core = scheduler.core
         assert fold.table is core.table, "batches are applied to the engine's own table"
         assert fold.dues is not None, "a possible primary tracks due times"
@@ -59,7 +59,7 @@ class Roles:
         self._log = log
         self._fold = fold
         self._dues = fold.dues
-        self._awaited: Leading | None = None
+        self._awaited: PrimaryRole | None = None
         """The reign that begins once all earlier batches are applied."""
         self._taken_op: int | None = None
         """The applied op of the last run store that another replica sent."""
@@ -93,12 +93,12 @@ class Roles:
             if run.is_open:
                 keep_arrived(self._core, run)
 
-    def change(self, role: Leading | Following) -> list[StepOutcome]:
+    def change(self, role: PrimaryRole | BackupRole) -> list[StepOutcome]:
         """Take a new role. A deposed engine has undone its undecided groups when this returns.
 
         After a deposition, returns the outcomes of finished steps that were not committed.
         """
-        if isinstance(role, Leading):
+        if isinstance(role, PrimaryRole):
             assert not self.leads, "one reign ends before the next begins"
             self._awaited, self.primary = role, None
             return []
@@ -142,7 +142,7 @@ class Roles:
 
     # ------------------------------------------------------------ the two changes
 
-    def _check_store(self, reign: Leading) -> None:
+    def _check_store(self, reign: PrimaryRole) -> None:
         """Raise if the store's last batch is one that the group has since discarded (V-14)."""
         op, index = self._fold.op, self._core.table.index
         if op == self._taken_op:
@@ -189,7 +189,7 @@ class Roles:
         core.ready.clear()
         core.starting.clear()
         core.steps.cut_off()
-        take_back(core.table, undecided)
+        undo_groups(core.table, undecided)
         for run in core.table.open_runs():
             run.parked_op = min(run.parked_op, self._log.committed_op)
         self._fold.op = self._log.committed_op

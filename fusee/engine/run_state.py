@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import AttemptFailed
 
 
-class Held(msgspec.Struct, frozen=True):
+class Hold(msgspec.Struct, frozen=True):
     """Why a run cannot continue: a short `reason` for programs, and a `text` for people."""
 
     reason: str
@@ -43,7 +43,7 @@ class Held(msgspec.Struct, frozen=True):
     """The hold is expected, so it is not logged."""
 
 
-class Finished(msgspec.Struct, frozen=True, gc=False):
+class FinishedRun(msgspec.Struct, frozen=True, gc=False):
     """A finished run in compact form: its encoded journal and its final status."""
 
     workflow_id: str
@@ -233,7 +233,7 @@ class RunState:
         """
         self.closed_status: Status | None = None
         self.program: Program | None = None
-        self.held: Held | None = None
+        self.held: Hold | None = None
         self.queued = False
         self.viewing = False
         self.finishing = False
@@ -308,8 +308,8 @@ class RunState:
         return self.ordinal if continues is None else continues.first
 
 
-def records_of(run: RunState | Finished) -> list[list[AnyRecord]]:
+def records_of(run: RunState | FinishedRun) -> list[list[AnyRecord]]:
     """Return all records of a run, turn by turn."""
-    if isinstance(run, Finished):
+    if isinstance(run, FinishedRun):
         return decode_journal(run.journal)
     return decode_journal(encode_journal(run.groups))

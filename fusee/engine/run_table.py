@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import shard_of
 from fusee.base.ids import Ordinal, ShardId
 from fusee.engine.run_index import NothingStored
-from fusee.engine.run_state import Finished, RunState
+from fusee.engine.run_state import FinishedRun, RunState
 from fusee.engine.timers import PARKED_POSITION, TimerKey
 from fusee.record.group import encode_journal, split_journal
 from fusee.record.kinds import Status
@@ -64,13 +64,13 @@ class RunTable:
         """Called when an open run leaves memory."""
         self.awaited: dict[tuple[str, int], list[Callable[[RunState], None]]] = {}
         """Callbacks that wait for the end of an open run, whether or not it is in memory."""
-        self._latest: dict[str, RunState | Finished] = {}
-        self._older: dict[tuple[str, int], RunState | Finished] = {}
+        self._latest: dict[str, RunState | FinishedRun] = {}
+        self._older: dict[tuple[str, int], RunState | FinishedRun] = {}
         self._requests: dict[tuple[str, bytes], dict[Ordinal, None]] = {}
         """By ID and request ID, the older runs that the request started or that continue those,
         oldest first. All are kept, because any of them may be deleted.
         """
-        self._leaving: deque[tuple[int, Finished]] = deque()
+        self._leaving: deque[tuple[int, FinishedRun]] = deque()
         """Finished runs, each with the batch that the store must apply before it may leave memory.
         """
         self._absent = "", 0
@@ -95,7 +95,7 @@ class RunTable:
 
     # ------------------------------------------------------------ finding
 
-    def latest(self, workflow_id: str) -> RunState | Finished | None:
+    def latest(self, workflow_id: str) -> RunState | FinishedRun | None:
         """Return the newest run of an ID, None when the ID was never used or that run is gone."""
         found = self._latest.get(workflow_id)
         if found is not None or workflow_id == self._absent[0]:
@@ -114,11 +114,11 @@ class RunTable:
         latest = self.latest(workflow_id)
         return self._absent[1] if latest is None else latest.ordinal
 
-    def remembered(self, workflow_id: str) -> RunState | Finished | None:
+    def remembered(self, workflow_id: str) -> RunState | FinishedRun | None:
         """Return the newest run of an ID if it is in memory."""
         return self._latest.get(workflow_id)
 
-    def find(self, workflow_id: str, ordinal: int | None = None) -> RunState | Finished | None:
+    def find(self, workflow_id: str, ordinal: int | None = None) -> RunState | FinishedRun | None:
         """Return one run of an ID, the newest when no ordinal is given."""
         if ordinal is None:
             return self.latest(workflow_id)
@@ -141,7 +141,7 @@ class RunTable:
         """Return the highest ordinal of an ID for which `is_gone` holds, or 0."""
         return max(self._gone.get(workflow_id, ()), default=0)
 
-    def follow(self, workflow_id: str, ordinal: int | None) -> RunState | Finished | None:
+    def follow(self, workflow_id: str, ordinal: int | None) -> RunState | FinishedRun | None:
         """Return the run that a handle refers to: the newest of its chain (CN-4)."""
         found = self.find(workflow_id, ordinal)
         if ordinal is None or (found is not None and found.closed_status is not Status.CONTINUED):
@@ -149,7 +149,7 @@ class RunTable:
         newest = self.newest_of_chain(workflow_id, ordinal)
         return None if newest is None or newest.closed_status is Status.CONTINUED else newest
 
-    def newest_of_chain(self, workflow_id: str, ordinal: int) -> RunState | Finished | None:
+    def newest_of_chain(self, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
         """Return the newest kept run among a run and those that continue it."""
         # Binary search, starting at the newest: a later run never has an earlier chain start.
         low, high, newest = max(ordinal, 1), self.last_ordinal(workflow_id), None
@@ -163,7 +163,7 @@ class RunTable:
             middle = (low + high) // 2
         return newest
 
-    def _newest_of(self, workflow_id: str, first: int, last: int) -> RunState | Finished | None:
+    def _newest_of(self, workflow_id: str, first: int, last: int) -> RunState | FinishedRun | None:
         """Return the newest run between two ordinals that is kept."""
         while last >= first:
             found = self.find(workflow_id, last)
@@ -189,7 +189,7 @@ class RunTable:
             raise DamagedTable(f"the log has records of {workflow_id}/{ordinal}, which is not open")
         return run
 
-    def of_request(self, workflow_id: str, request_id: bytes) -> RunState | Finished | None:
+    def of_request(self, workflow_id: str, request_id: bytes) -> RunState | FinishedRun | None:
         """Return the run of an ID that a request started, even if later runs exist."""
         latest = self.latest(workflow_id)
         if latest is None:
@@ -204,11 +204,11 @@ class RunTable:
             return None if known is None else self.find(workflow_id, known)
         return self._older[workflow_id, next(reversed(chain))]
 
-    def _recall(self, stored: StoredRun) -> RunState | Finished:
+    def _recall(self, stored: StoredRun) -> RunState | FinishedRun:
         """Return a stored run. An open one stays in memory from now on, because it may change."""
         ordinal = Ordinal(stored.ordinal)
         if stored.closed_status is not None:
-            return Finished(
+            return FinishedRun(
                 stored.workflow_id, ordinal, stored.workflow, stored.closed_status, stored.journal
             )
         shard = ShardId(shard_of(stored.workflow_id, self.shard_count))
@@ -224,7 +224,7 @@ class RunTable:
 
     # ------------------------------------------------------------ iterating
 
-    def in_memory(self) -> Iterator[RunState | Finished]:
+    def in_memory(self) -> Iterator[RunState | FinishedRun]:
         """Iterate over the runs in memory, in order of first use of their ID."""
         yield from self._latest.values()
         yield from self._older.values()
@@ -233,7 +233,7 @@ class RunTable:
         """Return the open runs that are in memory, in order of first use of their ID."""
         return [r for r in self._latest.values() if isinstance(r, RunState) and r.is_open]
 
-    def all(self) -> Iterator[RunState | Finished]:
+    def all(self) -> Iterator[RunState | FinishedRun]:
         """Iterate over all runs: first copies of the stored ones, then those in memory."""
         in_memory = list(self.in_memory())
         known: set[tuple[str, int]] = {(run.workflow_id, run.ordinal) for run in in_memory}
@@ -291,14 +291,14 @@ class RunTable:
         self._latest[workflow_id] = before
         self._forget_request(before)
 
-    def compact(self, run: RunState, op: int) -> Finished:
+    def compact(self, run: RunState, op: int) -> FinishedRun:
         """Replace a closed run by its compact form, which refers to no coroutine, loop or context.
 
         `op` is the batch that committed its end, or a later one. The run leaves memory once the
         store has applied that batch.
         """
         assert run.closed_status is not None, "only a closed run is compacted"
-        finished = Finished(
+        finished = FinishedRun(
             run.workflow_id,
             run.ordinal,
             run.facts().workflow,
@@ -351,7 +351,7 @@ class RunTable:
             if not gone:
                 self._gone.pop(workflow_id, None)
 
-    def _drop(self, run: RunState | Finished) -> None:
+    def _drop(self, run: RunState | FinishedRun) -> None:
         if self._latest.get(run.workflow_id) is run:
             del self._latest[run.workflow_id]
         elif self._older.pop((run.workflow_id, run.ordinal), None) is not None:
@@ -365,7 +365,7 @@ class RunTable:
         del self._latest[run.workflow_id]
         self.on_released(run)
 
-    def _forget_request(self, run: RunState | Finished) -> None:
+    def _forget_request(self, run: RunState | FinishedRun) -> None:
         """Remove a run from `_requests`."""
         request = run.workflow_id, run.facts().request_id
         chain = self._requests[request]
@@ -378,6 +378,6 @@ def _ignore_run(run: RunState) -> None:
     """Do nothing: the default for `on_recalled` and `on_released`."""
 
 
-def _copy(stored: StoredRun, shard_count: int) -> RunState | Finished:
+def _copy(stored: StoredRun, shard_count: int) -> RunState | FinishedRun:
     """Return a copy of a stored run that belongs to no table, for reading only."""
     return RunTable(shard_count)._recall(stored)

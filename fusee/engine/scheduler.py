@@ -13,7 +13,7 @@ from fusee.engine.lifecycle import hold, hold_woken
 from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.resume import ActiveRunLoader
 from fusee.engine.residency.takeover import TakeoverReplay
-from fusee.engine.run_state import Held
+from fusee.engine.run_state import Hold
 from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION
 from fusee.engine.turns import deliver, load, replay_one, timer_fired
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 BLOCKED_LOOP = "blocked-loop"
 
 
-class Scheduler:
+class RunScheduler:
     """Drives one `Core`. Not thread-safe: use it on the core's thread."""
 
     __slots__ = ("_loader", "core", "parking", "takeover")
@@ -148,7 +148,7 @@ def _hold_blocking_runs(core: Core) -> None:
         run, where = core.watch.blocked.popleft()
         run.blocked_turns += 1
         if run.blocked_turns >= BLOCKED_TURNS_MAX and run.is_open and run.held is None:
-            hold(core, run, Held(BLOCKED_LOOP, _blocked_text(run, where)))
+            hold(core, run, Hold(BLOCKED_LOOP, _blocked_text(run, where)))
 
 
 def _blocked_text(run: RunState, where: str) -> str:

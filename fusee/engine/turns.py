@@ -22,7 +22,7 @@ from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import cancel_attempt
 from fusee.engine.ops.wait import signal_arrival
 from fusee.engine.program import OpResult
-from fusee.engine.run_state import Held, RunState, Signals, records_of
+from fusee.engine.run_state import Hold, RunState, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
@@ -72,7 +72,7 @@ def load(core: Core, run: RunState) -> None:
         try:
             history = build_history(records_of(run))
         except DamagedJournal as error:
-            hold(core, run, Held("damaged-journal", str(error)))
+            hold(core, run, Hold("damaged-journal", str(error)))
             return
         if continue_as_new.inherit(core, run, history.signals):
             core.queue(run)
@@ -85,7 +85,7 @@ def load(core: Core, run: RunState) -> None:
     run.signals = signals
     machine = Machine(facts, history, started.at_us, core.journal_limits)
     loaded = core.load_program(run, machine)
-    if isinstance(loaded, Held):
+    if isinstance(loaded, Hold):
         hold(core, run, loaded)
         return
     run.program = loaded
@@ -171,7 +171,7 @@ def _after_turn(core: Core, run: RunState, program: Program) -> None:
     ending = program.ending
     if ending is not None and run.closed_status is None:
         if ending.hold:
-            hold(core, run, Held(ending.hold, f"run {run.key} is held: the code {ending.text}"))
+            hold(core, run, Hold(ending.hold, f"run {run.key} is held: the code {ending.text}"))
             return
         if not program.pending or _may_close(core, run, program):
             close(core, run, program)

@@ -15,7 +15,7 @@ from msgspec import Struct
 from fusee.base.errors import DirectoryRefused
 from fusee.io.disk.calibration import choose, refuse_disk
 from fusee.io.disk.file_systems import durability_warning, is_memory, refusal_reason
-from fusee.io.disk.mounts import Disk, Mount, find_disk, find_mount
+from fusee.io.disk.mounts import DiskInfo, Mount, find_disk, find_mount
 from fusee.io.disk.write_methods import Method, candidate_methods
 from fusee.io.measure import (
     Rate,
@@ -34,7 +34,7 @@ class DiskReport(Struct, frozen=True):
 
     directory: str
     mount: Mount
-    disk: Disk | None
+    disk: DiskInfo | None
     timings: tuple[Timing, ...]
     chosen: Method
     two_in_flight: Rate

@@ -29,12 +29,7 @@ from fusee.base.limits import (
 )
 from fusee.journal.history import DamagedJournal
 from fusee.journal.inputs import InputCache
-from fusee.journal.texts import (
-    Called,
-    mismatch_at_call,
-    mismatch_at_cancel,
-    mismatch_at_rest,
-)
+from fusee.journal.texts import CodeAction, mismatch_at_call, mismatch_at_cancel, mismatch_at_rest
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
     AnyRecord,
@@ -299,7 +294,7 @@ class Machine:
             return True
         if self.mismatch is None:
             self.mismatch = mismatch_at_call(
-                self.facts, self.history, position, Called.operation(op, name, self.locate())
+                self.facts, self.history, position, CodeAction.operation(op, name, self.locate())
             )
         return False
 
@@ -314,7 +309,7 @@ class Machine:
         self.now_us = max(self.now_us, record.at_us)
         return record
 
-    def at_rest(self, rest: Callable[[], Called], upcoming: Completed | None) -> None:
+    def at_rest(self, rest: Callable[[], CodeAction], upcoming: Completed | None) -> None:
         """Compare the end of a replayed turn with the journal.
 
         Sets `mismatch` if the recorded code made more calls. `rest` describes what today's code
@@ -334,7 +329,7 @@ class Machine:
         assert self.history is not None, "a live outcome belongs to a pending operation"
         if self.mismatch is None:
             recorded = self.history.scheduled[position]
-            called = Called("cancelled", "", self.locate())
+            called = CodeAction("cancelled", "", self.locate())
             self.mismatch = mismatch_at_cancel(self.facts, recorded, position, called)
 
     def go_live(self) -> None:

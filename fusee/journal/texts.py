@@ -34,7 +34,7 @@ class RunFacts(msgspec.Struct, frozen=True):
     """See `Started.format_level`."""
 
 
-class Called(msgspec.Struct, frozen=True):
+class CodeAction(msgspec.Struct, frozen=True):
     """What the code did instead of what the journal holds. `source` is "file:line in function"."""
 
     verb: str
@@ -42,18 +42,18 @@ class Called(msgspec.Struct, frozen=True):
     source: str = ""
 
     @classmethod
-    def operation(cls, op: OpKind, name: str, source: str) -> Called:
+    def operation(cls, op: OpKind, name: str, source: str) -> CodeAction:
         """Describe a call of an operation."""
         return cls("called", operation_text(op, name), source)
 
     @classmethod
-    def raised(cls, error: BaseException, source: str) -> Called:
+    def raised(cls, error: BaseException, source: str) -> CodeAction:
         """Describe an exception, even one whose `repr` fails."""
         return cls("raised", repr_of(error), source)
 
-    def at(self, source: str) -> Called:
+    def at(self, source: str) -> CodeAction:
         """Return a copy with this source location."""
-        return Called(self.verb, self.what, source)
+        return CodeAction(self.verb, self.what, source)
 
 
 def operation_text(op: int, name: str) -> str:
@@ -63,7 +63,7 @@ def operation_text(op: int, name: str) -> str:
 
 
 def mismatch_at_call(
-    facts: RunFacts, history: History, position: int, called: Called
+    facts: RunFacts, history: History, position: int, called: CodeAction
 ) -> NonDeterminism:
     """Return the error for code that called another operation than the one at `position`."""
     recorded = history.scheduled.get(position)
@@ -77,7 +77,7 @@ def mismatch_at_call(
 
 
 def mismatch_at_rest(
-    facts: RunFacts, history: History, position: int, called: Called
+    facts: RunFacts, history: History, position: int, called: CodeAction
 ) -> NonDeterminism:
     """Return the error for code that waits, returned or raised where the journal has more calls."""
     recorded = history.scheduled[position]
@@ -87,7 +87,7 @@ def mismatch_at_rest(
 
 
 def mismatch_at_cancel(
-    facts: RunFacts, recorded: Scheduled | Immediate, position: int, called: Called
+    facts: RunFacts, recorded: Scheduled | Immediate, position: int, called: CodeAction
 ) -> NonDeterminism:
     """Return the error for code that cancelled an operation whose outcome was delivered before."""
     what = f"the outcome of {operation_text(recorded.op, recorded.name)}"
@@ -108,7 +108,7 @@ def woken_from_outside(facts: RunFacts, position: int, source: str) -> NonDeterm
     )
 
 
-def _hint(history: History, position: int, called: Called) -> str:
+def _hint(history: History, position: int, called: CodeAction) -> str:
     for later in range(position + 1, history.position_last + 1):
         record = history.scheduled[later]
         if operation_text(record.op, record.name) == called.what:
@@ -135,7 +135,7 @@ def _error(
     position: int,
     recorded: str,
     record: Scheduled | Immediate,
-    called: Called,
+    called: CodeAction,
     hint: str,
 ) -> NonDeterminism:
     at = datetime.fromtimestamp(record.at_us / 1e6, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

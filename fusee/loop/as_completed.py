@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Self, cast
 if TYPE_CHECKING:
     from collections.abc import Coroutine, Iterable
 
-    from fusee.loop.handles import Timer
+    from fusee.loop.handles import TimerHandle
     from fusee.loop.workflow_loop import WorkflowLoop
 
 
@@ -25,7 +25,7 @@ class AsCompleted:
         self._loop = cast("WorkflowLoop", asyncio.get_running_loop())
         self._unstarted: Iterable[Any] | None = awaitables
         self._timeout = timeout
-        self._timer: Timer | None = None
+        self._timer: TimerHandle | None = None
         self._running: set[asyncio.Future[Any]] = set()
         self._finished: asyncio.Queue[asyncio.Future[Any] | None] = asyncio.Queue()
         """Futures in the order in which they finished. None stands for one that timed out."""

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from fusee.loop.workflow_loop import WorkflowLoop
 
 
-class Ready:
+class CallbackHandle:
     """A callback in the ready queue. A cancelled one stays in the queue and is skipped.
 
     `WorkflowLoop.call_soon` fills the slots, because an `__init__` would add about 0.1 µs.
@@ -37,7 +37,7 @@ class Ready:
         return self.callback is None
 
 
-class Timer:
+class TimerHandle:
     """A callback that waits for a durable timer.
 
     Cancelling it after it fired but before its callback ran still prevents the callback, as in
@@ -68,7 +68,7 @@ class Timer:
         self._callback: Callable[..., object] | None = callback
         self._args = args
         self._context = context
-        self._ready: Ready | None = None
+        self._ready: CallbackHandle | None = None
         self._cancelled = False
         self.position = -1
         """The timer's position in the run, or -1 if the engine was never asked to start it."""

@@ -50,4 +50,4 @@ class DetachedHost:
         """Do nothing."""
 
 
-GONE = DetachedHost()
+DETACHED_HOST = DetachedHost()

@@ -26,7 +26,7 @@ from fusee.base.exits import came_by_signal
 from fusee.loop.asyncgens import CLOSING, AsyncGens
 from fusee.loop.current_loop import TASK_IS_PER_THREAD, swap_current_task
 from fusee.loop.evict import EVICTED_CALLS_MAX, Evicted, leak, unwind
-from fusee.loop.handles import Ready, Timer
+from fusee.loop.handles import CallbackHandle, TimerHandle
 from fusee.loop.illegal import IllegalCalls, refuse
 from fusee.loop.semantics import CURRENT
 from fusee.loop.tasks import SuspendedFuture, WorkflowFuture, WorkflowTask
@@ -48,7 +48,7 @@ POLLS_MAX = 1_000
 """How often a callback may poll in one turn. Journals depend on this number."""
 _LAST_DUE_US = 253_402_300_800_000_000
 """The end of year 9999, where datetime ends. A later timer never fires, and is not recorded."""
-_NEVER_READY: deque[Ready] = deque(maxlen=0)
+_NEVER_READY: deque[CallbackHandle] = deque(maxlen=0)
 """The queue of every closed loop. It drops all callbacks that are added to it."""
 
 
@@ -61,7 +61,7 @@ class WorkflowLoop(IllegalCalls):
     """An older run's loop gets other semantics before its first turn."""
     _polls: Counter[object] | None = None
     """How often each poller has polled in this turn."""
-    _paused_polls: tuple[Ready, ...] = ()
+    _paused_polls: tuple[CallbackHandle, ...] = ()
 
     def __init__(self, host: LoopHost) -> None:
         self.host = host
@@ -79,7 +79,7 @@ class WorkflowLoop(IllegalCalls):
 
         Reading this is about six times faster than asking asyncio for the running loop.
         """
-        self.ready: deque[Ready] = deque()
+        self.ready: deque[CallbackHandle] = deque()
         self.tasks: list[WorkflowTask[Any]] = []
         self._tasks_prune_at = _TASKS_PRUNE_FIRST
         self.errors: list[dict[str, Any]] = []
@@ -152,9 +152,9 @@ class WorkflowLoop(IllegalCalls):
 
     def call_soon(  # type: ignore[override]  # not an asyncio.Handle, see handles.py
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
-    ) -> Ready:
+    ) -> CallbackHandle:
         """Queue a callback for this turn, or the next one if no turn is running."""
-        handle = Ready()
+        handle = CallbackHandle()
         handle.callback = callback
         handle.args = args
         handle.context = copy_context() if context is None else context
@@ -163,13 +163,13 @@ class WorkflowLoop(IllegalCalls):
 
     def call_soon_threadsafe(  # type: ignore[override]
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
-    ) -> Ready:
+    ) -> CallbackHandle:
         """Like `call_soon` within the run. Any other caller gets `IllegalInWorkflow`."""
         if _get_running_loop() is not self:
             refuse("call_soon_threadsafe from outside the run")
         return self.call_soon(callback, *args, context=context)
 
-    def limit_polling(self, poller: object, handle: Ready) -> None:
+    def limit_polling(self, poller: object, handle: CallbackHandle) -> None:
         """Count a polling callback, and defer it to the next turn after `POLLS_MAX` polls.
 
         Within one turn no step ends and no time passes, so such a callback might never stop.
@@ -187,7 +187,7 @@ class WorkflowLoop(IllegalCalls):
         callback: Callable[..., object],
         *args: Any,
         context: Context | None = None,
-    ) -> Timer:
+    ) -> TimerHandle:
         """Run a callback after `delay` seconds. A positive delay starts a durable timer."""
         now_us = self.host.now_us()
         due_us = now_us if delay <= 0 else now_us + self._microseconds(delay)
@@ -199,7 +199,7 @@ class WorkflowLoop(IllegalCalls):
         callback: Callable[..., object],
         *args: Any,
         context: Context | None = None,
-    ) -> Timer:
+    ) -> TimerHandle:
         """Run a callback when `time()` reaches `when`. A future time starts a durable timer."""
         due_us, now_us = self._microseconds(when), self.host.now_us()
         if due_us <= now_us and when > now_us / 1e6 and not self.semantics.is_legacy:
@@ -219,12 +219,14 @@ class WorkflowLoop(IllegalCalls):
         callback: Callable[..., object],
         args: tuple[Any, ...],
         context: Context | None,
-    ) -> Timer:
+    ) -> TimerHandle:
         is_never_due = due_us > _LAST_DUE_US
         if is_never_due and self.semantics.is_legacy:
             raise ValueError("a timer past the year 9999")
         when = math.inf if is_never_due else due_us / 1e6
-        timer = Timer(self, when, callback, args, copy_context() if context is None else context)
+        timer = TimerHandle(
+            self, when, callback, args, copy_context() if context is None else context
+        )
         if due_us <= self.host.now_us():
             timer.fire()
         elif self.evicting:

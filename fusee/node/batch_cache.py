@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.limits import DECIDED_BATCHES_MAX, WINDOW_BYTES_MAX
+from fusee.base.limits import CACHED_BATCHES_MAX, WINDOW_BYTES_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -47,7 +47,7 @@ class CommittedBatchCache:
         by_op[batch.op] = batch
         self._bytes += len(batch.data)
         while len(by_op) > 1 and (
-            len(by_op) > DECIDED_BATCHES_MAX or self._bytes > WINDOW_BYTES_MAX
+            len(by_op) > CACHED_BATCHES_MAX or self._bytes > WINDOW_BYTES_MAX
         ):
             if self._first_op not in by_op:
                 self._first_op = next(iter(by_op))  # A checkpoint may have skipped millions of ops.

@@ -13,7 +13,7 @@ import msgspec
 
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.ids import OpNumber, Reign, ShardId, Ticket
-from fusee.engine.commit_log import Following, Leading, Stopped
+from fusee.engine.commit_log import BackupRole, PrimaryRole, Stopped
 
 if TYPE_CHECKING:
     from fusee.node.batch_cache import CommittedBatchCache
@@ -38,9 +38,9 @@ class NodeSnapshot(msgspec.Struct, frozen=True):
     """The newest reign, ended or not."""
     before: ReignProgress
     """The latest earlier reign in which the engine appended records."""
-    following: Following
+    following: BackupRole
     """The node's latest role as a backup."""
-    leading: Leading | None
+    leading: PrimaryRole | None
     decided_op: OpNumber
     """The commit position of the log, under any primary."""
     whole_op: OpNumber
@@ -62,9 +62,9 @@ class NodeSnapshot(msgspec.Struct, frozen=True):
     """The level that the group has committed. It changes with an epoch, so with `following`."""
 
 
-def following_of(state: ReplicaState) -> Following:
+def following_of(state: ReplicaState) -> BackupRole:
     """Return the role of a replica while it is not the primary."""
-    return Following(state.view, state.primary, not state.has_vote and state.was_member)
+    return BackupRole(state.view, state.primary, not state.has_vote and state.was_member)
 
 
 def initial_snapshot(state: ReplicaState) -> NodeSnapshot:

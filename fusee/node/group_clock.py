@@ -40,7 +40,7 @@ class GroupClock:
         return self._node.time_bounds.bound(clock.wall_us(), clock.monotonic_ns())
 
 
-class ClockWatch:
+class ClockSkewMonitor:
     """On a primary, warns of each replica whose clock is skewed, once until it is corrected."""
 
     def __init__(self, state: ReplicaState) -> None:

@@ -23,7 +23,7 @@ from msgspec.structs import replace
 
 from fusee.base.errors import EngineStopped
 from fusee.base.ids import OpNumber, Reign, Ticket
-from fusee.engine.commit_log import Leading, Stopped
+from fusee.engine.commit_log import PrimaryRole, Stopped
 from fusee.log.recovery.replica_scan import MemberBarred
 from fusee.node.admin.reconfig import PendingReconfigs
 from fusee.node.batch_cache import CommittedBatchCache
@@ -458,7 +458,7 @@ class GroupNode:
             self._next = replace(self._next, before=self._next.reached)
         self._tickets = Tickets()
 
-    def _take_decided(self, leading: Leading | None) -> None:
+    def _take_decided(self, leading: PrimaryRole | None) -> None:
         state = self.replica.state
         self.decided.take(state.tail, self._next.decided_op, state.commit_op)
         snapshot = replace(
@@ -477,7 +477,7 @@ class GroupNode:
                 self._set_alarm(self._flow_ends_ns)
         self._next = snapshot
 
-    def _take_role(self) -> Leading | None:
+    def _take_role(self) -> PrimaryRole | None:
         """Lead only once a quorum follows and all inherited batches are committed (GN-1)."""
         state, snapshot = self.replica.state, self._next
         if snapshot.following != (following := following_of(state)):
@@ -495,4 +495,4 @@ class GroupNode:
         reign = Reign(state.view)
         self._next = replace(snapshot, reached=ReignProgress(reign, Ticket(0), state.commit_op))
         self.may_act = (reign, quorum_ns(state) + state.quorum_ns)
-        return Leading(reign, OpNumber(state.head_op + 1))
+        return PrimaryRole(reign, OpNumber(state.head_op + 1))

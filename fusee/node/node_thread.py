@@ -32,7 +32,7 @@ from fusee.node.admin.handover import HandoverBridge
 from fusee.node.alarm import Alarm
 from fusee.node.change_reporter import ChangeReporter
 from fusee.node.checkpoint_worker import CheckpointWorker
-from fusee.node.group_clock import ClockWatch
+from fusee.node.group_clock import ClockSkewMonitor
 from fusee.node.group_node import GroupNode
 from fusee.node.lag import LagProbe
 from fusee.vr.status import Cause
@@ -155,7 +155,7 @@ class NodeThread:
         self._log: OpenedLog
         self._checkpoint_jobs: SerialExecutor
         self._peers: Peers
-        self._clocks: ClockWatch
+        self._clocks: ClockSkewMonitor
         self._reporter: ChangeReporter
         self._history_writer = SerialExecutor(environment.run_apart, self._wake, "fusee-history")
         self._leads = False
@@ -330,7 +330,7 @@ class NodeThread:
                 self._publish,
                 self._alarm.set,
             )
-            self._clocks = ClockWatch(opened.state)
+            self._clocks = ClockSkewMonitor(opened.state)
             self._reporter = ChangeReporter(opened.state)
             if self._history_file is not None:
                 self.node.tracker.saved_views = self._history_file.load()

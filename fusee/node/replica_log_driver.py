@@ -10,7 +10,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import EngineStopped
-from fusee.io.disk.submitter import MakeSubmitter, Submitter
+from fusee.io.disk.submitter import DeviceSubmitter, MakeSubmitter
 from fusee.io.wal.maintenance import LogMaintenance
 from fusee.io.wal.replica_open import open_replica_log
 from fusee.vr.state import Limits, ProtocolTiming
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
     from fusee.log.segment import SegmentSizes
 
 
-def _idle_owner_submitter(device: Device, wake: Wake, clock: Clock) -> Submitter:
+def _idle_owner_submitter(device: Device, wake: Wake, clock: Clock) -> DeviceSubmitter:
     """Return a submitter for an owner that sleeps in its loop while a write is in flight."""
-    return Submitter(device, wake, clock, is_owner_busy=False)
+    return DeviceSubmitter(device, wake, clock, is_owner_busy=False)
 
 
 class ReplicaLogDriver:

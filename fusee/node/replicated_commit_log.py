@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, NoReturn
 from fusee.base.errors import Overloaded
 from fusee.base.ids import OpNumber, Reign, ShardId, Ticket
 from fusee.base.limits import WAITING_CALLS_MAX, WINDOW_BYTES_MAX
-from fusee.engine.commit_log import Following, Leading, Pressure, Stopped
+from fusee.engine.commit_log import BackupRole, Pressure, PrimaryRole, Stopped
 from fusee.node.channel import AppendRequest
 from fusee.node.commit_log_base import CommitLogBase
 from fusee.node.group_clock import GroupClock
@@ -59,7 +59,7 @@ class ReplicatedCommitLog(CommitLogBase):
 
         When the reign ends, the engine continues reading after this batch.
         """
-        self._followed: Following | None = None
+        self._followed: BackupRole | None = None
         """The last backup role that was reported to the engine."""
         self._node = node
         self._snapshot = snapshot
@@ -70,12 +70,14 @@ class ReplicatedCommitLog(CommitLogBase):
         self._confirm_token = 0
         self._on_begun: Callable[[], object] | None = None
         """Called when the view after a handover has begun."""
-        self._on_role: Callable[[Leading | Following], None] = _no_listener
+        self._on_role: Callable[[PrimaryRole | BackupRole], None] = _no_listener
         self._on_decided: Callable[[OpNumber], None] = _no_listener
         self._refuse_appends()
 
     def follow(
-        self, on_role: Callable[[Leading | Following], None], on_decided: Callable[[OpNumber], None]
+        self,
+        on_role: Callable[[PrimaryRole | BackupRole], None],
+        on_decided: Callable[[OpNumber], None],
     ) -> None:
         """Set the callbacks for a role change, and for committed batches that became readable."""
         self._on_role = on_role
@@ -92,7 +94,7 @@ class ReplicatedCommitLog(CommitLogBase):
     def may_act_until_ns(self) -> int:
         """The monotonic time until which this primary may start steps, or 0 on a backup."""
         reign, until_ns = self._node.may_act
-        return until_ns if reign == self.reign and isinstance(self.role, Leading) else 0
+        return until_ns if reign == self.reign and isinstance(self.role, PrimaryRole) else 0
 
     @property
     def whole_op(self) -> OpNumber:
@@ -130,7 +132,7 @@ class ReplicatedCommitLog(CommitLogBase):
         If the reign ends first, `then` receives False, and the caller must ask the new primary.
         Raises `Overloaded` if too many confirmations are pending.
         """
-        if not isinstance(self.role, Leading):
+        if not isinstance(self.role, PrimaryRole):
             then(False)
             return
         if len(self._confirmations) >= WAITING_CALLS_MAX:
@@ -175,7 +177,7 @@ class ReplicatedCommitLog(CommitLogBase):
 
     def mark(self) -> bool:
         """Request a checkpoint mark (RS-9). Return False if this node is not the primary."""
-        if not isinstance(self.role, Leading):
+        if not isinstance(self.role, PrimaryRole):
             return False
         self._node.mark(self.now_us())
         return True
@@ -197,7 +199,7 @@ class ReplicatedCommitLog(CommitLogBase):
             return
         before, self._snapshot = self._snapshot, snapshot
         for reached in (snapshot.before, snapshot.reached):
-            if reached.reign == self.reign and isinstance(self.role, Leading):
+            if reached.reign == self.reign and isinstance(self.role, PrimaryRole):
                 self._commit(reached)
         # A confirmation in a later reign does not prove this reign's run table current (Q-1).
         is_ours = snapshot.leading is not None and snapshot.leading.reign == self.reign
@@ -239,8 +241,8 @@ class ReplicatedCommitLog(CommitLogBase):
         if was_pressed:
             self._on_room()
 
-    def _become_backup(self, role: Following) -> None:
-        if isinstance(self.role, Leading):
+    def _become_backup(self, role: BackupRole) -> None:
+        if isinstance(self.role, PrimaryRole):
             self._leave()
         self.format_level = self._snapshot.format_level
         self.role = self._followed = role
@@ -260,7 +262,7 @@ class ReplicatedCommitLog(CommitLogBase):
         for _, then in asked:
             then(False)
 
-    def _lead(self, role: Leading) -> None:
+    def _lead(self, role: PrimaryRole) -> None:
         self.role, self.reign = role, role.reign
         self.committed_op = OpNumber(role.start_op - 1)
         self._undecided = []
@@ -274,7 +276,7 @@ class ReplicatedCommitLog(CommitLogBase):
         if self.stopped is not None:
             return
         self.stopped = stopped
-        if isinstance(self.role, Leading):
+        if isinstance(self.role, PrimaryRole):
             self._leave()
             # A step in a thread may still finish. Accept its result, and discard it.
             self._use(Tickets())

@@ -24,8 +24,8 @@ from fusee.io.disk.directory import sync_directory
 from fusee.io.disk.new_directory import create_directory
 from fusee.io.wal.clone import write_log
 from fusee.io.wal.files import NewGroup
-from fusee.store.catch_up import follow
-from fusee.store.checkpoint.export import Builder, checkpoint_at, only, read_chunks
+from fusee.store.catch_up import apply_missing_batches
+from fusee.store.checkpoint.export import StoreBuilder, checkpoint_at, only, read_chunks
 from fusee.store.location import FileLocation
 from fusee.store.read_only_copy import open_copy
 from fusee.store.validation import doubt
@@ -71,7 +71,7 @@ def copy_directory(path: Path, source: Path, log: WholeLog, origin: Origin) -> C
     if log.begin.op == 0:
         return copy_log(path, log.batches, origin, shard_count, format_level=level)
     with closing(open_copy(source, log.superblock, log.begin.op)) as store:
-        follow(store, log.begin, log.batches)
+        apply_missing_batches(store, log.begin, log.batches)
         try:
             return copy_store(path, store, origin, shard_count, format_level=level)
         except RunStoreDamaged as error:
@@ -131,7 +131,7 @@ def _build(
     directory: Path, store: Database, group_id: bytes, keys: Collection[RunKey] | None
 ) -> Checkpoint:
     """Durably build a copy of the run store for a new group ID, and return its checkpoint."""
-    builder = Builder(FileLocation(directory))
+    builder = StoreBuilder(FileLocation(directory))
     try:
         for data in read_chunks(store.connection):
             builder.add(data if keys is None else only(data, keys))

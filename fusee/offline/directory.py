@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, TypeVar
 
 from fusee.base.errors import DirectoryRefused, EngineError
-from fusee.io.disk.directory import check_platform, find_holder, kept_closed
+from fusee.io.disk.directory import check_platform, find_holder, locked_for_reading
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.wal.files import read_copies
@@ -61,7 +61,7 @@ def check_directory(path: Path) -> None:
         raise _refusal(path, error) from error
 
 
-def look_at(path: Path, read: Callable[[FileDevice, Sequence[bytes | None]], T]) -> T:
+def read_directory(path: Path, read: Callable[[FileDevice, Sequence[bytes | None]], T]) -> T:
     """Call a function with a directory's device and superblock copies, and return its result.
 
     If a running engine's writes make the function fail, it is called again. Raises
@@ -115,7 +115,7 @@ def closed_directory(path: Path) -> Generator[FileDevice, None, None]:
     """
     device = _device_of(path)
     try:
-        with kept_closed(path):
+        with locked_for_reading(path):
             yield device
     finally:
         device.close()

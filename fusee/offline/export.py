@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from pathlib import Path
 
-    from fusee.engine.run_state import Finished
+    from fusee.engine.run_state import FinishedRun
     from fusee.engine.run_table import RunTable
 
 
@@ -74,7 +74,7 @@ def export_sample(source: Path, target: Path, runs_max: int) -> ExportResult:
     )
 
 
-def _standing_alone(table: RunTable) -> Iterator[RunState | Finished]:
+def _standing_alone(table: RunTable) -> Iterator[RunState | FinishedRun]:
     """Yield all runs except those that have not begun and still need their predecessor (CN-3)."""
     for run in table.all():
         if not (isinstance(run, RunState) and missing_signals(table, run, signals_in(run)[0])):
@@ -92,7 +92,7 @@ class RunSummary(NamedTuple):
     is_open: bool
 
 
-def choose(runs: Iterable[RunState | Finished], runs_max: int) -> list[RunSummary]:
+def choose(runs: Iterable[RunState | FinishedRun], runs_max: int) -> list[RunSummary]:
     """Return a varied sample: the newest runs of each workflow, version and position first."""
     alike: defaultdict[tuple[str, str, int], list[RunSummary]] = defaultdict(list)
     for run in runs:
@@ -117,7 +117,7 @@ def _in_turns(runs: Iterable[RunSummary | None]) -> Iterator[RunSummary]:
     return filter(None, chain.from_iterable(zip_longest(*of_code.values())))
 
 
-def _position(run: RunState | Finished) -> int:
+def _position(run: RunState | FinishedRun) -> int:
     """Return how many operations the code of a run has called."""
     records = chain.from_iterable(records_of(run))
     return sum(isinstance(record, Scheduled | Drawn) for record in records)

@@ -14,7 +14,7 @@ from fusee.log import superblock as sb
 from fusee.log.recovery.replica_scan import ReplicaScan
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import segment_name, segment_number
-from fusee.offline.directory import look_at
+from fusee.offline.directory import read_directory
 from fusee.offline.runs import check_log_covers_store
 from fusee.store.read_only_copy import open_copy
 from fusee.store.validation import StoreRejected
@@ -76,9 +76,9 @@ class LogUnreadable(EngineError):
 def inspect_log(path: Path) -> LogFacts:
     """Read a log to its end, verifying every batch.
 
-    Raises `LogUnreadable` and the errors of `look_at`.
+    Raises `LogUnreadable` and the errors of `read_directory`.
     """
-    return look_at(path, partial(_inspect, path))
+    return read_directory(path, partial(_inspect, path))
 
 
 def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> LogFacts:
@@ -105,7 +105,7 @@ def _inspect(path: Path, device: FileDevice, copies: Sequence[bytes | None]) -> 
             is_end_certain=False,
             refusal=str(error),
         )
-        # Raise, so that `look_at` retries if an engine was writing.
+        # Raise, so that `read_directory` retries if an engine was writing.
         raise LogUnreadable(error, known) from error
     segments = [_segment(start.header, start.base.op) for start in scan.starts]
     problem = _problem(path, superblock, superblock.base.op, scan.end.op)

@@ -21,8 +21,8 @@ from fusee.log import superblock as sb
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import segment_name
 from fusee.log.superblock import BatchId, Superblock
-from fusee.offline.directory import look_at
-from fusee.store.catch_up import follow
+from fusee.offline.directory import read_directory
+from fusee.store.catch_up import apply_missing_batches
 from fusee.store.database import Database
 from fusee.store.location import MemoryLocation
 from fusee.store.read_only_copy import open_copy
@@ -90,7 +90,7 @@ def read_runs(path: Path, *, trusts_store: bool = True) -> OfflineRuns:
     Raises `NoFuseeDirectory`, `DirectoryRefused`, `AcknowledgedDataLost`, and `DirectoryChanged` if
     an engine opened the directory meanwhile.
     """
-    return look_at(path, partial(_read, path, trusts_store))
+    return read_directory(path, partial(_read, path, trusts_store))
 
 
 def _read(
@@ -127,7 +127,7 @@ def _follow(store: Database, device: FileDevice, superblock: Superblock) -> list
     known = msgspec.structs.replace(superblock, base=base)
     scan = LogScan(device.read, device.files(), known)
     batches = _batches_through(scan, store.state.applied_op)
-    follow(store, BatchId(base.op, base.hash), batches)
+    apply_missing_batches(store, BatchId(base.op, base.hash), batches)
     return [scan.end.report] if scan.end.report else []
 
 

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, TypeVar, cast
 from msgspec.structs import replace
 
 from fusee.admin.handler import answer_request, encode_answer
-from fusee.admin.messages import OwnerInfo, RefusalKind, Refused, decode_request
-from fusee.api.requests import Request, Start
+from fusee.admin.messages import OwnerInfo, Refusal, RefusalKind, decode_request
+from fusee.api.requests import Request, StartRequest
 from fusee.base.errors import UnknownWorkflow
 from fusee.base.format_levels import call_at_level
 from fusee.base.logging import logger
@@ -56,7 +56,7 @@ class OwnerTarget:
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""
-        if isinstance(request, Start):
+        if isinstance(request, StartRequest):
             request = cast("Request[R]", self._checked_start(request))
         return await self._runtime.client.call(request)
 
@@ -65,10 +65,10 @@ class OwnerTarget:
         try:
             request = decode_request(body)
         except BadFrame as bad:
-            return encode_answer(Refused(RefusalKind.BAD_FRAME, str(bad)))
+            return encode_answer(Refusal(RefusalKind.BAD_FRAME, str(bad)))
         return encode_answer(await answer_request(self, request))
 
-    def _checked_start(self, request: Start) -> Start:
+    def _checked_start(self, request: StartRequest) -> StartRequest:
         """Choose the version and check the arguments, which the command cannot do without code."""
         check_id(request.workflow_id, what="workflow ID")
         registry = self._runtime.registry

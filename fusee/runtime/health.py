@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.admin.health.apply_lag import ApplyLagTracker
-from fusee.admin.health.checks import Certificate, Stage, Vitals
+from fusee.admin.health.checks import Certificate, EngineStage, Vitals
 from fusee.runtime.watchdog import LoopProbe
 from fusee.vr.status import Condition
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from fusee.io.host.wakeup import Wake
     from fusee.io.net.tls import Tls
     from fusee.runtime.backends.interface import Controller
-    from fusee.runtime.backends.standalone import OpenParameters
+    from fusee.runtime.backends.standalone import OpenProgress
     from fusee.runtime.lifecycle import Runtime
     from fusee.vr.status import NodeStatus
 
@@ -32,7 +32,7 @@ class HealthMonitor:
 
     def __init__(
         self,
-        opening: OpenParameters,
+        opening: OpenProgress,
         runtime: Callable[[], Runtime | None],
         clock: Clock,
         wake: Wake | None,
@@ -49,7 +49,7 @@ class HealthMonitor:
         opening = self._opening
         cluster, tls = opening.cluster, opening.tls
         vitals = Vitals(
-            stage=Stage.BLANK if opening.is_blank else Stage.OPENING,
+            stage=EngineStage.BLANK if opening.is_blank else EngineStage.OPENING,
             replica=None if cluster is None else cluster.me,
             cluster=None if cluster is None else cluster.name,
             group_id=opening.group_id.hex(),
@@ -64,7 +64,7 @@ class HealthMonitor:
         status = backend.status()
         return replace(
             vitals,
-            stage=Stage.CLOSING if runtime.core.closing else Stage.OPEN,
+            stage=EngineStage.CLOSING if runtime.core.closing else EngineStage.OPEN,
             stopped=_why_stopped(runtime, status),
             status=status,
             measurements=runtime.measurements,

@@ -22,7 +22,7 @@ from fusee.engine.core import Core
 from fusee.engine.inbox import keep_arrived
 from fusee.engine.lifecycle import unload, unwind_some
 from fusee.engine.run_state import RunState
-from fusee.engine.scheduler import Scheduler
+from fusee.engine.scheduler import RunScheduler
 from fusee.executor.attempt import tell_cut_off
 from fusee.executor.runner import StepRunner
 from fusee.io.host import fork
@@ -59,7 +59,7 @@ WAITS = 20
 """That wait is split into this many parts. Many applications block their loop while they exit; such
 a pause then uses up only one part, however long it is."""
 
-Assemble = Callable[["Clock", Wake], "Backend | Awaitable[Backend]"]
+OpenBackend = Callable[["Clock", Wake], "Backend | Awaitable[Backend]"]
 """Opens the backend of an engine, given its clock and a way to reach its event loop."""
 
 
@@ -71,7 +71,7 @@ class Runtime:
     here: LocalDispatcher
     """Executes calls on this engine."""
     core: Core
-    scheduler: Scheduler
+    scheduler: RunScheduler
     pump: Pump
     housekeeping: TickScheduler
     runner: StepRunner
@@ -81,7 +81,7 @@ class Runtime:
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
-        assemble: Assemble,
+        assemble: OpenBackend,
         registry: Registry,
         config: EngineConfig,
         surroundings: Environment,
@@ -166,7 +166,7 @@ class Runtime:
             wake=lambda: None,  # The pump, once there is one.
             journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
         )
-        self.scheduler = Scheduler(self.core)
+        self.scheduler = RunScheduler(self.core)
         self.runner.bind(self.core)
         self._wire_pump()
         self.member = backend.create_controller(self)

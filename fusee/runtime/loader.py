@@ -9,7 +9,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.version import __version__
 from fusee.engine.list_types import NO_CODE
 from fusee.engine.ops.message import stage
-from fusee.engine.run_state import Held
+from fusee.engine.run_state import Hold
 from fusee.record.kinds import Started
 from fusee.sdk.activation import Activation, LegacyActivation
 
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
     from fusee.journal.machine import Machine
     from fusee.journal.texts import RunFacts
-    from fusee.sdk.ops.search import Described
+    from fusee.sdk.ops.search import RunAttributes
     from fusee.sdk.registry import Registry
 
 
-def _no_code(registry: Registry, run: RunState, facts: RunFacts) -> Held:
+def _no_code(registry: Registry, run: RunState, facts: RunFacts) -> Hold:
     versions = ", ".join(registry.versions(facts.workflow)) or "none"
-    return Held(
+    return Hold(
         NO_CODE,
         f"run {run.key} is of {facts.workflow}@{facts.version}, which is not registered "
         f"(registered versions: {versions}); open the engine with that version",
@@ -49,7 +49,7 @@ class Loader:
         self.entropy = entropy
         self._python = python
 
-    def load(self, run: RunState, machine: Machine) -> Program | Held:
+    def load(self, run: RunState, machine: Machine) -> Program | Hold:
         """Return the code of a run before its first turn, or why the run is held."""
         facts = machine.facts
         workflow = self._registry.find(facts.workflow, facts.version)
@@ -72,7 +72,7 @@ class Loader:
     def begin_next(
         self,
         run: RunState,
-        search: Described,
+        search: RunAttributes,
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
         version: str | None,

@@ -21,14 +21,14 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sized
 
     from fusee.base.clock import Clock
-    from fusee.engine.scheduler import Scheduler
+    from fusee.engine.scheduler import RunScheduler
     from fusee.runtime.backends.interface import EngineNode
 
 Args = TypeVarTuple("Args")
 
 WRITE_TURNS = 8
 """An inline write counts as this many turns: it takes at most 300 µs, and a turn about 40."""
-GATHER_NS = 10_000_000
+COALESCE_NS = 10_000_000
 """The longest time for which flushes are put off, however many turns are ready."""
 _NO_PLACE_DELAY_S = 1.0
 """The pause before a seal is retried that found its segment full."""
@@ -58,7 +58,7 @@ class FlushCoalescer:
         """
         now_ns = self._monotonic_ns()
         self.turns += turns
-        if turns_ahead > 2 * self.turns and now_ns - self._flushed_ns < GATHER_NS:
+        if turns_ahead > 2 * self.turns and now_ns - self._flushed_ns < COALESCE_NS:
             return True
         self.turns, self._flushed_ns = 0, now_ns
         return False
@@ -70,7 +70,7 @@ class Pump:
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
-        scheduler: Scheduler,
+        scheduler: RunScheduler,
         node: EngineNode,
         *,
         steps_in_flight: Sized,

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from fusee.io.host.wakeup import Wake
 
 LOGGER = logger("fusee")
-LOOKS = 4
+SAMPLES = 4
 """How many samples are taken within `blocked_after`."""
 REPORTED_SITES_MAX = 100
 """How many different source lines are reported. Each is reported once."""
@@ -76,7 +76,7 @@ class Watchdog:
         self._silent_samples = 0
         self._reported_sites: set[str] = set()
         self._sampler = surroundings.look_aside(
-            self.sample, blocked_after_s / LOOKS, "fusee-watchdog"
+            self.sample, blocked_after_s / SAMPLES, "fusee-watchdog"
         )
 
     def close(self) -> None:
@@ -109,7 +109,7 @@ class Watchdog:
         # Count samples as well as time: after a process was suspended, its loop had no chance to
         # answer.
         self._silent_samples = self._silent_samples + 1 if silent_ms else 0
-        if self._silent_samples < LOOKS or silent_ms * 1e6 < self._blocked_after_ns:
+        if self._silent_samples < SAMPLES or silent_ms * 1e6 < self._blocked_after_ns:
             return
         where, stack = callback_site(sys._current_frames().get(self._owner))
         if (

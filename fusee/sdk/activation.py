@@ -16,9 +16,9 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from fusee.base.errors import CodeError, DecodeError, EncodeError, FuseeError, ReadOnlyViolation
 from fusee.base.format_levels import call_at_level
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
-from fusee.journal.texts import Called, operation_text
+from fusee.journal.texts import CodeAction, operation_text
 from fusee.loop.evict import Evicted
-from fusee.loop.host import GONE
+from fusee.loop.host import DETACHED_HOST
 from fusee.loop.semantics import semantics_of
 from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
@@ -26,10 +26,10 @@ from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import OP_TRAITS, SCHEDULED_READ_ONLY, Completed, OpKind, Outcome, Status
 from fusee.record.main_module import replayed_module
 from fusee.sdk.context import Context, RunIdentity
-from fusee.sdk.main_task import error_of, is_fully_closed, rest_of
+from fusee.sdk.main_task import describe_state, error_of, is_fully_closed
 from fusee.sdk.op import NO_DEFAULT, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
-from fusee.sdk.ops.search import Described
+from fusee.sdk.ops.search import RunAttributes
 from fusee.sdk.ops.values import ValueSource
 from fusee.sdk.queries import Queries
 from fusee.sdk.run_log import RunLog
@@ -53,7 +53,7 @@ VALUE = Outcome.VALUE
 PARKED = -1
 """The position of an operation that is not recorded, as when its run is leaving memory."""
 STEP = OpKind.STEP
-_RETURNED = Called("returned", "")
+_RETURNED = CodeAction("returned", "")
 
 
 class RunServices(Protocol):
@@ -76,7 +76,7 @@ class RunServices(Protocol):
     def begin_next(
         self,
         run: RunState,
-        search: Described,
+        search: RunAttributes,
         args: tuple[Any, ...],
         kwargs: dict[str, Any],
         version: str | None,
@@ -141,9 +141,9 @@ class Activation:
         return self._keep(RunLog(self._run.key, self._is_mute, self.said))
 
     @cached_property
-    def search(self) -> Described:
+    def search(self) -> RunAttributes:
         """The search attributes of the run, at the point that its code has reached."""
-        return self._keep(Described(self, self._run.facts().attributes))
+        return self._keep(RunAttributes(self, self._run.facts().attributes))
 
     @cached_property
     def draws(self) -> ValueSource:
@@ -162,7 +162,7 @@ class Activation:
 
     def _keep(self, part: Part) -> Part:
         """Register a helper to be closed on eviction. Close it now if the run is evicted."""
-        if self.loop.host is GONE:
+        if self.loop.host is DETACHED_HOST:
             part.close()
         else:
             self._parts += (part,)
@@ -247,7 +247,7 @@ class Activation:
                 return
         if isinstance(error, Evicted):
             return
-        called = Called.raised(error, wait_or_raise_site(error))
+        called = CodeAction.raised(error, wait_or_raise_site(error))
         hold = self._workflow.hold_reason(error)
         self.ending = RunOutcome(Status.FAILED, encode_failure(error), called, hold)
 
@@ -257,9 +257,9 @@ class Activation:
         payload = self._workflow.signature.result_codec.encode(value)
         return RunOutcome(Status.COMPLETED, payload, _RETURNED)
 
-    def rest(self) -> Called:
+    def rest(self) -> CodeAction:
         """Describe the code's current state: what it waits for, or that it returned or raised."""
-        return rest_of(self.ending, self.pending, self._main, self._workflow.fn)
+        return describe_state(self.ending, self.pending, self._main, self._workflow.fn)
 
     def take_cancelled(self) -> list[PendingOp]:
         """Return the cancelled operations, and clear the list."""
@@ -288,7 +288,7 @@ class Activation:
             _set_running_loop(None)
         refused = self.loop.evict()
         # Break the reference cycles, so that the run is freed without the garbage collector.
-        self.loop.host = GONE
+        self.loop.host = DETACHED_HOST
         for part in self._parts:
             part.close()
         self._main = None

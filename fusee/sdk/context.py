@@ -14,7 +14,7 @@ from fusee.base.durations import instant, instant_us, to_us
 from fusee.base.format_levels import FormatLevel
 from fusee.base.names import check_id, check_name
 from fusee.record.kinds import OpKind
-from fusee.sdk.messages import Query, Receiving, Sending, query_of, signal_of
+from fusee.sdk.messages import Query, SignalReceiver, SignalSender, query_of, signal_of
 from fusee.sdk.op import NO_DEFAULT, Op, WaitOp
 from fusee.sdk.ops.search import SearchChange, collect
 from fusee.sdk.retry import Duration, Retry
@@ -195,10 +195,10 @@ class Context:
     # ------------------------------------------------------------ messages
 
     @overload
-    def wait_for(self, signal: Receiving[T], *, timeout: Duration | None = None) -> Op[T]: ...
+    def wait_for(self, signal: SignalReceiver[T], *, timeout: Duration | None = None) -> Op[T]: ...
     @overload
     def wait_for(
-        self, signal: Receiving[T], *, timeout: Duration | None = None, default: D
+        self, signal: SignalReceiver[T], *, timeout: Duration | None = None, default: D
     ) -> Op[T | D]: ...
     @overload
     def wait_for(
@@ -206,7 +206,7 @@ class Context:
     ) -> Op[Any]: ...
     def wait_for(
         self,
-        signal: Receiving[Any] | str,
+        signal: SignalReceiver[Any] | str,
         *,
         timeout: Duration | None = None,
         default: Any = NO_DEFAULT,
@@ -235,10 +235,10 @@ class Context:
         return op
 
     @overload
-    def signals(self, signal: Receiving[T]) -> AsyncIterator[T]: ...
+    def signals(self, signal: SignalReceiver[T]) -> AsyncIterator[T]: ...
     @overload
     def signals(self, signal: str) -> AsyncIterator[Any]: ...
-    async def signals(self, signal: Receiving[Any] | str) -> AsyncIterator[Any]:
+    async def signals(self, signal: SignalReceiver[Any] | str) -> AsyncIterator[Any]:
         """Iterate over the signals of a name as they arrive. Leaving the loop loses no signal.
 
         Args:
@@ -344,12 +344,12 @@ class ExternalRun:
         self.id = workflow_id
 
     @overload
-    def signal(self, signal: Sending[None], /) -> Op[None]: ...
+    def signal(self, signal: SignalSender[None], /) -> Op[None]: ...
     @overload
-    def signal(self, signal: Sending[T], value: T, /) -> Op[None]: ...
+    def signal(self, signal: SignalSender[T], value: T, /) -> Op[None]: ...
     @overload
     def signal(self, signal: str, value: Any = None, /) -> Op[None]: ...
-    def signal(self, signal: Sending[Any] | str, value: Any = None, /) -> Op[None]:
+    def signal(self, signal: SignalSender[Any] | str, value: Any = None, /) -> Op[None]:
         """Send a signal to the run. It becomes durable together with this run's own record.
 
         Args:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import StepCancelled
-from fusee.journal.texts import Called, operation_text
+from fusee.journal.texts import CodeAction, operation_text
 from fusee.loop.evict import Evicted
 from fusee.sdk.source import definition_site, wait_or_raise_site
 
@@ -39,9 +39,9 @@ def is_fully_closed(
     return not loop.closes_asyncgens()
 
 
-def rest_of(
+def describe_state(
     ending: RunOutcome | None, pending: Mapping[int, Any], main: Any, fn: Callable[..., Any]
-) -> Called:
+) -> CodeAction:
     """Describe the code's current state: what it waits for, or that it returned or raised."""
     if ending is not None:
         called = ending.called
@@ -51,4 +51,4 @@ def rest_of(
         op = pending[min(pending)]
         text = operation_text(op.kind, op.name)
         what = f"waiting for {text.removeprefix('wait for ')}"
-    return Called("is", what, wait_or_raise_site(main))
+    return CodeAction("is", what, wait_or_raise_site(main))

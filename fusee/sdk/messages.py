@@ -25,7 +25,7 @@ T_co = TypeVar("T_co", covariant=True)
 T_contra = TypeVar("T_contra", contravariant=True)
 
 
-class Sending(Protocol[T_contra]):
+class SignalSender(Protocol[T_contra]):
     """A signal, as its sender uses it."""
 
     name: str
@@ -35,7 +35,7 @@ class Sending(Protocol[T_contra]):
         ...
 
 
-class Receiving(Protocol[T_co]):
+class SignalReceiver(Protocol[T_co]):
     """A signal, as the workflow that waits for it uses it."""
 
     name: str
@@ -45,7 +45,7 @@ class Receiving(Protocol[T_co]):
         ...
 
 
-class Asking(Protocol[T_contra, T_co]):
+class QueryCaller(Protocol[T_contra, T_co]):
     """A query, as its caller uses it."""
 
     name: str
@@ -135,7 +135,7 @@ class Query(Generic[I, O]):
         return f"Query({self.name!r})"
 
 
-def signal_of(signal: Sending[Any] | Receiving[Any] | str) -> Signal[Any]:
+def signal_of(signal: SignalSender[Any] | SignalReceiver[Any] | str) -> Signal[Any]:
     """Return a `Signal` unchanged, or an untyped one for a name."""
     if isinstance(signal, Signal):
         return signal
@@ -144,7 +144,7 @@ def signal_of(signal: Sending[Any] | Receiving[Any] | str) -> Signal[Any]:
     raise TypeError(f"{signal!r} is no signal: pass a fusee.Signal or its name")
 
 
-def query_of(query: Asking[Any, Any] | str) -> Query[Any, Any]:
+def query_of(query: QueryCaller[Any, Any] | str) -> Query[Any, Any]:
     """Return a `Query` unchanged, or an untyped one for a name."""
     if isinstance(query, Query):
         return query

@@ -33,14 +33,14 @@ Value = str | int | float | bool | Instant | Now
 Comparison = Literal["=", "!=", "<", "<=", ">", ">="]
 
 
-class Field(msgspec.Struct, frozen=True, eq=False):
+class QueryField(msgspec.Struct, frozen=True, eq=False):
     """A field name and its offset in the query. Equality ignores the offset."""
 
     name: str
     at: int = 0
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Field) and other.name == self.name
+        return isinstance(other, QueryField) and other.name == self.name
 
     def __hash__(self) -> int:
         return hash(self.name)
@@ -49,7 +49,7 @@ class Field(msgspec.Struct, frozen=True, eq=False):
 class Compare(msgspec.Struct, frozen=True):
     """The field has a value, and the comparison `how` with `value` holds."""
 
-    field: Field
+    field: QueryField
     how: Comparison
     value: Value
 
@@ -57,14 +57,14 @@ class Compare(msgspec.Struct, frozen=True):
 class Among(msgspec.Struct, frozen=True):
     """The field has one of these values."""
 
-    field: Field
+    field: QueryField
     values: tuple[Value, ...]
 
 
 class Between(msgspec.Struct, frozen=True):
     """The field has a value from `low` to `high`, both included."""
 
-    field: Field
+    field: QueryField
     low: Value
     high: Value
 
@@ -72,21 +72,21 @@ class Between(msgspec.Struct, frozen=True):
 class StartsWith(msgspec.Struct, frozen=True):
     """The field is a text with this prefix."""
 
-    field: Field
+    field: QueryField
     prefix: str
 
 
 class Contains(msgspec.Struct, frozen=True):
     """The field is a list that contains this text."""
 
-    field: Field
+    field: QueryField
     item: str
 
 
 class IsNull(msgspec.Struct, frozen=True):
     """The field has no value."""
 
-    field: Field
+    field: QueryField
 
 
 class Not(msgspec.Struct, frozen=True):
@@ -114,7 +114,7 @@ Condition = Test | Not | All | AnyOf
 class Order(msgspec.Struct, frozen=True):
     """What a list is sorted by."""
 
-    field: Field
+    field: QueryField
     descending: bool = False
 
 
@@ -123,7 +123,7 @@ class Search(msgspec.Struct, frozen=True):
 
     where: Condition | None = None
     order: Order | None = None
-    group: Field | None = None
+    group: QueryField | None = None
 
 
 def narrowed(search: Search, tests: Sequence[Condition]) -> Search:

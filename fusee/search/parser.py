@@ -20,12 +20,12 @@ from fusee.search.expressions import (
     Comparison,
     Condition,
     Contains,
-    Field,
     Instant,
     IsNull,
     Not,
     Now,
     Order,
+    QueryField,
     Search,
     StartsWith,
 )
@@ -143,15 +143,15 @@ class _Parser:
             text = f"the query has more than {QUERY_CONDITIONS_MAX} conditions"
             raise bad(self._query, self._word.at, text)
 
-    def _field(self) -> Field:
+    def _field(self) -> QueryField:
         if self._word.kind is not TokenKind.NAME:
             raise self._expected("the name of a field")
         word = self._take()
         # No attribute has the name of a built-in field, in any case: `SearchKey` refuses that.
         lower = word.text.lower()
-        return Field(lower if lower in FIELDS else word.text, word.at)
+        return QueryField(lower if lower in FIELDS else word.text, word.at)
 
-    def _test(self, field: Field) -> Condition:
+    def _test(self, field: QueryField) -> Condition:
         if self._word.kind is TokenKind.SYMBOL and self._word.text in _COMPARISONS:
             how = cast("Comparison", self._take().text)
             return Compare(field, how, self._value())
@@ -166,7 +166,7 @@ class _Parser:
             return All((Not(IsNull(field)), Not(test)))
         return self._keyword_test(field, _TESTS)
 
-    def _keyword_test(self, field: Field, expected: str) -> Condition:
+    def _keyword_test(self, field: QueryField, expected: str) -> Condition:
         if self._took("IN"):
             return Among(field, self._values())
         if self._took("BETWEEN"):

@@ -21,12 +21,12 @@ from fusee.search.expressions import (
     Compare,
     Condition,
     Contains,
-    Field,
     Instant,
     IsNull,
     Not,
     Now,
     Order,
+    QueryField,
     Search,
     StartsWith,
     Test,
@@ -104,10 +104,10 @@ class _Resolver:
         self._statuses = statuses
         self._now_us = now_us
 
-    def _bad(self, field: Field, problem: str) -> BadQuery:
+    def _bad(self, field: QueryField, problem: str) -> BadQuery:
         return bad(self._query, field.at, problem)
 
-    def _find(self, field: Field) -> tuple[Field, frozenset[AttributeKind]]:
+    def _find(self, field: QueryField) -> tuple[QueryField, frozenset[AttributeKind]]:
         """Return a field's stored spelling and its kinds, preferring an exact match of case."""
         if field.name in FIELDS:
             return field, frozenset((FIELDS[field.name],))
@@ -118,7 +118,7 @@ class _Resolver:
         if len(same) > 1:
             raise self._bad(field, f"{field.name!r} can be {' or '.join(same)}; write one of them")
         if same:
-            return Field(same[0], field.at), self._known[same[0]]
+            return QueryField(same[0], field.at), self._known[same[0]]
         names = {name.lower(): name for name in (*self._known, *FIELDS)}
         near = difflib.get_close_matches(field.name.lower(), names, n=3, cutoff=0.6)
         hint = f"did you mean {' or '.join(names[name] for name in near)}?"
@@ -182,11 +182,11 @@ class _Resolver:
                     raise self._bad(field, f"{field.name!r} is not a list; compare it with =")
                 return test
 
-    def _check_ordered(self, field: Field, kinds: frozenset[AttributeKind]) -> None:
+    def _check_ordered(self, field: QueryField, kinds: frozenset[AttributeKind]) -> None:
         if kinds <= {BOOL} or field.name == STATUS:
             raise self._bad(field, f"{field.name!r} has no order; compare it with = or !=")
 
-    def _value(self, field: Field, kinds: frozenset[AttributeKind], value: Value) -> Value:
+    def _value(self, field: QueryField, kinds: frozenset[AttributeKind], value: Value) -> Value:
         if field.name == STATUS:
             return self._status(field, value)
         if isinstance(value, Now):
@@ -203,7 +203,7 @@ class _Resolver:
         what = f"{name!r} is {wanted}, written {samples}"
         raise self._bad(field, f"{what}; it cannot be compared with a {_WORDS[kind_of(value)]}")
 
-    def _status(self, field: Field, value: Value) -> str:
+    def _status(self, field: QueryField, value: Value) -> str:
         for status in self._statuses:
             if isinstance(value, str) and _letters(value) == _letters(status):
                 return status
@@ -215,7 +215,7 @@ def _letters(status: str) -> str:
     return "".join(filter(str.isalnum, status.lower())).replace("canceled", "cancelled")
 
 
-def _by_kind(field: Field, values: Sequence[Value]) -> Condition:
+def _by_kind(field: QueryField, values: Sequence[Value]) -> Condition:
     """Split an IN test into one test per kind of value."""
     of_kind: dict[AttributeKind, list[Value]] = {}
     for value in values:

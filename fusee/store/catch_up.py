@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from fusee.store.database import Database
 
 
-def follow(database: Database, begin: BatchId, batches: Iterable[Batch]) -> None:
+def apply_missing_batches(database: Database, begin: BatchId, batches: Iterable[Batch]) -> None:
     """Apply the batches that a store lacks. `batches` is the whole log after `begin`.
 
     Raises `DirectoryRefused` if the store and the log do not belong together (RS-6), and whatever

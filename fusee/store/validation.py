@@ -63,10 +63,10 @@ def open_database(
     try:
         return _open(place, group_id, base_op, doubt)
     except (sqlite3.OperationalError, OSError) as error:
-        raise not_now(place, error) from error
+        raise unavailable_error(place, error) from error
 
 
-def not_now(place: DatabaseLocation, error: BaseException) -> DirectoryRefused:
+def unavailable_error(place: DatabaseLocation, error: BaseException) -> DirectoryRefused:
     """Return the error for a database that may be intact, but whose disk is full or failing."""
     return DirectoryRefused(
         f"{place.name} cannot be opened: {error}. Check the disk, its free space, and this"

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 from msgspec.structs import replace
 from opentelemetry import propagate, trace
 
-from fusee.api.requests import Signal, Start
+from fusee.api.requests import SignalRequest, StartRequest
 from fusee.base.limits import TRACE_CONTEXT_BYTES_MAX
 from fusee.base.version import __version__
 
@@ -28,8 +28,8 @@ class TracingCaller:
         self._inner = inner
         self._tracer = trace.get_tracer("fusee", __version__)
         self._handlers: dict[type, Callable[[Any], Awaitable[Any]]] = {
-            Start: self._start,
-            Signal: self._signal,
+            StartRequest: self._start,
+            SignalRequest: self._signal,
         }
 
     @property
@@ -41,7 +41,7 @@ class TracingCaller:
         """Execute a request, inside a span if it is a start or a signal."""
         return self._handlers.get(type(request), self._inner.call)(request)
 
-    async def _start(self, request: Start) -> StartReply:
+    async def _start(self, request: StartRequest) -> StartReply:
         with self._span(f"start {request.workflow}", request.workflow_id) as span:
             span.set_attribute("fusee.workflow", request.workflow)
             traced = replace(request, trace_context=_current_context(), is_acknowledged=True)
@@ -49,7 +49,7 @@ class TracingCaller:
             span.set_attribute("fusee.run.ordinal", began.ordinal)
             return began
 
-    async def _signal(self, request: Signal) -> bool:
+    async def _signal(self, request: SignalRequest) -> bool:
         with self._span(f"signal {request.name}", request.workflow_id):
             return await self._inner.call(request)
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
-from fusee.api.requests import Request, Result, Signal
+from fusee.api.requests import Request, ResultRequest, SignalRequest
 from fusee.base.durations import to_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, QueryFailed
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -128,9 +128,9 @@ class SimClient:
         """Execute a request, and retry it after each process crash."""
         world = self._world
         asked: object = request
-        if isinstance(asked, Result) and asked.timeout_s is not None:
+        if isinstance(asked, ResultRequest) and asked.timeout_s is not None:
             return cast("T", await self._result_within(asked, asked.timeout_s))
-        if isinstance(asked, Signal):
+        if isinstance(asked, SignalRequest):
             shown = text_of(asked.payload)[:80]
             world.trace.add(world.now_us, "signal", asked.workflow_id, asked.name, shown)
             if asked.signal_id is None:
@@ -147,11 +147,11 @@ class SimClient:
                 error.__cause__ = as_current_class(error.__cause__)
             raise
 
-    async def _result_within(self, request: Result, timeout_s: float) -> tuple[int, Closed]:
+    async def _result_within(self, request: ResultRequest, timeout_s: float) -> tuple[int, Closed]:
         """Wait for a run to end. After a crash, the next process gets the rest of the timeout."""
         until_us = self._world.now_us + to_us(timeout_s)
 
-        def with_time_left() -> Result:
+        def with_time_left() -> ResultRequest:
             return replace(request, timeout_s=max(0, until_us - self._world.now_us) / 1e6)
 
         try:

@@ -14,7 +14,7 @@ from fusee.base.durations import to_us
 from fusee.base.exceptions import add_note
 from fusee.base.limits import FRAME_BYTES_MAX, MIB
 from fusee.log.segment import SegmentSizes
-from fusee.record.codec.payload import forget_codecs
+from fusee.record.codec.payload import clear_codec_cache
 from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration
 from fusee.sdk.step import spec_of
@@ -242,7 +242,7 @@ class Simulator:
                 result, end = self._lived(scenario)
         finally:
             if self._cold is not None:
-                forget_codecs()  # The codec cache would keep every process's classes alive.
+                clear_codec_cache()  # The codec cache would keep every process's classes alive.
         self._check(end.held, end.repeat)
         if isinstance(end.error, Stuck):
             why = report.explain_stuck(self.world, end.error, end.waits)

@@ -10,7 +10,7 @@ from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from fusee.loop.handles import Ready
+from fusee.loop.handles import CallbackHandle
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.testing.world.host_loop import HostLoop
 
@@ -81,7 +81,7 @@ class NodeLoop(ThreadLoop):
 
     def call_soon(  # type: ignore[override]
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
-    ) -> Ready:
+    ) -> CallbackHandle:
         """Queue a callback behind all others."""
         is_next = self.turning_in and not (self._soon or self._is_over)
         if is_next and not self.ready and self._scheduler.skip(self._iteration_us):
@@ -90,14 +90,14 @@ class NodeLoop(ThreadLoop):
 
     def call_later(  # type: ignore[override]
         self, delay: float, callback: Callable[..., object], *args: Any
-    ) -> Ready:
+    ) -> CallbackHandle:
         """Queue a callback after a while."""
-        handle = Ready()
+        handle = CallbackHandle()
         handle.callback, handle.args, handle.context = callback, args, copy_context()
         self._timetable.after(round(delay * 1e6), partial(self._ring, handle))
         return handle
 
-    def _ring(self, handle: Ready) -> None:
+    def _ring(self, handle: CallbackHandle) -> None:
         if not (self._is_over or handle.callback is None):
             self._soon.append(handle)
             if self._due is None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.errors import DirectoryRefused
-from fusee.engine.commit_log import Following
+from fusee.engine.commit_log import BackupRole
 from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, damaged_name, segment_number
 from fusee.testing.checkers.follower_state import compare_with_rebuilt
@@ -219,7 +219,7 @@ class ClusterObserver(WorldWatcher):
         """An engine has taken up a role. After a deposition it knows what is decided, no more."""
         world = process.world
         world.trace.add(world.now_us, type(role).__name__, world.slot, process.number)
-        if has_led and isinstance(role, Following):
+        if has_led and isinstance(role, BackupRole):
             world.marks.hit("check:deposed")
             self._blame(process, self.compared(process), "deposed")
 

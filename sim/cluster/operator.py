@@ -16,10 +16,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.admin.plans.add_learners import CannotJoin
-from fusee.admin.plans.init import InitRefused, carry_out, plan_founding
-from fusee.admin.status.poll import NoAnswer, ask, ask_group
-from fusee.cli.cluster.learners import until_led
-from fusee.cli.cluster.replace import take_in
+from fusee.admin.plans.init import InitRefused, carry_out, plan_init
+from fusee.admin.status.poll import NoAnswer, ask, poll_group
+from fusee.cli.cluster.learners import wait_for_primary
+from fusee.cli.cluster.replace import replace_member
 from fusee.cli.exit_codes import CommandFailed
 from fusee.cli.group_target import GroupTarget
 from fusee.vr.reconfig.members import FIRST_EPOCH
@@ -102,10 +102,10 @@ class Operator:
         """Do as `fusee cluster init --from`; return whether it says that it is done."""
         target, timeout_s = self._target(), self._random.choice(TIMEOUTS_S)
         try:
-            asked = await ask_group(target.seeds)
-            plan = plan_founding(target.seeds, asked, bytes(16), self._machines[0].name)
+            asked = await poll_group(target.seeds)
+            plan = plan_init(target.seeds, asked, bytes(16), self._machines[0].name)
             await carry_out(plan, partial(ask, timeout_s=timeout_s))
-            await until_led(target, (), FIRST_EPOCH, self._loop.time() + timeout_s)
+            await wait_for_primary(target, (), FIRST_EPOCH, self._loop.time() + timeout_s)
         except (InitRefused, CommandFailed, NoAnswer):
             return False
         return True
@@ -148,12 +148,12 @@ class Operator:
     async def _run_command(self, machine: Machine, is_sure: bool) -> bool:
         """Do as `fusee cluster replace`; return whether it says that it is done."""
         target = self._target()
-        view = target.evaluate(await ask_group(target.seeds))
+        view = target.evaluate(await poll_group(target.seeds))
         if view is None:
             return False
         timeout_s = self._random.choice(TIMEOUTS_S)
         try:
-            member, epoch = await take_in(
+            member, epoch = await replace_member(
                 target.pinned_to(view), view, machine.name, machine.address, is_sure, timeout_s
             )
         except (CannotJoin, CommandFailed, NoAnswer):

@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
-from fusee.engine.commit_log import Leading
+from fusee.engine.commit_log import PrimaryRole
 from fusee.node.node_thread import NodeThread
 from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.runtime.backends.replica_store import ReplicaStore
@@ -19,12 +19,12 @@ from fusee.runtime.backends.replicated import (
     DiskSpace,
     ReplicatedBackend,
     await_group,
-    checked_self,
+    check_identity,
+    create_backend,
     open_node,
-    take_seat,
 )
 from fusee.runtime.backends.roles import RoleController
-from fusee.runtime.backends.standalone import OpenParameters
+from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.cluster import Cluster
 from fusee.testing.world.threads import SimThreads
 from fusee.vr.checkpoint.fetch import ready_to_install
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.clock import Clock
-    from fusee.engine.commit_log import Following
+    from fusee.engine.commit_log import BackupRole
     from fusee.io.host.environment import Environment
     from fusee.log.superblock import Checkpoint
     from fusee.node.channel import NodeSnapshot
@@ -194,15 +194,15 @@ class ReplicaProcess(StoreProcess):
         return self.is_open and self.member.roles.leads
 
     async def _assemble(self, clock: Clock, wake: Wake) -> ReplicatedBackend:  # type: ignore[override]
-        """Do as `fusee.runtime.backends.replicated.assemble_member` on the world's disk and
+        """Do as `fusee.runtime.backends.replicated.open_replicated_backend` on the world's disk and
         network."""
         world, surroundings = self.world, self.engine._surroundings
         replicas = {member.name: member.address for member in world.members}
         cluster = Cluster(world.name, replicas | {world.name: world.address}, plain=True)
         superblock = await await_group(
-            self.device, world.stores, cluster, surroundings, None, OpenParameters()
+            self.device, world.stores, cluster, surroundings, None, OpenProgress()
         )
-        me = checked_self(superblock, cluster)
+        me = check_identity(superblock, cluster)
         space = DiskSpace(wake)
         open_log = partial(
             ReplicaLogDriver,
@@ -221,17 +221,17 @@ class ReplicaProcess(StoreProcess):
         )
         await open_node(node, store, me, cluster)
         mark_bytes = world.settings.sizes.kept_bytes // 2
-        return take_seat(node, space, clock, store, cluster.me, mark_bytes)
+        return create_backend(node, space, clock, store, cluster.me, mark_bytes)
 
     def watch_roles(self) -> None:
         """Tell the world's witness of each role, once the engine has taken it up."""
         seat = self.engine.life.assembly.seat
         change = seat._on_role
 
-        def changed(role: Leading | Following) -> None:
+        def changed(role: PrimaryRole | BackupRole) -> None:
             has_led = self.member.roles.leads
             change(role)
-            if isinstance(role, Leading):
+            if isinstance(role, PrimaryRole):
                 self._watch_appends(seat)
             with self.world.looked_into():
                 self.world.witness.on_role(self, role, has_led=has_led)

@@ -23,16 +23,11 @@ from fusee.base.clock import FOREVER_NS
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import OpNumber, Reign, Ticket, View
 from fusee.embed.engine import Engine
-from fusee.engine.commit_log import (
-    Following,
-    Leading,
-    Pressure,
-    Stopped,
-)
+from fusee.engine.commit_log import BackupRole, Pressure, PrimaryRole, Stopped
 from fusee.engine.residency.timer_index import TimerIndex
 from fusee.log.batch import build_batch
 from fusee.runtime.backends.roles import Membership, RoleController
-from fusee.runtime.backends.standalone import SEAL_SLOW_S, Assembly
+from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend
 from fusee.runtime.config import EngineConfig
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
@@ -51,7 +46,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import ShardId
     from fusee.engine.commit_log import AtomicGroup
     from fusee.log.batch import Batch
-    from fusee.node.admin.handover import OnAsked
+    from fusee.node.admin.handover import HandoverCallback
     from fusee.runtime.backends.standalone import Wake
     from fusee.runtime.lifecycle import Runtime
     from fusee.sdk.workflow import Workflow
@@ -124,7 +119,9 @@ class Seat:
         return ticket
 
     def follow(
-        self, on_role: Callable[[Leading | Following], None], on_decided: Callable[[OpNumber], None]
+        self,
+        on_role: Callable[[PrimaryRole | BackupRole], None],
+        on_decided: Callable[[OpNumber], None],
     ) -> None:
         self.on_role, self.on_decided = on_role, on_decided
 
@@ -148,7 +145,7 @@ class Seat:
             for then in asked:
                 then(leads)
 
-    def follow_operators(self, on_asked: OnAsked) -> None:
+    def follow_operators(self, on_asked: HandoverCallback) -> None:
         """Say who hears of an operator that wants another member to lead."""
         self.on_asked = on_asked
 
@@ -301,7 +298,7 @@ class Group:
             return
         kept = [atomic for _, atomic in old.undecided][:surviving]
         self.view += 1
-        old.on_role(Following(View(self.view), (old.slot + 1) % len(self.seats)))
+        old.on_role(BackupRole(View(self.view), (old.slot + 1) % len(self.seats)))
         self.keep(kept)
         old.tickets = Tickets()
         old._answer()
@@ -324,8 +321,8 @@ class Group:
         seat.committed_op = OpNumber(len(self.batches))
         for other in self.seats:
             if other is not seat:
-                other.on_role(Following(View(self.view), seat.slot))
-        seat.on_role(Leading(seat.reign, OpNumber(len(self.batches) + 1)))
+                other.on_role(BackupRole(View(self.view), seat.slot))
+        seat.on_role(PrimaryRole(seat.reign, OpNumber(len(self.batches) + 1)))
 
     # ------------------------------------------------------------ members
 
@@ -334,7 +331,7 @@ class Group:
         """Open an engine that follows the group."""
         seat = Seat(self, len(self.seats))
 
-        def assemble(clock: Clock, wake: Wake) -> Assembly:
+        def assemble(clock: Clock, wake: Wake) -> StandaloneBackend:
             place = MemoryLocation()
             stored = OpenedStore(open_database(place, bytes(16), base_op=0), place, TimerIndex())
             fold = stored.recovery
@@ -389,7 +386,7 @@ class Group:
 
 
 @dataclass(kw_only=True)
-class ScriptedBackend(Assembly):
+class ScriptedBackend(StandaloneBackend):
     """A backend without a disk or a node thread, whose engine follows the scripted group."""
 
     membership: Membership

@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber, ShardId, Ticket
-from fusee.engine.commit_log import Following, Leading, Stopped
+from fusee.engine.commit_log import BackupRole, PrimaryRole, Stopped
 from fusee.log.batch import DATA, decode_batch, sections
 from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.record.group import decode_section, encode_group
@@ -127,7 +127,7 @@ class NodeMember(Member):
         self.contents: list[str] = []
         """What the engine knows: every group that it appended or read, in order."""
         self.folded_op = 0
-        self._awaited: Leading | None = None
+        self._awaited: PrimaryRole | None = None
         self._leads = False
         self._is_told = False
         self._is_pulling = False
@@ -312,8 +312,8 @@ class NodeMember(Member):
             self.folded_op = self.seat.committed_op
             self._check(kept, self.folded_op)
         self._leads = False
-        self._awaited = None if isinstance(role, Following) else role
-        if isinstance(role, Leading) and role.start_op > len(self.world.checkers.decided):
+        self._awaited = None if isinstance(role, BackupRole) else role
+        if isinstance(role, PrimaryRole) and role.start_op > len(self.world.checkers.decided):
             raise Violation(
                 f"member {self.slot} leads, and what it inherited is not decided (GN-1)"
             )

@@ -22,8 +22,8 @@ from fusee.admin.messages import (
     DeleteRun,
     OwnerInfo,
     QueryReply,
+    Refusal,
     RefusalKind,
-    Refused,
     RunListReply,
     RunReply,
     SendSignal,
@@ -65,7 +65,7 @@ ANSWERS = [
     QueryReply(b"{}"),
     DeleteReply(Deleted(3, was_there=False)),
     TreeReply(RunTree([Branch(0, "", "a/b", 1, INFO), Branch(1, "signalled", "c")], is_cut=True)),
-    Refused(RefusalKind.HELD, "why"),
+    Refusal(RefusalKind.HELD, "why"),
 ]
 
 

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from msgspec.structs import fields, replace
 
-from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.health.checks import EngineStage, Vitals
 from fusee.admin.metrics.replica import CATALOGUE
 from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
 from fusee.admin.status.group_view import GroupView, ReasonCode, ReplicaRole, ReplicaView
@@ -191,10 +191,10 @@ def test_a_primary_that_is_cut_off_claims_nothing_and_the_view_change_is_counted
 @pytest.mark.parametrize(
     ("of", "status", "leads"),
     [
-        (Vitals(stage=Stage.OPENING), "recovering", 0),
-        (Vitals(stage=Stage.BLANK), "blank", 0),
-        (Vitals(stage=Stage.OPEN), "normal", 1),
-        (Vitals(stage=Stage.OPEN, stopped="OSError(5)"), "stopped", 0),
+        (Vitals(stage=EngineStage.OPENING), "recovering", 0),
+        (Vitals(stage=EngineStage.BLANK), "blank", 0),
+        (Vitals(stage=EngineStage.OPEN), "normal", 1),
+        (Vitals(stage=EngineStage.OPEN, stopped="OSError(5)"), "stopped", 0),
     ],
 )
 def test_an_engine_without_a_group_says_how_it_is(of, status, leads):
@@ -205,7 +205,9 @@ def test_an_engine_without_a_group_says_how_it_is(of, status, leads):
 
 
 def test_an_engine_that_closes_takes_no_calls_and_so_is_no_primary():
-    assert scrape(Vitals(stage=Stage.CLOSING, leads=True)).get("fusee_replica_is_primary") == 0
+    assert (
+        scrape(Vitals(stage=EngineStage.CLOSING, leads=True)).get("fusee_replica_is_primary") == 0
+    )
 
 
 @given(vitals_of)

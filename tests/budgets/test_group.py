@@ -17,13 +17,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from fusee import Cluster, Engine
-from fusee.io.disk.submitter import Submitter
-from fusee.io.host.environment import Environment, run_here
+from fusee.io.disk.submitter import DeviceSubmitter
+from fusee.io.host.environment import Environment, run_inline
 from fusee.io.wal.files import read_superblock
 from fusee.node.node_thread import NodeThread
 from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.runtime.backends.replica_store import ReplicaStore
-from fusee.runtime.backends.replicated import DiskSpace, checked_self, open_node, take_seat
+from fusee.runtime.backends.replicated import DiskSpace, check_identity, create_backend, open_node
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.store.stores import StoreFiles
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.base.clock import Clock
-    from fusee.runtime.backends.standalone import Assembly, Wake
+    from fusee.runtime.backends.standalone import StandaloneBackend, Wake
 
 IDLE_S = 10
 
@@ -69,7 +69,7 @@ class GroupLoop(VirtualTimeLoop):
         return await super().create_connection(factory, sock=ours)
 
 
-class LoopSubmitter(Submitter):
+class LoopSubmitter(DeviceSubmitter):
     """Runs the writer thread's code as a callback of the loop."""
 
     def __init__(self, *args: Any) -> None:
@@ -99,13 +99,15 @@ class LoopNode(NodeThread):
 
 def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopNode]) -> Engine:
     """Return an engine that is put together as `assemble_member` does it."""
-    around = Environment(clock=clock, run_aside=run_here, run_apart=run_here, give_way=lambda: None)
+    around = Environment(
+        clock=clock, run_aside=run_inline, run_apart=run_inline, give_way=lambda: None
+    )
 
-    async def assemble(_: Clock, wake: Wake) -> Assembly:
+    async def assemble(_: Clock, wake: Wake) -> StandaloneBackend:
         device, space = TimedDevice(path, clock), DiskSpace(wake)
         superblock = read_superblock(device)
         me, store = (
-            checked_self(superblock, cluster),
+            check_identity(superblock, cluster),
             ReplicaStore(StoreFiles(path), superblock, wake),
         )
         open_log = partial(
@@ -120,7 +122,7 @@ def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopN
         node = LoopNode(me, open_log, around, wake, checkpoints=store.shelf, loop=loop)
         nodes.append(node)
         await open_node(node, store, me, cluster)
-        return take_seat(node, space, clock, store, cluster.me)
+        return create_backend(node, space, clock, store, cluster.me)
 
     registry, config = Registry([count_up]), EngineConfig(blocked_after=None)
     return Engine(assemble, registry, config, has_admin=False, surroundings=around)

@@ -13,7 +13,7 @@ import click
 import pytest
 from click.testing import CliRunner
 
-from fusee.admin.messages import Refused
+from fusee.admin.messages import Refusal
 from fusee.base.checksum import hash128
 from fusee.base.errors import (
     DecodeError,
@@ -382,7 +382,7 @@ def test_what_the_engine_refuses_has_its_code(fusee, shop_dir, error, code):
 
 
 def test_a_refusal_of_a_later_release_is_told_by_its_text():
-    failure = failure_of_refusal(Refused("since_2_0", "the moon is full"), changes=True)
+    failure = failure_of_refusal(Refusal("since_2_0", "the moon is full"), changes=True)
 
     assert (failure.exit_code, failure.message) == (5, "the moon is full")
 

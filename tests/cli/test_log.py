@@ -8,7 +8,7 @@ import pytest
 
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
-from fusee.io.wal.bootstrap import found_group
+from fusee.io.wal.bootstrap import create_group_from_log
 from fusee.io.wal.files import load_superblock
 from fusee.log.superblock import Member
 from fusee.store.location import FileLocation
@@ -47,7 +47,7 @@ def test_a_damaged_batch_of_a_replica_is_named_and_the_answer_is_negative(fusee,
     own = loaded[0].superblock.incarnation
     names = enumerate("abc")
     members = [Member(s, n, f"h{n}:1", bytes([s]) * 16 if s else own) for s, n in names]
-    found_group(device, tuple(members))
+    create_group_from_log(device, tuple(members))
     device.close()
     segment = tmp_path / "segment-000000000001"
     data = bytearray(segment.read_bytes())

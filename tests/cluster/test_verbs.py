@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.local.__main__ import SOCKET, serve, short, tell
-from cluster.local.commands import NoSuchVerb, Verbs
+from cluster.local.commands import CommandRunner, UnknownCommand
 from cluster.local.group import Group
 from cluster.local.links import Links
 from tests.support.aio import in_loop
@@ -26,16 +26,16 @@ from tests.support.aio import in_loop
 )
 def test_a_line_that_is_no_verb_is_refused_with_what_would_be(line, text):
     async def say() -> None:
-        await Verbs(Group([], Links({}), Path())).do(line)
+        await CommandRunner(Group([], Links({}), Path())).do(line)
 
-    with pytest.raises(NoSuchVerb, match=text):
+    with pytest.raises(UnknownCommand, match=text):
         asyncio.run(say())
 
 
 @pytest.mark.parametrize(("line", "code"), [("heal", 0), ("kill z", 1)])
 @in_loop
 async def test_the_exit_code_says_whether_a_verb_was_done(tmp_path, line, code):
-    async with await serve(Verbs(Group([], Links({}), Path())), tmp_path):
+    async with await serve(CommandRunner(Group([], Links({}), Path())), tmp_path):
         assert await tell(line, tmp_path) == code
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from fusee.engine.residency.resume import ActiveRunLoader
 from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.engine.residency.timer_index import TimerIndex
-from fusee.engine.scheduler import Scheduler
+from fusee.engine.scheduler import RunScheduler
 from fusee.record.kinds import OpKind, Scheduled, Started
 from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.validation import open_database
@@ -29,7 +29,7 @@ def test_a_run_that_has_ended_gets_no_timer_though_only_a_deleted_one_came_after
     stored.take(log.batches[1:])
     core = core_of(Seat(Group(), 0), stored.recovery.table)
 
-    Scheduler(core).parking.begin()
+    RunScheduler(core).parking.begin()
 
     assert [key.workflow_id for key in core.timers.live] == ["sleeps"]
 
@@ -49,7 +49,7 @@ def test_a_run_that_parks_before_its_turn_to_be_woken_is_left_asleep():
     core = core_of(seat)
     run = core.table.add("late", Started("w", "1", b"", bytes(16), 1))
     core.append(run, [run.facts()])
-    scheduler = Scheduler(core)
+    scheduler = RunScheduler(core)
     takeover = TakeoverReplay(core, scheduler.parking, ActiveRunLoader(core.table), TimerIndex())
 
     scheduler.parking.park(run)
@@ -66,7 +66,7 @@ def test_parked_runs_that_wait_for_an_earlier_timer_of_a_new_reign_stay_in_the_s
         log.start(f"parked {number}")
         log.park(f"parked {number}", due_us=2 + number)
     core = core_of(Seat(Group(), 0), stored_with(log).recovery.table)
-    scheduler = Scheduler(core)
+    scheduler = RunScheduler(core)
     scheduler.parking.window_runs_max = 10
     awake, dues = core.table.open_run("awake", 1), TimerIndex()
     dues.begin([awake])

@@ -17,17 +17,17 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.engine.commands import delete, start
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands.start import StartPolicy
-from fusee.engine.commit_log import Leading
+from fusee.engine.commit_log import PrimaryRole
 from fusee.engine.core import Core
 from fusee.engine.lookup import SignalRefusal, find_open
 from fusee.engine.ops import continue_as_new
 from fusee.engine.ops.wait import signals_of
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.projection.undo import take_back
+from fusee.engine.projection.undo import undo_groups
 from fusee.engine.residency.timer_index import TimerIndex
 from fusee.engine.roles import Roles
 from fusee.engine.run_table import DamagedTable, RunTable
-from fusee.engine.scheduler import Scheduler
+from fusee.engine.scheduler import RunScheduler
 from fusee.engine.turns import closed
 from fusee.log.batch import BatchKind, build_batch
 from fusee.record.group import CLOSES, decode_section, encode_section
@@ -139,7 +139,7 @@ def test_what_is_taken_back_has_never_been(calls, kept):
                 signal_command.signal(core, call[0], None, "s", f"signal {call[1]}", b"")
     log = seat.take_undecided()
 
-    take_back(core.table, log[kept:])
+    undo_groups(core.table, log[kept:])
 
     before = rebuilt(log[:kept])
     assert compare(core.table, before).wrong == []
@@ -169,7 +169,7 @@ def test_a_deletion_that_is_not_decided_leaves_the_run():
     log = seat.take_undecided()
     assert len(log) == kept + 1
 
-    take_back(core.table, log[kept:])
+    undo_groups(core.table, log[kept:])
 
     assert compare(core.table, rebuilt(log[:kept])).wrong == []
     assert list(rebuilt(log).all()) == []
@@ -225,8 +225,8 @@ def test_nobody_leads_whose_store_has_what_the_group_gave_up(start_op):
     database.apply([given_up.seal()])
     fold = OpenedStore(database, place, TimerIndex()).recovery
     seat = Seat(group, 0)
-    roles = Roles(Scheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
-    roles.change(Leading(Reign(1), OpNumber(start_op)))
+    roles = Roles(RunScheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
+    roles.change(PrimaryRole(Reign(1), OpNumber(start_op)))
 
     with pytest.raises(DamagedTable, match="has applied a batch 1 that is not in the group's log"):
         roles.catch_up()
@@ -238,8 +238,8 @@ def test_who_is_to_lead_may_take_a_store_that_stands_at_a_mark_of_its_own_reign(
     database = open_database(place, GROUP_ID, base_op=0)
     database.apply([log.mark()])
     seat, fold = Seat(group, 0), Recovery(SHARD_COUNT, TimerIndex())
-    roles = Roles(Scheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
-    roles.change(Leading(Reign(1), OpNumber(1)))
+    roles = Roles(RunScheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
+    roles.change(PrimaryRole(Reign(1), OpNumber(1)))
 
     roles.begin_anew(OpenedStore(database, place).index)
     roles.catch_up()

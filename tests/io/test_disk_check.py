@@ -11,7 +11,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.disk.mounts import Disk, Mount
+from fusee.io.disk.mounts import DiskInfo, Mount
 from fusee.io.disk.write_methods import Method, candidate_methods
 from fusee.io.disk_check import DiskReport, check_disk, render
 from fusee.io.measure import Rate, Timing
@@ -19,7 +19,7 @@ from fusee.io.measure import Rate, Timing
 NVME = DiskReport(
     directory="/nvme/fusee",
     mount=Mount("/nvme", "ext4", "/dev/nvme1n1"),
-    disk=Disk("nvme1n1", "Amazon EC2 NVMe Instance Storage", "yes"),
+    disk=DiskInfo("nvme1n1", "Amazon EC2 NVMe Instance Storage", "yes"),
     timings=(
         Timing(Method.DIRECT, 1000, 11_900, 24_000),
         Timing(Method.BUFFERED, 1000, 17_300, 141_000),

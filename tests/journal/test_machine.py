@@ -15,7 +15,7 @@ from fusee.base.limits import (
 )
 from fusee.journal.history import DamagedJournal, History, build_history
 from fusee.journal.machine import Machine
-from fusee.journal.texts import Called, RunFacts
+from fusee.journal.texts import CodeAction, RunFacts
 from fusee.record.attributes import Attribute, AttributeKind, Changes
 from fusee.record.kinds import (
     AnyRecord,
@@ -35,7 +35,7 @@ from fusee.record.kinds import (
 
 FACTS = RunFacts("order-123", 1, "checkout", "1", "3.11.7", "0.1.0")
 BEGIN = Started("checkout", "1", b"", b"r" * 16, 1_000)
-PARKED = Called("is", "waiting")
+PARKED = CodeAction("is", "waiting")
 
 
 def history(*records: AnyRecord) -> History:

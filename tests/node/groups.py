@@ -12,7 +12,7 @@ from itertools import count, permutations
 
 from fusee.base.clock import FOREVER_NS
 from fusee.base.ids import ShardId
-from fusee.engine.commit_log import Leading
+from fusee.engine.commit_log import PrimaryRole
 from fusee.node.channel import NodeSnapshot
 from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.vr.state import ProtocolTiming
@@ -181,7 +181,7 @@ class Group:
         """Let time pass until a member leads; the one given does not count."""
         for _ in range(1_000):
             for desk in self.desks:
-                if desk.slot != but and desk.is_up and isinstance(desk.seat.role, Leading):
+                if desk.slot != but and desk.is_up and isinstance(desk.seat.role, PrimaryRole):
                     return desk
             self.times.run(1)
         raise AssertionError("nobody leads")

@@ -6,8 +6,8 @@ import asyncio
 
 from msgspec.structs import replace
 
-from fusee.admin.health.checks import Stage, Vitals
-from fusee.admin.status.evaluate import judge
+from fusee.admin.health.checks import EngineStage, Vitals
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import GroupView
 from fusee.node.admin.handler import AdminHandler
 from fusee.node.admin.handover import HandoverBridge
@@ -28,7 +28,7 @@ def look(group: Group) -> GroupView:
         said = asyncio.run(desk.answer(GetStatus()))
         assert isinstance(said, StatusReply)
         asked.append(heard(said))
-    view = judge(asked)
+    view = evaluate_group(asked)
     assert view is not None
     return view
 
@@ -38,7 +38,7 @@ def vitals(group: Group, slot: int) -> Vitals:
     node = group.desks[slot].node
     status = node.tracker.status()
     return Vitals(
-        stage=Stage.OPEN,
+        stage=EngineStage.OPEN,
         replica=node.replica.state.table.members[slot].name,
         cluster="orders",
         status=status,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.admin.status.candidates import candidates_of, loss_of
-from fusee.admin.status.evaluate import judge
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.wire.admin_messages import PeerReport
 from tests.node.groups import Group
 from tests.node.status_views import look
@@ -61,7 +61,7 @@ def test_a_stuck_run_store_is_shown_and_its_replica_is_the_last_choice_to_lead()
 def test_a_backup_that_is_far_behind_is_none_to_spare(lag_ops, lag_ms, is_far):
     peers = (PeerReport(1, lag_ops=0), PeerReport(2, lag_ops=lag_ops, lag_ms=lag_ms))
 
-    view = judge([heard(standing(0, peers=peers)), heard(standing(1)), heard(standing(2))])
+    view = evaluate_group([heard(standing(0, peers=peers)), heard(standing(1)), heard(standing(2))])
 
     assert view is not None
     assert [reason.code for reason in view.reasons] == ["replica_behind"] * is_far
@@ -76,7 +76,7 @@ def walled(size, *walls):
         others = [other for other in range(size) if other != slot]
         return tuple(PeerReport(one, is_connected=(slot, one) not in walls) for one in others)
 
-    return judge(
+    return evaluate_group(
         [heard(standing(one, size=size, view=15, peers=peers(one))) for one in range(size)]
     )
 
@@ -95,6 +95,8 @@ def test_one_who_is_connected_to_a_quorum_of_the_others_is_enough():
 
 @pytest.mark.parametrize(("repairing", "may_go"), [((1, 2), []), ((2,), [2])])
 def test_who_repairs_its_log_is_none_to_spare(repairing, may_go):
-    view = judge([heard(standing(slot, is_repairing=slot in repairing)) for slot in range(3)])
+    view = evaluate_group(
+        [heard(standing(slot, is_repairing=slot in repairing)) for slot in range(3)]
+    )
     assert (view.spare, may_be_lost(view)) == (0, may_go)
     assert "r2 is repairing its log" in loss_of(view, "r0").text

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from fusee.base.checksum import NO_HASH
-from fusee.base.limits import DECIDED_BATCHES_MAX
+from fusee.base.limits import CACHED_BATCHES_MAX
 from fusee.node.batch_cache import READERS_MAX, CommittedBatchCache
 from tests.support.logs import next_batch
 
@@ -26,7 +26,7 @@ def test_what_nobody_comes_for_does_not_pile_up():
 
 def test_what_a_checkpoint_has_skipped_costs_no_time():
     decided, far_op = CommittedBatchCache(), 10**15  # Work for each skipped op would never end.
-    ops = range(far_op, far_op + DECIDED_BATCHES_MAX + 1)
+    ops = range(far_op, far_op + CACHED_BATCHES_MAX + 1)
     batches = [next_batch(op, NO_HASH) for op in (1, *ops)]
     for batch in batches:
         decided.add(batch)

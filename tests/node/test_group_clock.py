@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from fusee.node.group_clock import ClockWatch
+from fusee.node.group_clock import ClockSkewMonitor
 from tests.node.groups import MS, Group
 
 MINUTE_US = 60_000_000
@@ -18,7 +18,7 @@ def primary():
 
 
 def test_a_clock_that_is_apart_is_warned_of_once(primary, caplog):
-    state, watch = primary.node.replica.state, ClockWatch(primary.node.replica.state)
+    state, watch = primary.node.replica.state, ClockSkewMonitor(primary.node.replica.state)
     watch.tick(0)
     assert not caplog.messages
     state.clock_us += MINUTE_US

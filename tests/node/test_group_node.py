@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.errors import EngineStopped
-from fusee.engine.commit_log import Following, Leading, Pressure, Stopped
+from fusee.engine.commit_log import BackupRole, Pressure, PrimaryRole, Stopped
 from fusee.vr.checkpoint.store_duties import Ruined
 from fusee.vr.messages import ExitView, Prepare
 from fusee.vr.ready import Save, Write
@@ -65,7 +65,7 @@ def test_nobody_leads_before_what_was_inherited_is_committed(group):
     leads: list[object] = []
     for _ in range(400):
         group.times.run(1)
-        leads += [role for role in new.told if isinstance(role, Leading)]
+        leads += [role for role in new.told if isinstance(role, PrimaryRole)]
         if leads:
             break
 
@@ -83,9 +83,9 @@ def test_commits_come_before_the_role_that_ends_their_reign(group):
     group.cut.clear()
     group.times.run(300)
 
-    told = old.told[old.told.index(Leading(old.seat.reign, 1)) :]
+    told = old.told[old.told.index(PrimaryRole(old.seat.reign, 1)) :]
     assert told[1] == 1
-    assert isinstance(told[2], Following)
+    assert isinstance(told[2], BackupRole)
     assert old.seat.take_undecided() == [[(0, b"undecided")]]
     assert old.seat.take_undecided() == []
 
@@ -132,7 +132,7 @@ def test_a_primary_that_slept_may_not_act_until_its_quorum_has_answered_again(gr
 
     assert primary.seat.may_act_until_ns > group.times.now_ns
     assert primary.seat.pressure is Pressure.NONE
-    assert [role for role in primary.told if isinstance(role, Leading)] == [primary.seat.role]
+    assert [role for role in primary.told if isinstance(role, PrimaryRole)] == [primary.seat.role]
 
 
 def test_a_backup_that_slept_does_not_take_that_for_the_silence_of_its_primary(group):
@@ -156,7 +156,7 @@ def test_a_handover_waits_for_the_commits_and_reaches_its_target(group):
     assert old.seat.pressure is Pressure.STOP_STEPS
     group.times.run(10)
 
-    assert isinstance(target.seat.role, Leading)
+    assert isinstance(target.seat.role, PrimaryRole)
     assert old.seat.take_undecided() == []
     assert old.told[old.told.index(old.seat.role) - 1] == 1
     assert old.node.tracker.history[-1].cause is Cause.HANDOVER
@@ -176,7 +176,7 @@ def test_who_follows_hears_of_a_new_primary_and_again_when_that_can_be_asked(gro
     group.times.run(20)
     target, third = (group.desks[(old.slot + step) % 3] for step in (1, 2))
     old.node.hand_over(target.slot)
-    role = Following(old.seat.reign + 1, target.slot)
+    role = BackupRole(old.seat.reign + 1, target.slot)
     while role not in third.told:
         group.times.run(0.05)
     assert third.told.count(role) == 1
@@ -197,8 +197,8 @@ def test_a_primary_that_ends_hands_over_to_whoever_misses_the_least(group):
     old.seat.hand_over(None, lambda: begun.append(old.seat.role))
     group.times.run(10)
 
-    assert isinstance(group.desks[ahead].seat.role, Leading)
-    assert begun == [Following(group.desks[ahead].seat.reign, ahead)]
+    assert isinstance(group.desks[ahead].seat.role, PrimaryRole)
+    assert begun == [BackupRole(group.desks[ahead].seat.reign, ahead)]
 
 
 def test_a_drained_member_gives_the_lead_to_another_one_and_never_takes_it(group):
@@ -209,12 +209,12 @@ def test_a_drained_member_gives_the_lead_to_another_one_and_never_takes_it(group
     group.times.run(40)
 
     assert group.primary().slot != drained.slot
-    assert not [role for role in drained.told if isinstance(role, Leading)]
+    assert not [role for role in drained.told if isinstance(role, PrimaryRole)]
 
     drained.node.tracker.is_drained = False
     group.primary().node.hand_over(drained.slot)
     group.times.run(40)
-    assert isinstance(drained.seat.role, Leading)
+    assert isinstance(drained.seat.role, PrimaryRole)
 
 
 def test_a_lead_that_comes_back_to_a_drained_member_stays_there(group):
@@ -226,7 +226,7 @@ def test_a_lead_that_comes_back_to_a_drained_member_stays_there(group):
     old.node.hand_over(left[0].slot)
     group.times.run(3_000)
 
-    leads = [desk for desk in left if isinstance(desk.seat.role, Leading)]
+    leads = [desk for desk in left if isinstance(desk.seat.role, PrimaryRole)]
     assert len(leads) == 1
     leads[0].append(b"goes on")
     group.times.run(5)
@@ -253,11 +253,11 @@ def test_operators_can_have_a_quorum_leave_a_view_and_one_backup_alone_changes_n
     first, second = (desk for desk in group.desks if desk is not old)
     first.node.leave_view(old.seat.reign)
     group.times.run(1_000)  # So long a replica may take to hear an operator.
-    assert isinstance(old.seat.role, Leading)
+    assert isinstance(old.seat.role, PrimaryRole)
     second.node.leave_view(old.seat.reign)
     group.times.run(20)
 
-    assert isinstance(old.seat.role, Following)
+    assert isinstance(old.seat.role, BackupRole)
     assert second.node.tracker.history[-1].cause is Cause.OPERATOR
 
 
@@ -279,7 +279,7 @@ def test_a_view_does_not_end_because_of_what_has_changed_nothing_an_hour_before(
     second.node.tracker.asked_by = "anna"
     second.node.leave_view(old.seat.reign)
     group.times.run(3_000)
-    assert isinstance(old.seat.role, Leading)
+    assert isinstance(old.seat.role, PrimaryRole)
     old.node.hand_over(first.slot)
     group.times.run(20)
 

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from fusee.engine.commit_log import Following, Leading, Stopped
+from fusee.engine.commit_log import BackupRole, PrimaryRole, Stopped
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
 from tests.embed.lifecycle.test_few_threads import no_more_threads
@@ -28,7 +28,7 @@ async def test_what_the_primary_appends_is_committed_and_read_by_the_others():
             await member.until(lambda m=member: len(m.seat.read(1, 1 << 20)) == 20)
 
         roles = [item for item in leader.told if not isinstance(item, int)]
-        assert roles[-1] == Leading(leader.seat.reign, 1)
+        assert roles[-1] == PrimaryRole(leader.seat.reign, 1)
         assert [item for item in leader.told if isinstance(item, int)] == list(range(1, 21))
 
 
@@ -93,7 +93,7 @@ async def test_a_handover_is_a_matter_of_milliseconds_and_loses_nothing():
         old.thread.hand_over(target.slot)
         await target.until(lambda: target.leads)
         await target.commit(b"after")
-        await old.until(lambda: isinstance(old.seat.role, Following))
+        await old.until(lambda: isinstance(old.seat.role, BackupRole))
         while old.thread.history()[-1] == before:
             await asyncio.sleep(0)  # It may be the last for whom the next view begins.
 

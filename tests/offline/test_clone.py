@@ -16,7 +16,7 @@ from fusee.base.ids import OpNumber
 from fusee.base.limits import BLOCK_SIZE, MIB, SEGMENT_SIZE_FIRST, SHARD_COUNT
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
-from fusee.io.wal.read_only import WholeLog, read_remains, read_whole
+from fusee.io.wal.read_only import WholeLog, read_replica_log, read_whole
 from fusee.log.batch import Batch, BatchKind, build_batch
 from fusee.log.segment import segment_name
 from fusee.log.superblock import Checkpoint, Origin
@@ -154,7 +154,7 @@ def test_damage_in_a_log_that_its_run_store_makes_up_for_costs_nothing(source, t
         store.apply(marks)
 
     with closed_directory(source) as device:
-        remains = read_remains(device)
+        remains = read_replica_log(device)
         assert remains.last_op() == marks[0].op
         assert cover(source, remains).last_op() == marks[2].op
         log = WholeLog(remains.superblock, remains.begin, remains.batches())

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.ids import Ordinal
 from fusee.base.limits import MIB
-from fusee.engine.run_state import Finished
+from fusee.engine.run_state import FinishedRun
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
 from fusee.offline.export import choose, export_sample
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
-def runs(count: int, size_bytes: int) -> Iterator[Finished]:
+def runs(count: int, size_bytes: int) -> Iterator[FinishedRun]:
     """Yield runs that are made when they are asked for."""
     for number in range(count):
         log = RunLog()
@@ -30,7 +30,7 @@ def runs(count: int, size_bytes: int) -> Iterator[Finished]:
         log.work("a", bytes(size_bytes))
         log.close("a")
         journal = log.runs["a", 1].journal
-        yield Finished(f"r{number}", Ordinal(1), "checkout", Status.COMPLETED, journal)
+        yield FinishedRun(f"r{number}", Ordinal(1), "checkout", Status.COMPLETED, journal)
 
 
 def test_journals_are_let_go_of_one_by_one() -> None:

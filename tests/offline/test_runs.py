@@ -16,7 +16,7 @@ from fusee.engine.describe import describe, journal
 from fusee.io.disk.directory import Directory
 from fusee.io.wal.files import read_copies
 from fusee.log.segment import segment_name
-from fusee.offline.directory import DirectoryChanged, look_at
+from fusee.offline.directory import DirectoryChanged, read_directory
 from fusee.offline.runs import OfflineDirectory, read_runs
 from fusee.store.location import FILE
 from tests.offline.test_directory import echo, fill
@@ -147,7 +147,7 @@ def test_damage_that_nothing_makes_up_for_is_said_with_what_to_do(tmp_path):
 def test_an_engine_that_opens_the_directory_meanwhile_is_noticed(tmp_path):
     fill(tmp_path, 1)
     with pytest.raises(DirectoryChanged):
-        look_at(tmp_path, lambda device, copies: fill(tmp_path, 0))
+        read_directory(tmp_path, lambda device, copies: fill(tmp_path, 0))
 
 
 @in_loop
@@ -164,7 +164,7 @@ async def test_an_engine_that_has_the_directory_open_may_go_on(tmp_path):
             assert read_copies(device) != copies
             return "found"
 
-        assert await asyncio.to_thread(look_at, tmp_path, look) == "found"
+        assert await asyncio.to_thread(read_directory, tmp_path, look) == "found"
 
 
 def test_what_an_engine_may_be_writing_is_looked_at_again_until_it_says_the_same_twice(tmp_path):
@@ -178,7 +178,7 @@ def test_what_an_engine_may_be_writing_is_looked_at_again_until_it_says_the_same
             raise AcknowledgedDataLost(left.pop(0))
 
         with pytest.raises(AcknowledgedDataLost) as raised:
-            look_at(tmp_path, look)
+            read_directory(tmp_path, look)
         return str(raised.value)
 
     assert looks_for("a", "b", "b") == "a", "nobody writes"

@@ -19,7 +19,12 @@ from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.log.segment import SegmentSizes
-from fusee.runtime.backends.standalone import Assembly, abandon, assemble_directory, assemble_on
+from fusee.runtime.backends.standalone import (
+    StandaloneBackend,
+    abandon,
+    open_device_backend,
+    open_directory_backend,
+)
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.current import current_step
 from fusee.sdk.registry import Registry
@@ -139,12 +144,12 @@ class Victim:
         """Return an engine, the product's way unless something is asked for that it has not."""
         options = self.options
         if options.sizes is None and options.device == "file":
-            assemble = functools.partial(assemble_directory, Path(options.directory))
+            assemble = functools.partial(open_directory_backend, Path(options.directory))
         else:
             assemble = self._assemble
         return Engine(assemble, Registry(self._workflows), EngineConfig(drain=3.0))
 
-    def _assemble(self, clock: Any, wake: Any) -> Assembly:
+    def _assemble(self, clock: Any, wake: Any) -> StandaloneBackend:
         options = self.options
         path = Path(options.directory)
         directory = Directory.acquire(path)
@@ -156,7 +161,9 @@ class Victim:
                 device = BROKEN[options.device](path, device.method, device.flush_ns)
             device.remove_unfinished()
             sizes = SegmentSizes(*options.sizes) if options.sizes else None
-            return assemble_on(device, directory, clock, wake, sizes=sizes, reads_ahead=True)
+            return open_device_backend(
+                device, directory, clock, wake, sizes=sizes, reads_ahead=True
+            )
         except OSError as error:
             abandon(directory, device)
             raise DirectoryRefused(f"{path} cannot be opened: {error}") from error

@@ -7,11 +7,11 @@ import asyncio
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.runtime.pump import GATHER_NS, FlushCoalescer
+from fusee.runtime.pump import COALESCE_NS, FlushCoalescer
 from sim.harness.cluster import ClusterHarness
 from tests.node.groups import Times
 
-iterations = st.tuples(st.integers(1, 64), st.integers(0, 5_000), st.integers(0, 2 * GATHER_NS))
+iterations = st.tuples(st.integers(1, 64), st.integers(0, 5_000), st.integers(0, 2 * COALESCE_NS))
 
 
 @given(st.lists(iterations))
@@ -22,7 +22,7 @@ def test_groups_wait_only_for_turns_that_are_ready_and_not_for_long(each):
         times.now_ns += took_ns
         if coalescer.should_defer(turns, turns_ahead):
             assert turns_ahead > 2 * turns
-            assert times.now_ns - flushed_ns < GATHER_NS
+            assert times.now_ns - flushed_ns < COALESCE_NS
         else:
             flushed_ns = times.now_ns
 

@@ -13,10 +13,10 @@ from fusee.search.expressions import (
     All,
     AnyOf,
     Compare,
-    Field,
     Instant,
     Not,
     Order,
+    QueryField,
     Search,
     as_of,
     text_of,
@@ -41,7 +41,7 @@ def resolved(query: str) -> Search:
 
 
 def compare(name: str, value: object) -> Compare:
-    return Compare(Field(name), "=", value)  # type: ignore[arg-type]
+    return Compare(QueryField(name), "=", value)  # type: ignore[arg-type]
 
 
 @given(searches)
@@ -74,7 +74,7 @@ def test_words_of_the_language_are_fields_where_a_field_stands() -> None:
     search = parse("Order = 1 AND group = 1 order by Order desc")
 
     assert search.where == All((compare("Order", 1), compare("group", 1)))
-    assert search.order == Order(Field("Order"), descending=True)
+    assert search.order == Order(QueryField("Order"), descending=True)
 
 
 @pytest.mark.parametrize(
@@ -181,7 +181,7 @@ def test_other_spellings_are_the_same_query(typed: str, meant: str) -> None:
 def test_a_datetime_is_in_utc_unless_it_has_an_offset(typed: str, hours: int, quote: str) -> None:
     search = resolved(f"Due > {quote}{typed}{quote} ORDER BY Due")
 
-    assert search.where == Compare(Field("Due"), ">", Instant(hours * 3_600_000_000))
+    assert search.where == Compare(QueryField("Due"), ">", Instant(hours * 3_600_000_000))
 
 
 def test_texts_keep_their_case_and_their_typographic_quotes() -> None:
@@ -199,7 +199,7 @@ def test_attributes_that_differ_only_in_case_must_be_named_exactly() -> None:
 
 
 def test_moments_are_those_of_the_answer() -> None:
-    assert resolved("Due < now - 2s").where == Compare(Field("Due"), "<", Instant(8_000_000))
+    assert resolved("Due < now - 2s").where == Compare(QueryField("Due"), "<", Instant(8_000_000))
     assert resolved("Due < '1970-01-01T00:00:01Z'") == resolved("Due < 1970-01-01T00:00:01Z")
 
 

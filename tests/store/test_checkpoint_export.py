@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.store.checkpoint.export import CHUNK_BYTES, Builder, content_id, read_chunks
+from fusee.store.checkpoint.export import CHUNK_BYTES, StoreBuilder, content_id, read_chunks
 from fusee.store.location import FileLocation
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
@@ -32,7 +32,7 @@ def stored(log: RunLog, batches_max: int = 1000) -> StoreDisk:
 
 def built(chunks: list[bytes]) -> StoreDisk:
     disk = StoreDisk()
-    builder = Builder(disk)
+    builder = StoreBuilder(disk)
     for chunk in chunks:
         builder.add(chunk)
     builder.finish()
@@ -99,7 +99,7 @@ def test_a_missing_chunk_is_noticed(large: RunLog, lost: int) -> None:
 
 def test_another_programs_bytes_are_refused() -> None:
     with pytest.raises(RunStoreDamaged, match="not a chunk of a run store"):
-        Builder(StoreDisk()).add(b"order,amount")
+        StoreBuilder(StoreDisk()).add(b"order,amount")
 
 
 def test_a_store_goes_on_while_chunks_of_it_are_read(tmp_path: Path, large: RunLog) -> None:

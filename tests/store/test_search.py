@@ -21,10 +21,10 @@ from fusee.search.expressions import (
     Compare,
     Condition,
     Contains,
-    Field,
     Instant,
     IsNull,
     Order,
+    QueryField,
     Search,
     StartsWith,
     Value,
@@ -104,7 +104,7 @@ specs = st.builds(
 
 
 def _tests_of(name: str, kind: AttributeKind, pool: tuple[Any, ...]) -> st.SearchStrategy[Any]:
-    field = Field(name)
+    field = QueryField(name)
     found: list[st.SearchStrategy[Any]] = [st.just(IsNull(field))]
     if kind == LIST:
         return st.one_of(*found, st.builds(Contains, st.just(field), st.sampled_from(WORDS)))
@@ -123,14 +123,14 @@ def _tests_of(name: str, kind: AttributeKind, pool: tuple[Any, ...]) -> st.Searc
 _status = st.sampled_from(STATUSES)
 conditions = conditions_of(
     st.one_of(
-        st.builds(Compare, st.just(Field("status")), st.sampled_from(("=", "!=")), _status),
+        st.builds(Compare, st.just(QueryField("status")), st.sampled_from(("=", "!=")), _status),
         *(_tests_of(name, kind, POOLS[kind]) for name, kind in KEYS.items()),
         *(_tests_of(name, kind, pool) for name, (kind, pool) in COLUMNS.items()),
     )
 )
 orders = st.builds(
     Order,
-    st.sampled_from(("started", "closed", "Customer", "Total", "Paid", "Due")).map(Field),
+    st.sampled_from(("started", "closed", "Customer", "Total", "Paid", "Due")).map(QueryField),
     st.booleans(),
 )
 
@@ -253,7 +253,7 @@ def test_a_count_has_each_run_that_matches_in_one_group(
     rows = [row for row in story.rows if matches(condition, row)]
     wanted = Counter(value and value.value for value in (row[group] for row in rows))
 
-    query = text_of(Search(condition, group=Field(group)))
+    query = text_of(Search(condition, group=QueryField(group)))
     counted = story.finder.count(ListRequest(query), story.held, story.log.now_us)
 
     assert counted.total == len(rows)

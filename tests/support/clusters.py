@@ -19,8 +19,8 @@ from fusee.io.host.environment import Environment
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import NewGroup, format_directory
 from fusee.log.superblock import Member
-from fusee.runtime.backends.replicated import ReplicatedBackend, assemble_member
-from fusee.runtime.backends.standalone import OpenParameters
+from fusee.runtime.backends.replicated import ReplicatedBackend, open_replicated_backend
+from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.vr.state import ProtocolTiming
@@ -78,9 +78,9 @@ class Replicas:
 
     async def open(self, name: str) -> Engine:
         cluster = Cluster(name, self.addresses, certificates=self._certificates)
-        around, opening = Environment(timing=self._timing), OpenParameters()
+        around, opening = Environment(timing=self._timing), OpenProgress()
         engine = Engine(
-            partial(assemble_member, self._directories / name, cluster, around, opening),
+            partial(open_replicated_backend, self._directories / name, cluster, around, opening),
             Registry(self._workflows),
             EngineConfig(drain=0.2, health=self.health.get(name, False)),
             surroundings=around,

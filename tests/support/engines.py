@@ -11,7 +11,7 @@ from fusee.io.disk.directory import Directory
 from fusee.io.wal.files import NewGroup
 from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.segment import SegmentSizes
-from fusee.runtime.backends.standalone import assemble_on
+from fusee.runtime.backends.standalone import open_device_backend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
@@ -49,5 +49,5 @@ def engine_of(
     drain_s: float = 5.0,
 ) -> Engine:
     """Return an engine of some workflows on a device."""
-    assemble = functools.partial(assemble_on, device, directory, sizes=sizes)
+    assemble = functools.partial(open_device_backend, device, directory, sizes=sizes)
     return Engine(assemble, Registry(workflows), EngineConfig(drain=drain_s))

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from contextvars import Context
 
 
-class ForgettingLoop(LoopAhead):
+class EvictionLoop(LoopAhead):
     """asyncio's loop, which also evicts the runs of its engines."""
 
     def __init__(self) -> None:

@@ -15,7 +15,7 @@ from tests.support.owners import Loop
 from tests.support.replica_statuses import standing
 
 
-class Nobody:
+class NullPeersOwner:
     """A node that ignores peer events, since there are no other replicas."""
 
     def on_message(self, slot, message): ...
@@ -24,7 +24,7 @@ class Nobody:
     def on_failure(self, error): ...
 
 
-class GivenDesk:
+class ScriptedHandler:
     """Answers what `says` returns for each question, and remembers what it was asked."""
 
     def __init__(self, says):
@@ -41,7 +41,11 @@ class GivenDesk:
 async def listening(desk, *, cluster="orders", tls=None, port=0):
     """A listener of a blank replica; gives its address."""
     peers = Peers(
-        LocalIdentity(cluster, 0, bytes(16), "1.2.3"), Nobody(), Random(0), tls, handler=desk
+        LocalIdentity(cluster, 0, bytes(16), "1.2.3"),
+        NullPeersOwner(),
+        Random(0),
+        tls,
+        handler=desk,
     )
     try:
         yield f"127.0.0.1:{await peers.listen('127.0.0.1', port)}"
@@ -49,7 +53,7 @@ async def listening(desk, *, cluster="orders", tls=None, port=0):
         await peers.close()
 
 
-class StagedGroup:
+class FakeGroup:
     """A group on loopback whose replicas say what a test has put into `standings`.
 
     `on_question(slot, question)` answers whatever else they are asked.
@@ -75,7 +79,7 @@ class StagedGroup:
             self.standings[slot] = msgspec.structs.replace(self.standings[slot], **changes)
 
     async def _listen(self, slot):
-        manager = listening(GivenDesk(lambda question: self.say(slot, question)))
+        manager = listening(ScriptedHandler(lambda question: self.say(slot, question)))
         address = await manager.__aenter__()
         self._open[slot] = manager
         return address
@@ -99,7 +103,7 @@ class StagedGroup:
 
 @contextmanager
 def staged(size=3, **changes):
-    group = StagedGroup(size, **changes)
+    group = FakeGroup(size, **changes)
     try:
         yield group
     finally:

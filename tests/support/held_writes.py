@@ -8,8 +8,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from fusee.embed.engine import Engine
-from fusee.io.disk.submitter import OnDone, Submitter
-from fusee.runtime.backends.standalone import Assembly, assemble_on
+from fusee.io.disk.submitter import DeviceSubmitter, OnDone
+from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
@@ -18,7 +18,7 @@ from tests.support.engines import formatted
 from tests.support.world import SMALL
 
 
-class HeldSubmitter(Submitter):
+class HeldSubmitter(DeviceSubmitter):
     """Keeps each write until it is released."""
 
     held: tuple[str, int, bytes, OnDone] | None = None
@@ -48,8 +48,8 @@ class SlowDisk:
     def engine(self, workflows: Iterable[Workflow[Any, Any]], **options: Any) -> Engine:
         return Engine(self._assemble, Registry(workflows), EngineConfig(drain=1.0), **options)
 
-    def _assemble(self, clock: Any, wake: Any) -> Assembly:
-        make = functools.partial(assemble_on, self.device, None, sizes=SMALL)
+    def _assemble(self, clock: Any, wake: Any) -> StandaloneBackend:
+        make = functools.partial(open_device_backend, self.device, None, sizes=SMALL)
         assembly = make(clock, wake, make_submitter=HeldSubmitter)
         assert isinstance(assembly.submitter, HeldSubmitter)
         self._submitter = assembly.submitter

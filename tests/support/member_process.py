@@ -15,7 +15,7 @@ from pathlib import Path
 
 from fusee.base.addresses import split_address
 from fusee.base.ids import ShardId
-from fusee.engine.commit_log import Leading
+from fusee.engine.commit_log import PrimaryRole
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.host.environment import Environment
@@ -23,7 +23,7 @@ from fusee.io.host.wakeup import wake_loop
 from fusee.io.wal.files import load_superblock
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import Superblock
-from fusee.node.admin.bootstrap import ReplicaIdentity, await_founding
+from fusee.node.admin.bootstrap import ReplicaIdentity, wait_for_init
 from fusee.node.node_thread import NodeThread
 from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.node.replicated_commit_log import ReplicatedCommitLog
@@ -44,7 +44,7 @@ async def main(path: Path, name: str, port: int) -> None:
     loaded = load_superblock(device)
     if loaded is None or not loaded[0].superblock.is_of_group:
         me = ReplicaIdentity("orders", name, f"{HOST}:{port}", "1.0.3")
-        superblock = await await_founding(
+        superblock = await wait_for_init(
             device, me, surroundings, HOST, port, on_waiting=lambda: say("blank")
         )
     else:
@@ -71,7 +71,7 @@ async def serve(device: FileDevice, superblock: Superblock, port: int) -> None:
     thread.attach(seat.on_snapshot)
     say("member")
     while line := await loop.run_in_executor(None, sys.stdin.readline):
-        if not isinstance(seat.role, Leading):
+        if not isinstance(seat.role, PrimaryRole):
             say("no")
             continue
         role, ticket = seat.role, seat.append(ShardId(0), line.encode())

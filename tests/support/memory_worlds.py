@@ -21,7 +21,7 @@ from fusee.base.ids import ShardId, Ticket
 from fusee.base.limits import SHARD_COUNT
 from fusee.embed.engine import Engine
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.run_state import Held, RunState
+from fusee.engine.run_state import Hold, RunState
 from fusee.engine.run_table import RunTable
 from fusee.io.host.environment import Environment
 from fusee.log.batch import Batch
@@ -29,7 +29,7 @@ from fusee.node.local_node import LocalNode
 from fusee.node.memory_log import MemoryLog
 from fusee.record.group import Group, decode_records, decode_section, encode_section
 from fusee.record.kinds import AnyRecord, Completed, Delivered
-from fusee.runtime.backends.standalone import SEAL_SLOW_S, Assembly, Wake, _state
+from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend, Wake, _state
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
@@ -44,7 +44,7 @@ Log = list[list[bytes]]
 MORNING_US = 1_750_000_000_000_000
 
 
-class StillClock:
+class ManualClock:
     """A clock that advances only when the test advances it."""
 
     def __init__(self, now_us: int = MORNING_US) -> None:
@@ -77,7 +77,7 @@ class HeldLog(MemoryLog):
         asyncio.get_running_loop().call_soon(self.held.pop(0), error)
 
 
-class KeepingNode(LocalNode):
+class RecordingNode(LocalNode):
     """A node that keeps what was appended to it, ticket by ticket."""
 
     def __init__(self, state: ReplicaState, storage: MemoryLog, clock: Clock, log: Log) -> None:
@@ -135,22 +135,22 @@ def delivered(log: Sequence[Sequence[bytes]]) -> list[int]:
 class World:
     """One open engine, its log, its clock."""
 
-    def __init__(self, clock: StillClock, storage: MemoryLog, log: Log) -> None:
+    def __init__(self, clock: ManualClock, storage: MemoryLog, log: Log) -> None:
         self.clock = clock
         self.storage = storage
         self.log = log
         self.engine: Engine
-        self.node: KeepingNode
+        self.node: RecordingNode
 
-    def assemble(self, clock: Clock, wake: Wake) -> Assembly:
+    def assemble(self, clock: Clock, wake: Wake) -> StandaloneBackend:
         state: ReplicaState = _state(
             bytes(16), view=0, head_op=0, head_hash=NO_HASH, ts_us=self.clock.now_us
         )
         on_recovered(state, Ready())
         on_view_persisted(state)
         table = table_of(self.log)
-        self.node = KeepingNode(state, self.storage, self.clock, self.log)
-        return Assembly(self.node, table, SEAL_SLOW_S, ())
+        self.node = RecordingNode(state, self.storage, self.clock, self.log)
+        return StandaloneBackend(self.node, table, SEAL_SLOW_S, ())
 
     @property
     def core(self) -> Any:
@@ -165,7 +165,7 @@ class World:
         assert isinstance(run, RunState), run
         return run
 
-    def held(self, workflow_id: str) -> Held | None:
+    def held(self, workflow_id: str) -> Hold | None:
         return self.run_of(workflow_id).held
 
     def records(self, kind: type[Any] | None = None) -> list[Any]:
@@ -218,7 +218,7 @@ class World:
 async def opened(
     *workflows: Workflow[Any, Any],
     log: Sequence[Sequence[bytes]] = (),
-    clock: StillClock | None = None,
+    clock: ManualClock | None = None,
     storage: MemoryLog | None = None,
     drain: float = 0.0,
     sync_threads: int = 4,
@@ -227,7 +227,7 @@ async def opened(
 ) -> AsyncIterator[World]:
     """Open an engine on what a log holds; its clock begins where the log ends."""
     if clock is None:
-        clock = StillClock(max([MORNING_US, *(r.at_us for _, r in records_in(log))]))
+        clock = ManualClock(max([MORNING_US, *(r.at_us for _, r in records_in(log))]))
     world = World(clock, storage or MemoryLog(), [list(t) for t in log])
     world.engine = Engine(
         world.assemble,

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 
 from fusee.base.ids import ShardId
-from fusee.engine.commit_log import Leading, Role
+from fusee.engine.commit_log import PrimaryRole, Role
 from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.node.node_thread import NodeThread, OpenedLog
@@ -94,7 +94,7 @@ class Member:
 
     @property
     def leads(self) -> bool:
-        return isinstance(self.seat.role, Leading)
+        return isinstance(self.seat.role, PrimaryRole)
 
     async def commit(self, payload: bytes) -> int:
         """Append a group and wait until it survives."""

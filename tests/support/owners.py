@@ -91,7 +91,7 @@ def live(directory, workflows=None):
         owner.close()
 
 
-class StrangeTarget:
+class ScriptedTarget:
     """An admin target whose calls do what the test specifies."""
 
     def __init__(self, act, check_usable=lambda: None):
@@ -111,7 +111,7 @@ def strange(directory, act, check_usable=lambda: None, **options):
     thread = Loop()
 
     async def open_it():
-        server = AdminServer(directory, StrangeTarget(act, check_usable), **options)
+        server = AdminServer(directory, ScriptedTarget(act, check_usable), **options)
         server.open()
         return server
 

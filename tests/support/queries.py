@@ -16,12 +16,12 @@ from fusee.search.expressions import (
     Compare,
     Condition,
     Contains,
-    Field,
     Instant,
     IsNull,
     Not,
     Now,
     Order,
+    QueryField,
     Search,
     StartsWith,
 )
@@ -45,7 +45,7 @@ names = st.from_regex(r"[A-Za-z_][A-Za-z0-9_]{0,8}", fullmatch=True)
 fields = (
     names.filter(lambda name: name.upper() != "NOT")
     .map(lambda name: name.lower() if name.lower() in FIELDS else name)
-    .map(Field)
+    .map(QueryField)
 )
 values = st.one_of(
     st.text(),

@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING
 from fusee.base.ids import OpNumber
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
-from fusee.io.wal.bootstrap import found_group
+from fusee.io.wal.bootstrap import create_group_from_log
 from fusee.io.wal.files import read_superblock
 from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.batch import BatchKind, build_batch
 from fusee.log.segment import SEGMENT_SIZE_FIRST, SegmentSizes
 from fusee.log.superblock import Member
-from fusee.node.admin.initial_checkpoint import founding_checkpoint
+from fusee.node.admin.initial_checkpoint import make_initial_checkpoint
 from fusee.store.location import FileLocation
 from fusee.store.stores import StoreFiles
 from fusee.store.validation import open_database
@@ -117,8 +117,8 @@ def founded(directory: Path) -> Superblock:
         for slot, name in enumerate("abc")
     )
     own = Member(0, "a", "127.0.0.1:1", superblock.incarnation)
-    found_group(
-        device, (own, *members[1:]), founding_checkpoint(device, StoreFiles(device.directory))
+    create_group_from_log(
+        device, (own, *members[1:]), make_initial_checkpoint(device, StoreFiles(device.directory))
     )
     found = read_superblock(device)
     device.close()

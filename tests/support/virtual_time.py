@@ -17,9 +17,9 @@ from fusee.base.limits import MIB
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
-from fusee.io.host.environment import Environment, run_here
+from fusee.io.host.environment import Environment, run_inline
 from fusee.log.segment import SegmentSizes
-from fusee.runtime.backends.standalone import assemble_on
+from fusee.runtime.backends.standalone import open_device_backend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.store.location import FileLocation
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.base.clock import Clock
-    from fusee.runtime.backends.standalone import Assembly, Wake
+    from fusee.runtime.backends.standalone import StandaloneBackend, Wake
     from fusee.sdk.workflow import Workflow
 
 T = TypeVar("T")
@@ -102,9 +102,11 @@ def run_in_virtual_time(
     """Open an engine on a directory, and return what `work` does with it."""
     clock = VirtualClock()
 
-    def assemble(_: Clock, wake: Wake) -> Assembly:
+    def assemble(_: Clock, wake: Wake) -> StandaloneBackend:
         directory, device = Directory.acquire(path), TimedDevice(path, clock)
-        return assemble_on(device, directory, clock, wake, place=FileLocation(path), sizes=sizes)
+        return open_device_backend(
+            device, directory, clock, wake, place=FileLocation(path), sizes=sizes
+        )
 
     engine = Engine(
         assemble,
@@ -112,7 +114,7 @@ def run_in_virtual_time(
         EngineConfig(blocked_after=None),
         has_admin=False,
         surroundings=Environment(
-            clock=clock, run_aside=run_here, run_apart=run_here, give_way=lambda: None
+            clock=clock, run_aside=run_inline, run_apart=run_inline, give_way=lambda: None
         ),
     )
 

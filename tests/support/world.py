@@ -21,7 +21,7 @@ from fusee.base.errors import EngineStopped
 from fusee.embed.engine import Engine
 from fusee.log.segment import SegmentSizes
 from fusee.node.local_node import LocalNode
-from fusee.runtime.backends.standalone import Assembly, assemble_on
+from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
@@ -91,8 +91,8 @@ class World:
         ledger.check(facts_of(self.disk.survivor()))
         return has_finished
 
-    def assemble(self, clock: Any, wake: Any) -> Assembly:
-        assembly = assemble_on(self.disk, None, clock, wake, sizes=self._sizes)
+    def assemble(self, clock: Any, wake: Any) -> StandaloneBackend:
+        assembly = open_device_backend(self.disk, None, clock, wake, sizes=self._sizes)
         if self._make_node is not None:
             assembly.node = self._make_node(assembly.node)
         return assembly

@@ -8,19 +8,28 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from fusee.api.envelopes import Answer, BadCall, Call, Forget, decode, encode
-from fusee.api.requests import Count, Newest, Query, Result, Runs, Show, Signal, Start
+from fusee.api.requests import (
+    CountRunsRequest,
+    ListRunsRequest,
+    NewestRequest,
+    QueryRequest,
+    ResultRequest,
+    ShowRequest,
+    SignalRequest,
+    StartRequest,
+)
 from fusee.base.limits import ID_BYTES_MAX, PAYLOAD_BYTES_MAX
 from fusee.wire.calls import ErrorReply, NotPrimaryReply, SignalReply, StartReply, ValueReply
 
 ASKED = (
-    Start("a", "order", "1", b"{}", bytes(16), "fail", "allow"),
-    Signal("a", None, "go", b"", "s 1"),
-    Query("a", 3, "seen", b""),
-    Result("a", 1),
-    Show("a", None, with_journal=True),
-    Newest("a"),
-    Runs("running", 10, None),
-    Count("running"),
+    StartRequest("a", "order", "1", b"{}", bytes(16), "fail", "allow"),
+    SignalRequest("a", None, "go", b"", "s 1"),
+    QueryRequest("a", 3, "seen", b""),
+    ResultRequest("a", 1),
+    ShowRequest("a", None, with_journal=True),
+    NewestRequest("a"),
+    ListRunsRequest("running", 10, None),
+    CountRunsRequest("running"),
 )
 ANSWERED = (
     StartReply(1, started_by_me=True, input_differs=False),
@@ -63,12 +72,12 @@ def test_a_damaged_message_is_refused_or_is_another_message(said, draw):
 @pytest.mark.parametrize(
     "asked",
     [
-        Signal("", None, "go", b"", "s"),
-        Signal("a" * (ID_BYTES_MAX + 1), None, "go", b"", "s"),
-        Signal("a", 0, "go", b"", "s"),
-        Signal("a", None, "go", bytes(PAYLOAD_BYTES_MAX + 1), "s"),
-        Start("a", "order", "1", b"", bytes(15), "fail", "allow"),
-        Start("a", "order", "1", b"", bytes(16), "perhaps", "allow"),  # type: ignore[arg-type]
+        SignalRequest("", None, "go", b"", "s"),
+        SignalRequest("a" * (ID_BYTES_MAX + 1), None, "go", b"", "s"),
+        SignalRequest("a", 0, "go", b"", "s"),
+        SignalRequest("a", None, "go", bytes(PAYLOAD_BYTES_MAX + 1), "s"),
+        StartRequest("a", "order", "1", b"", bytes(15), "fail", "allow"),
+        StartRequest("a", "order", "1", b"", bytes(16), "perhaps", "allow"),  # type: ignore[arg-type]
     ],
     ids=["no id", "long id", "ordinal 0", "large", "request id", "policy"],
 )
@@ -78,7 +87,7 @@ def test_what_is_out_of_bounds_is_refused(asked):
 
 
 def test_requests_at_format_level_1_begin_with_the_fields_of_its_release_and_add_only_defaults():
-    start = Start(
+    start = StartRequest(
         "a",
         "order",
         "1",

@@ -24,7 +24,7 @@ LAG_MS_MAX = 5_000.0
 """The default for the greatest lag at which a replica is still ready."""
 
 
-class Stage(StrEnum):
+class EngineStage(StrEnum):
     """The lifecycle stage of an engine. The values appear in JSON."""
 
     OPENING = "opening"
@@ -49,7 +49,7 @@ class Certificate(msgspec.Struct, frozen=True):
 class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """A snapshot of the state of one engine and its replica."""
 
-    stage: Stage
+    stage: EngineStage
     replica: str | None = None
     """The replica's name; None for a standalone engine."""
     cluster: str | None = None
@@ -169,11 +169,11 @@ def _engine(vitals: Vitals, asked: ProbeOptions) -> str:
 
 def _startup(vitals: Vitals, asked: ProbeOptions) -> str:
     # A blank replica has no log to read, and restarting it would not create its group (HC-2).
-    return "the log is being read" if vitals.stage is Stage.OPENING else ""
+    return "the log is being read" if vitals.stage is EngineStage.OPENING else ""
 
 
 def _founded(vitals: Vitals, asked: ProbeOptions) -> str:
-    if vitals.stage is not Stage.BLANK:
+    if vitals.stage is not EngineStage.BLANK:
         return ""
     return (
         "belongs to no group yet: run fusee cluster init once all replicas of a new group are"
@@ -182,7 +182,7 @@ def _founded(vitals: Vitals, asked: ProbeOptions) -> str:
 
 
 def _serving(vitals: Vitals, asked: ProbeOptions) -> str:
-    if vitals.stage is Stage.CLOSING:
+    if vitals.stage is EngineStage.CLOSING:
         return "is closing, and accepts no new work"
     status = vitals.status
     # A drained replica stays primary if no other can take over (GN-8). It must then keep getting
@@ -255,7 +255,7 @@ def _backup(vitals: Vitals, asked: ProbeOptions) -> str:
 
 def _not_open(vitals: Vitals) -> str:
     """Return the result without a node status: a standalone engine passes once it is open."""
-    return "not open yet" if vitals.stage in (Stage.OPENING, Stage.BLANK) else ""
+    return "not open yet" if vitals.stage in (EngineStage.OPENING, EngineStage.BLANK) else ""
 
 
 _CHECKS: dict[Check, Callable[[Vitals, ProbeOptions], str]] = {

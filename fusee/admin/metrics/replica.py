@@ -14,7 +14,7 @@ from typing import Literal
 
 import msgspec
 
-from fusee.admin.health.checks import Certificate, Check, Stage, Vitals, holds
+from fusee.admin.health.checks import Certificate, Check, EngineStage, Vitals, holds
 from fusee.admin.status.group_view import BEHIND, CUT_OFF, SET_BACK, flags_of
 from fusee.admin.status.members import is_behind, is_cut_off
 from fusee.base.version import __version__
@@ -97,12 +97,12 @@ def _status(vitals: Vitals) -> Samples:
         word = ReplicaCondition.STOPPED
     elif vitals.status is not None:
         word = ReplicaCondition(vitals.status.condition)
-    elif vitals.stage is Stage.BLANK:
+    elif vitals.stage is EngineStage.BLANK:
         word = ReplicaCondition.BLANK
     else:
         word = (
             ReplicaCondition.RECOVERING
-            if vitals.stage is Stage.OPENING
+            if vitals.stage is EngineStage.OPENING
             else ReplicaCondition.NORMAL
         )
     return {(one.value,): one is word for one in ReplicaCondition}

@@ -82,7 +82,7 @@ def check_unique(replicas: Sequence[ReplicaView | StatusReply]) -> None:
             raise CannotJoin(f"two replicas would have the {what} {twice}")
 
 
-async def teach(view: GroupView, slot: int, new: StatusReply, ask: Ask) -> Member:
+async def make_learner(view: GroupView, slot: int, new: StatusReply, ask: Ask) -> Member:
     """Make a blank replica a learner of the group. Return its future row in the member table.
 
     Raises `CannotJoin` if the replica refuses, and whatever `ask` raises.

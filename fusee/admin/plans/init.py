@@ -79,7 +79,7 @@ class InitPlan(msgspec.Struct, frozen=True):
         )
 
 
-def plan_founding(
+def plan_init(
     seeds: Sequence[str], asked: Sequence[PollResult], fresh_id: bytes, log_of: str | None = None
 ) -> InitPlan:
     """Plan the creation of a group. Raises `InitRefused`, before anything is changed.

@@ -19,14 +19,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.admin.handler import answer_request, encode_answer
-from fusee.admin.messages import (
-    Answer,
-    OwnerInfo,
-    RefusalKind,
-    Refused,
-    Request,
-    decode_request,
-)
+from fusee.admin.messages import Answer, OwnerInfo, Refusal, RefusalKind, Request, decode_request
 from fusee.admin.socket.address import SOCKET_FILE, bind_owner, unbind_owner
 from fusee.base.limits import ADMIN_CONNECTIONS_MAX
 from fusee.base.logging import logger
@@ -178,7 +171,7 @@ class AdminServer:
         except BadFrame as bad:
             self.refused.note(SOCKET_FILE, str(bad.fault), str(bad))
             with suppress(OSError):
-                await self._send(connection, Refused(RefusalKind.BAD_FRAME, str(bad)))
+                await self._send(connection, Refusal(RefusalKind.BAD_FRAME, str(bad)))
         except OSError:
             # The client has disconnected or timed out.
             return

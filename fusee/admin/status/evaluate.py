@@ -81,7 +81,7 @@ class _Answers(msgspec.Struct, frozen=True):
         return next((peer.fault for peer in peers if peer.slot == slot and peer.fault), "")
 
 
-def judge(
+def evaluate_group(
     asked: Sequence[PollResult], earlier: Iterable[Reply] = (), group_id: bytes = b""
 ) -> GroupView | None:
     """Return the state of the group `group_id`, or by default of the most common group.

@@ -86,7 +86,7 @@ async def ask(
         call.close()
 
 
-async def ask_group(
+async def poll_group(
     seeds: Sequence[str], tls: Tls | None = None, member_s: float = MEMBER_S
 ) -> list[PollResult]:
     """Get the status of the seeds and, transitively, of every replica that a reply lists.

@@ -16,7 +16,7 @@ from fusee.admin.plans.unreadable_batch import (
     outcome_of,
     question_of,
 )
-from fusee.admin.status.poll import NoAnswer, ask, ask_group
+from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.cli.cluster.handover import operator_name
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import GroupTarget, group_options, require_initialised
@@ -55,7 +55,7 @@ def decide(
     if accept_data_loss != (drop_op is not None):
         raise click.UsageError("--drop-op OP and --accept-data-loss must be given together")
     began = time.monotonic()
-    asked = asyncio.run(ask_group(target.seeds, target.tls))
+    asked = asyncio.run(poll_group(target.seeds, target.tls))
     view = require_initialised(target.evaluate_or_fail(asked))
     target = target.pinned_to(view)
     try:
@@ -155,7 +155,7 @@ async def _drop(
                 with suppress(NoAnswer):  # The next poll shows the outcome.
                     await ask(replica.address, question, target.tls)
         await asyncio.sleep(POLL_S)
-        now = target.evaluate(await ask_group(target.seeds, target.tls))
+        now = target.evaluate(await poll_group(target.seeds, target.tls))
         if now is not None and now.primary is not None:
             return now
         if time.monotonic() >= deadline:

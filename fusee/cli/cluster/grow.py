@@ -8,14 +8,14 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.plans.add_learners import CannotJoin, teach
+from fusee.admin.plans.add_learners import CannotJoin, make_learner
 from fusee.admin.plans.grow import members_since, slots_of
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.cli.cluster.learners import (
     DISK_S,
     join_timeout_option,
     status_at,
-    until_led,
+    wait_for_primary,
     wait_until_members,
 )
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -83,7 +83,7 @@ async def _grow(
     epoch = view.epoch
     if not members:
         rows = [
-            await teach(view, slot, said, partial(ask, at, tls=target.tls, timeout_s=DISK_S))
+            await make_learner(view, slot, said, partial(ask, at, tls=target.tls, timeout_s=DISK_S))
             for slot, said, at in zip(slots_of(view, new), new, addresses, strict=True)
         ]
         members = tuple(sorted(rows, key=lambda row: row.slot))
@@ -93,4 +93,4 @@ async def _grow(
 
         names = " and ".join(one.name for one in members)
         epoch = await wait_until_members(target, f"{names} are", question, deadline)
-    return members, await until_led(target, addresses, epoch, deadline)
+    return members, await wait_for_primary(target, addresses, epoch, deadline)

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING
 import click
 
 from fusee.admin.plans.failover import outcome_of
-from fusee.admin.status.evaluate import judge
-from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, ask_group
+from fusee.admin.status.evaluate import evaluate_group
+from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, poll_group
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import failure_of_call
@@ -146,7 +146,7 @@ async def wait_for_new_primary(
     deadline = time.monotonic() + timeout_s
     addresses = [replica.address for replica in view.replicas]
     while True:
-        now = judge(await ask_group(addresses, target.tls), group_id=view.group_id)
+        now = evaluate_group(await poll_group(addresses, target.tls), group_id=view.group_id)
         leader = outcome_of(now, ended_view, head_op) if now is not None else None
         if now is not None and leader is not None:
             note(

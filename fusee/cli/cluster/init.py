@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.plans.init import InitRefused, carry_out, plan_abort, plan_founding, refused
-from fusee.admin.status.evaluate import judge
-from fusee.admin.status.poll import NoAnswer, ask, ask_group
+from fusee.admin.plans.init import InitRefused, carry_out, plan_abort, plan_init, refused
+from fusee.admin.status.evaluate import evaluate_group
+from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.admin.status.replies import Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import GroupTarget, failure_of_call, seeded_options, unreachable_failure
@@ -71,12 +71,12 @@ def init(
 
 
 async def _init(target: GroupTarget, output: str, log_of: str | None, timeout_s: float) -> None:
-    asked = await ask_group(target.seeds, target.tls, REPLY_S)
-    if judge(asked) is None:
+    asked = await poll_group(target.seeds, target.tls, REPLY_S)
+    if evaluate_group(asked) is None:
         raise unreachable_failure(asked)
     if log_of is not None:
         log_of = _replica_of(log_of, asked)
-    plan = plan_founding(target.seeds, asked, os.urandom(16), log_of)
+    plan = plan_init(target.seeds, asked, os.urandom(16), log_of)
     _say(output, f"group {plan.group_id.hex()} of cluster {plan.cluster}")
     for place in plan.places:
         _say(output, f"  slot {place.slot}  {place.name}  {place.address}")
@@ -111,7 +111,7 @@ async def _wait_for_primary(target: GroupTarget, plan: InitPlan, timeout_s: floa
     deadline = time.monotonic() + timeout_s
     addresses = [*target.seeds, *(place.address for place in plan.places)]
     while True:
-        view = judge(await ask_group(addresses, target.tls), group_id=plan.group_id)
+        view = evaluate_group(await poll_group(addresses, target.tls), group_id=plan.group_id)
         if view is not None and view.primary is not None:
             return view
         if time.monotonic() >= deadline:
@@ -124,7 +124,7 @@ async def _wait_for_primary(target: GroupTarget, plan: InitPlan, timeout_s: floa
 
 
 async def _abort(target: GroupTarget) -> None:
-    reserved = plan_abort(target.seeds, await ask_group(target.seeds, target.tls, REPLY_S))
+    reserved = plan_abort(target.seeds, await poll_group(target.seeds, target.tls, REPLY_S))
     for one in reserved:
         answer = await ask(one.address, Release(one.report.group_id), target.tls, REPLY_S)
         if not isinstance(answer, Released):

@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 from fusee.admin.plans.add_learners import CannotJoin, JoinTimeout, epoch_of
-from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, ask_group
+from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, poll_group
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import waiting_option
 from fusee.wire.admin_messages import GetStatus, StatusReply
@@ -49,7 +49,7 @@ async def wait_until_members(
     loop = asyncio.get_running_loop()
     missing = "the group has no primary"
     while (left_s := deadline - loop.time()) > 0:
-        view = target.evaluate(await ask_group(target.seeds, target.tls))
+        view = target.evaluate(await poll_group(target.seeds, target.tls))
         if view is not None and view.primary is not None:
             primary = view.replicas[view.primary.slot].address
             asked = question(view, round(left_s * 1000))
@@ -69,12 +69,12 @@ async def wait_until_members(
     )
 
 
-async def until_led(
+async def wait_for_primary(
     target: GroupTarget, addresses: tuple[str, ...], epoch: int, deadline: float
 ) -> GroupView:
     """Wait until the new membership has a primary with a quorum. Fails with exit code 6."""
     while True:
-        view = target.evaluate(await ask_group((*target.seeds, *addresses), target.tls))
+        view = target.evaluate(await poll_group((*target.seeds, *addresses), target.tls))
         if view is not None and view.primary is not None and view.epoch >= epoch:
             return view
         if asyncio.get_running_loop().time() >= deadline:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from fusee.admin.plans.recover import CannotRecover, plan_recovery
-from fusee.admin.status.poll import ask_group
+from fusee.admin.status.poll import poll_group
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.cli.cluster.status_output import time_of
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -19,7 +19,7 @@ from fusee.cli.group_target import GroupTarget, seeded_options
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
 from fusee.io.disk.new_directory import check_new
-from fusee.io.wal.read_only import ReadOnlyLog, WholeLog, read_remains
+from fusee.io.wal.read_only import ReadOnlyLog, WholeLog, read_replica_log
 from fusee.log.superblock import Origin
 from fusee.offline.clone import CloneResult, copy_directory, cover
 from fusee.offline.directory import closed_directory
@@ -107,7 +107,7 @@ def _read_all(stack: ExitStack, directories: Sequence[Path]) -> dict[str, ReadOn
         device = stack.enter_context(closed_directory(path))
         click.echo(f"reading the whole log of {path}", err=True)  # A long log takes minutes.
         try:
-            remains[str(path)] = cover(path, read_remains(device))
+            remains[str(path)] = cover(path, read_replica_log(device))
         except (DirectoryRefused, AcknowledgedDataLost) as error:
             click.echo(f"{path} cannot be used: {error}", err=True)
     if not remains:
@@ -123,7 +123,7 @@ async def _ask_members(
 ) -> Sequence[PollResult]:
     """Poll the seeds and every member that any of the directories lists."""
     known = [one.address for log in remains.values() for one in log.superblock.members]
-    return await ask_group([*target.seeds, *dict.fromkeys(known)], target.tls)
+    return await poll_group([*target.seeds, *dict.fromkeys(known)], target.tls)
 
 
 def _carry_out(to: Path, plan: RecoveryPlan, remains: dict[str, ReadOnlyLog]) -> CloneResult:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.plans.add_learners import CannotJoin, teach
+from fusee.admin.plans.add_learners import CannotJoin, make_learner
 from fusee.admin.plans.replace import check_again, check_old, successor_of
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.base.addresses import join_address, split_address
@@ -15,7 +15,7 @@ from fusee.cli.cluster.learners import (
     DISK_S,
     join_timeout_option,
     status_at,
-    until_led,
+    wait_for_primary,
     wait_until_members,
 )
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -63,7 +63,7 @@ def replace(
     view = require_initialised(target.poll())
     target = target.pinned_to(view)
     try:
-        member, epoch = asyncio.run(take_in(target, view, replica, address, yes, timeout_s))
+        member, epoch = asyncio.run(replace_member(target, view, replica, address, yes, timeout_s))
     except CannotJoin as error:
         raise CommandFailed(ExitCode.REFUSED, f"refused: {error}") from None
     except NoAnswer as error:
@@ -76,7 +76,7 @@ def replace(
         click.echo(f"replaced: {member.name} at {member.address} is a member since epoch {epoch}")
 
 
-async def take_in(
+async def replace_member(
     target: GroupTarget, view: GroupView, name: str, address: str, is_sure: bool, timeout_s: float
 ) -> tuple[Member, int]:
     """Replace a member. Return the new member and the epoch in which it joined.
@@ -87,7 +87,7 @@ async def take_in(
     member, epoch = await _commit_replacement(target, view, name, address, is_sure, deadline)
     # Until the new epoch has a primary, the old replica may hold batches that the others lack. The
     # operator will shut it down as soon as this command succeeds, so wait (M-6).
-    await until_led(target, (address,), epoch, deadline)
+    await wait_for_primary(target, (address,), epoch, deadline)
     return member, epoch
 
 
@@ -102,7 +102,9 @@ async def _commit_replacement(
     if old is None:
         raise unknown_replica_failure(view, name)
     check_old(view, old, new, is_sure=is_sure)
-    member = await teach(view, old.slot, new, lambda asked: ask(address, asked, target.tls, DISK_S))
+    member = await make_learner(
+        view, old.slot, new, lambda asked: ask(address, asked, target.tls, DISK_S)
+    )
 
     def question(now: GroupView, within_ms: int) -> Replace:
         check_again(now, old, new, member, is_sure=is_sure)

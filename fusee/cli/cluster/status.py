@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from fusee.admin.status.candidates import loss_of
-from fusee.admin.status.poll import NoAnswer, ask, ask_group
+from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.admin.status.replies import Reply
 from fusee.admin.status.run_counts import with_run_counts
 from fusee.admin.status.view_history import changes_of
@@ -74,7 +74,7 @@ def status(
     earlier: dict[bytes, Reply] = {}
     known = target
     while True:
-        asked = asyncio.run(ask_group(known.seeds, known.tls))
+        asked = asyncio.run(poll_group(known.seeds, known.tls))
         view = known.evaluate(asked, tuple(earlier.values()))
         if view is not None:
             view = asyncio.run(with_run_counts(view, known.tls))

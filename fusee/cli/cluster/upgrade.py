@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from fusee.admin.plans.upgrade import target_level, upgrade_obstacles
-from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, ask_group
+from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, poll_group
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import GroupTarget, group_options, require_initialised
@@ -75,7 +75,7 @@ async def _finalize(target: GroupTarget, view: GroupView, timeout_s: float) -> G
         if loop.time() >= deadline:
             raise _timed_out(level, was_asked=was_asked)
         await asyncio.sleep(POLL_S)
-        now = target.evaluate(await ask_group(target.seeds, target.tls))
+        now = target.evaluate(await poll_group(target.seeds, target.tls))
 
 
 async def _ask_primary(

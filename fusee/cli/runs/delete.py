@@ -15,7 +15,7 @@ from fusee.cli.runs.list import parsed
 from fusee.cli.runs.offline_target import delete_files
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import Target, target_options
-from fusee.search.expressions import Compare, Field, Not, narrowed, text_of
+from fusee.search.expressions import Compare, Not, QueryField, narrowed, text_of
 
 if TYPE_CHECKING:
     pass
@@ -88,7 +88,7 @@ def _delete_all(target: Target, bulk: BulkOptions, output: str) -> None:
 
 
 def _of_ended(query: str) -> str:
-    is_open = Compare(Field("status"), "=", "running")
+    is_open = Compare(QueryField("status"), "=", "running")
     return text_of(narrowed(parsed(query), [Not(is_open)]))
 
 

@@ -35,10 +35,10 @@ from fusee.engine.list_types import ListRequest
 from fusee.search.expressions import (
     Compare,
     Condition,
-    Field,
     IsNull,
     Not,
     Order,
+    QueryField,
     Search,
     narrowed,
     text_of,
@@ -105,16 +105,16 @@ def run_exists(
 
     With `ordinal`, only that run counts, or with `or_later` that run and later ones.
     """
-    tests = [Compare(Field("id"), "=", workflow_id)]
+    tests = [Compare(QueryField("id"), "=", workflow_id)]
     if ordinal is not None:
-        tests.append(Compare(Field("run"), ">=" if or_later else "=", ordinal))
+        tests.append(Compare(QueryField("run"), ">=" if or_later else "=", ordinal))
     return any(RunListPrinter(target, text_of(narrowed(Search(where), tests)), keys).rows(1))
 
 
 def next_retained_run(target: Target, workflow_id: str, ordinal: int) -> int | None:
     """Return the number of the ID's first retained run after `ordinal`, or None."""
-    tests = [Compare(Field("id"), "=", workflow_id), Compare(Field("run"), ">", ordinal)]
-    query = text_of(narrowed(Search(order=Order(Field("started"))), tests))
+    tests = [Compare(QueryField("id"), "=", workflow_id), Compare(QueryField("run"), ">", ordinal)]
+    query = text_of(narrowed(Search(order=Order(QueryField("started"))), tests))
     return next((row.ordinal for row in RunListPrinter(target, query).rows(1)), None)
 
 
@@ -201,14 +201,14 @@ def combined(query: str, status: str | None, workflow: str | None) -> str:
     search = parsed(query)
     tests: list[Condition] = []
     if status == HELD:
-        tests.append(Not(IsNull(Field(HELD))))
+        tests.append(Not(IsNull(QueryField(HELD))))
     elif status is not None:
-        tests.append(Compare(Field("status"), "=", status))
+        tests.append(Compare(QueryField("status"), "=", status))
     if workflow is not None:
         name, at, version = workflow.partition("@")
-        tests.append(Compare(Field("workflow"), "=", name))
+        tests.append(Compare(QueryField("workflow"), "=", name))
         if at:
-            tests.append(Compare(Field("version"), "=", version))
+            tests.append(Compare(QueryField("version"), "=", version))
     return text_of(narrowed(search, tests)) if tests else query
 
 

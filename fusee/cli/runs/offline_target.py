@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 import msgspec
 
 from fusee.admin.messages import DeleteReply, DeleteRun, RunReply, SendSignal, SignalAck, TreeReply
-from fusee.api.requests import Caller, Delete, Show, Signal
+from fusee.api.requests import Caller, DeleteRequest, ShowRequest, SignalRequest
 from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.embed.engine import Engine
@@ -25,12 +25,12 @@ from fusee.engine.tree import grow
 from fusee.journal.history import build_history
 from fusee.offline.directory import read_superblock
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
-from fusee.runtime.backends.standalone import assemble_directory
+from fusee.runtime.backends.standalone import open_directory_backend
 from fusee.sdk.registry import Registry
 from fusee.store.search.executor import SearchExecutor
 
 if TYPE_CHECKING:
-    from fusee.engine.run_state import Finished, RunState
+    from fusee.engine.run_state import FinishedRun, RunState
     from fusee.engine.run_table import RunTable
 
 A = TypeVar("A")
@@ -77,7 +77,7 @@ def show_files(
 ) -> FromFiles[RunReply]:
     """Describe a run of a closed directory. Raises `RunNotFound`."""
 
-    def show(table: RunTable, run: RunState | Finished) -> RunReply:
+    def show(table: RunTable, run: RunState | FinishedRun) -> RunReply:
         info = describe(run)
         is_completed = info.status == RunStatus.COMPLETED
         closed = build_history(records_of(run)).closed if is_completed else None
@@ -96,7 +96,7 @@ def _read_run(
     directory: Path,
     workflow_id: str,
     ordinal: int | None,
-    read: Callable[[RunTable, RunState | Finished], A],
+    read: Callable[[RunTable, RunState | FinishedRun], A],
 ) -> FromFiles[A]:
     def ask(found: OfflineRuns) -> FromFiles[A]:
         table = found.table
@@ -108,7 +108,7 @@ def _read_run(
     return OfflineDirectory(directory).ask(ask)
 
 
-def _build_tree(table: RunTable, root: RunState | Finished) -> TreeReply:
+def _build_tree(table: RunTable, root: RunState | FinishedRun) -> TreeReply:
     growing = grow(describe(root))
     try:
         wanted = next(growing)
@@ -126,10 +126,12 @@ def signal_files(
 
     async def send(client: Caller) -> bool:
         value_differs = await client.call(
-            Signal(request.id, request.ordinal, request.name, request.payload, request.signal_id)
+            SignalRequest(
+                request.id, request.ordinal, request.name, request.payload, request.signal_id
+            )
         )
         with suppress(RunNotFound):  # A repeated signal is acknowledged by an earlier run, too.
-            on_described((await client.call(Show(request.id, None)))[0])
+            on_described((await client.call(ShowRequest(request.id, None)))[0])
         return value_differs
 
     return SignalAck(_with_temporary_engine(directory, send))
@@ -137,7 +139,7 @@ def signal_files(
 
 def delete_files(directory: Path, request: DeleteRun) -> DeleteReply:
     """Open the directory without any code, delete a run, close it."""
-    delete = Delete(request.id, request.ordinal)
+    delete = DeleteRequest(request.id, request.ordinal)
     return DeleteReply(_with_temporary_engine(directory, lambda client: client.call(delete)))
 
 
@@ -149,7 +151,9 @@ def _with_temporary_engine(directory: Path, act: Callable[[Caller], Awaitable[A]
         )
     # No admin socket: this short-lived engine has no workflows, so its answers would mislead other
     # commands.
-    engine = Engine(functools.partial(assemble_directory, directory), Registry(()), has_admin=False)
+    engine = Engine(
+        functools.partial(open_directory_backend, directory), Registry(()), has_admin=False
+    )
 
     async def carry() -> A:
         async with engine:

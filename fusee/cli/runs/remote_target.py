@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from fusee.admin.messages import RefusalKind, Refused, decode_answer, encode_message
+from fusee.admin.messages import Refusal, RefusalKind, decode_answer, encode_message
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
@@ -59,7 +59,7 @@ async def _ask_in_turn(
             unreachable.append(NoReply(address, error.trouble, str(error), 0))
             continue
         answer = _decoded(reply, changes) if isinstance(reply, RunsAnswer) else _refusal(reply)
-        if not isinstance(answer, Refused):
+        if not isinstance(answer, Refusal):
             return answer
         if answer.kind != RefusalKind.CLOSING:
             raise failure_of_refusal(answer, changes=changes)
@@ -79,12 +79,12 @@ def _decoded(reply: RunsAnswer, changes: bool) -> Answer:
         raise CommandFailed(code, text) from None
 
 
-def _refusal(reply: object) -> Refused:
+def _refusal(reply: object) -> Refusal:
     """Return the reason why a replica did not pass the request to its engine."""
     if isinstance(reply, RequestRefusal) and reply.reason == RequestRefusalReason.FAILED:
-        return Refused(RefusalKind.STOPPED, reply.text)
+        return Refusal(RefusalKind.STOPPED, reply.text)
     if isinstance(reply, RequestRefusal) and reply.reason != RequestRefusalReason.NOT_UNDERSTOOD:
-        return Refused(RefusalKind.CLOSING, reply.text)
-    return Refused(
+        return Refusal(RefusalKind.CLOSING, reply.text)
+    return Refusal(
         RefusalKind.CLOSING, "its release does not support `runs --seed`; use --dir on its host"
     )

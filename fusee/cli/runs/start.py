@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, NoReturn, get_args
 import click
 
 from fusee.admin.messages import CallResult, SendCall
-from fusee.api.requests import Start
+from fusee.api.requests import StartRequest
 from fusee.base.checksum import hash128
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import NAME, SIGNAL_ID, TEXT, output_option, run_argument
@@ -77,7 +77,7 @@ def start(
 
     name, _, version = workflow.partition("@")
     unique = request_id or uuid.uuid4().hex
-    request = Start(
+    request = StartRequest(
         workflow_id,
         NAME.convert(name, None, ctx),
         version and NAME.convert(version, None, ctx),

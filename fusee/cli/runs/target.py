@@ -15,7 +15,7 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
-from fusee.admin.messages import Answer, RefusalKind, Refused, Request
+from fusee.admin.messages import Answer, Refusal, RefusalKind, Request
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
 from fusee.base.errors import DirectoryLocked
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
@@ -58,7 +58,7 @@ class Target(msgspec.Struct, frozen=True):
         while True:
             try:
                 answer = self._ask_owner(request)
-                if not isinstance(answer, Refused):
+                if not isinstance(answer, Refusal):
                     return _checked(answer, expected)
                 if answer.kind != RefusalKind.CLOSING or time.monotonic() >= deadline:
                     raise failure_of_refusal(answer, changes=changes)

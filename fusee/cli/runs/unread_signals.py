@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.admin.messages import CallResult, SendCall
-from fusee.api.requests import Show
+from fusee.api.requests import ShowRequest
 from fusee.cli.exit_codes import CommandFailed, failure_of
 from fusee.cli.output import print_warning
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 def describe_newest_run(target: Target, workflow_id: str) -> RunInfo | None:
     """Ask the engine about a run. Return None if it cannot say: the signal is durable anyway."""
-    show = Show(workflow_id, None)
+    show = ShowRequest(workflow_id, None)
     try:
         answered = target.ask(SendCall(show), CallResult, lambda: None)
         return None if answered is None else show.result_of(answered.answer)[0]

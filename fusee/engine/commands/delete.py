@@ -24,7 +24,7 @@ from fusee.record.kinds import Status
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.engine.run_state import Finished
+    from fusee.engine.run_state import FinishedRun
 
 
 class Deleted(msgspec.Struct, frozen=True):
@@ -54,12 +54,12 @@ def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, 
     return Deleted(run.ordinal), ticket
 
 
-def _is_committed(deleted: tuple[Core, RunState | Finished]) -> None:
+def _is_committed(deleted: tuple[Core, RunState | FinishedRun]) -> None:
     core, run = deleted
     core.table.delete(run.workflow_id, run.ordinal, core.log.committed_op)
 
 
-def _check_deletable(core: Core, run: RunState | Finished) -> None:
+def _check_deletable(core: Core, run: RunState | FinishedRun) -> None:
     """Refuse to delete an open run, or one whose successor has not copied all of its signals."""
     key = f"{run.workflow_id}/{run.ordinal}"
     if run.closed_status is None:

@@ -12,7 +12,7 @@ from fusee.base.errors import RunHeld
 from fusee.base.ids import ShardId
 from fusee.engine.lifecycle import hold_woken, reload
 from fusee.engine.lookup import not_found
-from fusee.engine.run_state import Finished, RunState
+from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.group import decode_journal, encode_records
 
 if TYPE_CHECKING:
@@ -49,11 +49,11 @@ def query(
         core.queue(run)
 
 
-def view_of(core: Core, closed: RunState | Finished) -> RunState:
+def view_of(core: Core, closed: RunState | FinishedRun) -> RunState:
     """Return a copy of a closed run that can be replayed to answer a query."""
     view = RunState(closed.workflow_id, closed.ordinal, ShardId(0), None)
     view.closed_status = closed.closed_status
-    if isinstance(closed, Finished):
+    if isinstance(closed, FinishedRun):
         view.groups = [encode_records(turn) for turn in decode_journal(closed.journal)]
         view.last_ticket = core.gate.committed
     else:

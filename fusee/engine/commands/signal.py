@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from fusee.engine.lookup import SignalRefusal, find_open, ticket_of
 from fusee.engine.ops.continue_as_new import signals_in, was_read_before
 from fusee.engine.ops.wait import next_signal, offer, signals_of
-from fusee.engine.run_state import Finished, RunState
+from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.codec.exact import is_same_payload
 
 if TYPE_CHECKING:
@@ -80,7 +80,7 @@ def signal(
     return SignalAccepted(ticket)
 
 
-def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunState | Finished]:
+def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunState | FinishedRun]:
     """Yield the runs of an ID before the newest, from that one back to `since`."""
     last = table.last_ordinal(workflow_id)
     for ordinal in range(last - 1, max(since, last - RUNS_SINCE_MAX) - 1, -1):
@@ -89,7 +89,7 @@ def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunSt
             yield run
 
 
-def _was_received(run: RunState | Finished, signal_id: str, payload: bytes) -> bool | None:
+def _was_received(run: RunState | FinishedRun, signal_id: str, payload: bytes) -> bool | None:
     """Return None if a run never got this signal ID, else whether the payload was equal."""
     for signal in signals_in(run)[0].values():
         if signal.signal_id == signal_id:

@@ -21,7 +21,7 @@ import msgspec
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.lookup import SignalRefusal, ticket_of
-from fusee.engine.run_state import Finished, records_of
+from fusee.engine.run_state import FinishedRun, records_of
 from fusee.engine.turns import closed
 from fusee.journal.texts import operation_text
 from fusee.record.codec.exact import is_same_payload
@@ -56,7 +56,7 @@ class StartPolicy(msgspec.Struct, frozen=True):
 class StartAdmission(msgspec.Struct):
     """The run that a start created or found, and the ticket that its acknowledgement waits for."""
 
-    run: RunState | Finished
+    run: RunState | FinishedRun
     ticket: Ticket
     started_by_me: bool
     input_differs: bool = False
@@ -81,7 +81,7 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
     before = core.table.latest(workflow_id)
     if before is None:
         return _begin(core, workflow_id, started)
-    if not isinstance(before, Finished) and before.is_open:
+    if not isinstance(before, FinishedRun) and before.is_open:
         return _conflict(core, before, started, policy)
     status = before.closed_status
     assert status is not None, "a closed run has a final status"
@@ -107,7 +107,7 @@ def _input_differs(recorded: Started, repeated: Started) -> bool:
     return not is_same_payload(recorded.input, repeated.input, recorded.format_level)
 
 
-def _repeat_warning(before: RunState | Finished, status: Status, ordinal: int) -> str:
+def _repeat_warning(before: RunState | FinishedRun, status: Status, ordinal: int) -> str:
     """Return a warning if a run that did not complete may have had effects, else ""."""
     try:
         turns = records_of(before)

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Container, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.run_state import Finished, RunState
+    from fusee.engine.run_state import FinishedRun, RunState
     from fusee.engine.run_table import RunTable
     from fusee.record.kinds import Started
 
@@ -94,14 +94,14 @@ def missing_signals(
     return [signal for signal in left if signal.number not in received]
 
 
-def unread_in(run: RunState | Finished, unseen: Collection[int]) -> list[SignalReceived]:
+def unread_in(run: RunState | FinishedRun, unseen: Collection[int]) -> list[SignalReceived]:
     """Return the unread signals in a run's journal, including those in `unseen`, oldest first."""
     received, consumed = signals_in(run)
     consumed.difference_update(unseen)
     return [signal for number, signal in sorted(received.items()) if number not in consumed]
 
 
-def signals_in(run: RunState | Finished) -> tuple[dict[int, SignalReceived], set[int]]:
+def signals_in(run: RunState | FinishedRun) -> tuple[dict[int, SignalReceived], set[int]]:
     """Return the signals that a journal holds by number, and which of them were consumed."""
     received: dict[int, SignalReceived] = {}
     consumed: set[int] = set()
@@ -149,7 +149,7 @@ def _known_after(run: RunState, unread: Container[int]) -> bytes:
     return b"".join((before, *read))[-SIGNALS_KNOWN_MAX * _KNOWN_BYTES :]
 
 
-def was_read_before(run: RunState | Finished, signal_id: str, payload: bytes) -> bool | None:
+def was_read_before(run: RunState | FinishedRun, signal_id: str, payload: bytes) -> bool | None:
     """Return None if no earlier run of the chain read this signal ID, else whether it was equal."""
     continues = run.continues
     if continues is None:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
 
 
-def take_back(table: RunTable, undecided: Sequence[AtomicGroup]) -> None:
+def undo_groups(table: RunTable, undecided: Sequence[AtomicGroup]) -> None:
     """Remove groups from the table. `undecided` lists them oldest first."""
     for atomic in reversed(undecided):
         for _, encoded in reversed(atomic):

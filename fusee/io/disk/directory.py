@@ -138,7 +138,7 @@ class Directory:
 
 
 @contextmanager
-def kept_closed(path: Path) -> Generator[None, None, None]:
+def locked_for_reading(path: Path) -> Generator[None, None, None]:
     """Hold a directory's lock while it is read, without changing or creating any file.
 
     Raises `DirectoryLocked` if it is open. A backup copy may have no lock file.

@@ -30,7 +30,7 @@ class Mount(Struct, frozen=True):
     options: str = ""
 
 
-class Disk(Struct, frozen=True):
+class DiskInfo(Struct, frozen=True):
     """The block device under a file system."""
 
     name: str
@@ -87,7 +87,7 @@ def parse_mountinfo(text: str) -> list[Mount]:
     return mounts
 
 
-def find_disk(path: Path) -> Disk | None:
+def find_disk(path: Path) -> DiskInfo | None:
     """Return the disk under a path, or None if there is no local block device.
 
     tmpfs, overlay and network file systems have device numbers without a block device.
@@ -98,7 +98,7 @@ def find_disk(path: Path) -> Disk | None:
     return disk_at(_SYS_BLOCK / f"{os.major(device)}:{os.minor(device)}")
 
 
-def disk_at(entry: Path) -> Disk | None:
+def disk_at(entry: Path) -> DiskInfo | None:
     """Read a sysfs entry of a block device, following partitions and simple stacks down."""
     if not entry.exists():
         return None
@@ -111,7 +111,7 @@ def disk_at(entry: Path) -> Disk | None:
         return disk_at(below[0])
     name = block.name
     cache = _read(block / "queue" / "write_cache")
-    return Disk(
+    return DiskInfo(
         name=name,
         model=_read(block / "device" / "model") or _kind(block),
         power_loss_protection=_protection(name, cache, stacked=bool(below)),

@@ -54,7 +54,7 @@ _YIELDS_A_FLUSH = 16
 """From then on, it yields this many times per flush time."""
 
 
-class Submitter:
+class DeviceSubmitter:
     """Runs the durable writes of one log, one at a time."""
 
     def __init__(
@@ -196,5 +196,5 @@ class Submitter:
             self._signal.release()
 
 
-MakeSubmitter = Callable[["Device", Wake, "Clock"], Submitter]
+MakeSubmitter = Callable[["Device", Wake, "Clock"], DeviceSubmitter]
 """Creates the submitter of a log."""

@@ -61,35 +61,35 @@ class BackgroundJob(Protocol):
         ...
 
 
-class NeverDone:
+class FinishedJob:
     """A job with no work in progress."""
 
     def join(self, timeout: float | None = None) -> None:
         """There is nothing to wait for."""
 
 
-def run_here(work: Callable[[], None], name: str) -> BackgroundJob:
+def run_inline(work: Callable[[], None], name: str) -> BackgroundJob:
     """Run `work` at once, on the calling thread."""
     work()
-    return NeverDone()
+    return FinishedJob()
 
 
-def thread_apart(work: Callable[[], None], name: str) -> BackgroundJob:
+def start_thread(work: Callable[[], None], name: str) -> BackgroundJob:
     """Run `work` in a new daemon thread. Raises RuntimeError if the system refuses the thread."""
     thread = Thread(target=work, name=name, daemon=True)
     thread.start()
     return thread
 
 
-def thread_aside(work: Callable[[], None], name: str) -> BackgroundJob:
+def start_thread_or_run_inline(work: Callable[[], None], name: str) -> BackgroundJob:
     """Run `work` in a new daemon thread, or inline if the system refuses the thread.
 
     Inline work blocks the loop for a few milliseconds, but the run store must not miss a batch.
     """
     try:
-        return thread_apart(work, name)
+        return start_thread(work, name)
     except RuntimeError:
-        return run_here(work, name)
+        return run_inline(work, name)
 
 
 class PeriodicCheck(Protocol):
@@ -133,8 +133,8 @@ class Environment:
     random: Random = field(default_factory=Random)
     """The source of jitter for retries."""
     make_threads: Callable[[int, Wake], Threads] = StepThreads
-    run_aside: Callable[[Callable[[], None], str], BackgroundJob] = thread_aside
-    run_apart: Callable[[Callable[[], None], str], BackgroundJob] = thread_apart
+    run_aside: Callable[[Callable[[], None], str], BackgroundJob] = start_thread_or_run_inline
+    run_apart: Callable[[Callable[[], None], str], BackgroundJob] = start_thread
     """Starts a job that may take minutes. It never runs inline: the caller retries instead."""
     give_way: Callable[[], None] = field(default_factory=GilYielder)
     """Called by long background jobs to let the owner's thread take the GIL."""

@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Protocol
 from msgspec.structs import replace
 
 from fusee.base.addresses import join_address, split_address
-from fusee.base.limits import STRANGERS_MAX, VISITS_MAX
+from fusee.base.limits import OPERATOR_CONNECTIONS_MAX, UNIDENTIFIED_CONNECTIONS_MAX
 from fusee.io.net.admin_connection import AdminConnection
 from fusee.io.net.cert_rotation import CertRotation
 from fusee.io.net.listener import Listener
@@ -348,7 +348,7 @@ class Peers:
     def on_socket_connected(self, connection: PeerConnection) -> None:
         """Bound the number of connections that have not completed a hello."""
         strangers = [one for one in self._all if one.session.peer is None]
-        if len(strangers) > STRANGERS_MAX:
+        if len(strangers) > UNIDENTIFIED_CONNECTIONS_MAX:
             # Drop the oldest. A member sends its hello at once, and others must not block it.
             oldest = strangers[0]
             del self._all[oldest]  # Remove it now: more clients may connect before it has closed.
@@ -375,7 +375,7 @@ class Peers:
     def on_operator(self, connection: PeerConnection, transport: asyncio.Transport) -> None:
         """Hand an operator's socket to an `AdminConnection`, or refuse it."""
         self._all.pop(connection, None)
-        if self._handler is None or len(self._admin_connections) >= VISITS_MAX:
+        if self._handler is None or len(self._admin_connections) >= OPERATOR_CONNECTIONS_MAX:
             self.refused.note(
                 connection.address, "too many operators" if self._handler else "no operators here"
             )

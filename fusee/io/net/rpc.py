@@ -16,10 +16,10 @@ from collections import deque
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import (
-    CALLS_HEARD_BYTES_MAX,
-    CALLS_HEARD_ONCE_BYTES_MAX,
-    CALLS_HEARD_ONCE_MAX,
+    CALL_BYTES_PER_ITERATION_MAX,
+    CALLS_PER_ITERATION_MAX,
     PEER_QUEUE_BYTES_MAX,
+    RECEIVED_CALL_BYTES_MAX,
 )
 from fusee.io.host.wakeup import Wakeup
 from fusee.wire.frame import BadFrame, WireFrameFault
@@ -143,8 +143,8 @@ class RpcTransport:
         has_ended = (
             channel.has_ended
         )  # Read this first: all earlier messages are then in the queue.
-        until_bytes = channel.taken_bytes + CALLS_HEARD_ONCE_BYTES_MAX
-        for _ in range(min(len(channel.inbox), CALLS_HEARD_ONCE_MAX)):
+        until_bytes = channel.taken_bytes + CALL_BYTES_PER_ITERATION_MAX
+        for _ in range(min(len(channel.inbox), CALLS_PER_ITERATION_MAX)):
             body = channel.inbox.popleft()
             channel.taken_bytes += _weight(body)
             data = self._open(channel, body) if channel.fault is None else None
@@ -232,7 +232,7 @@ class RpcTransport:
 
     def _read(self, channel: RpcChannel) -> None:
         """Pause reading from a member while the application is behind (PL-3)."""
-        has_room = channel.received_bytes - channel.taken_bytes <= CALLS_HEARD_BYTES_MAX
+        has_room = channel.received_bytes - channel.taken_bytes <= RECEIVED_CALL_BYTES_MAX
         is_wanted = has_room and self._active.get(channel.slot) is channel
         if is_wanted is channel.is_paused:
             channel.is_paused = not is_wanted

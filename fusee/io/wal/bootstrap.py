@@ -39,7 +39,7 @@ class BootstrapPoint(msgspec.Struct, frozen=True):
     format_level: int = NEWEST_LEVEL
 
 
-def found_group(
+def create_group_from_log(
     device: Device,
     members: tuple[Member, ...],
     checkpoint: Checkpoint = NO_CHECKPOINT,

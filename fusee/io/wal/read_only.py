@@ -39,7 +39,7 @@ class WholeLog(NamedTuple):
 
 
 class ReadOnlyLog:
-    """One member's log. Create it with `read_remains`."""
+    """One member's log. Create it with `read_replica_log`."""
 
     def __init__(self, device: Device, scan: ReplicaScan, end: LogEnd) -> None:
         self.superblock: Superblock = scan.superblock
@@ -133,8 +133,8 @@ class ReadOnlyLog:
 def read_whole(device: Device) -> WholeLog:
     """Return the log of a standalone or member directory, without changing anything.
 
-    Raises the errors of `read_remains`, possibly during iteration. Raises `DirectoryRefused` if a
-    member's log is damaged, because only its group can repair it.
+    Raises the errors of `read_replica_log`, possibly during iteration. Raises `DirectoryRefused` if
+    a member's log is damaged, because only its group can repair it.
     """
     superblock = sb.choose(read_copies(device)).superblock
     if not superblock.is_of_group:
@@ -143,7 +143,7 @@ def read_whole(device: Device) -> WholeLog:
         return WholeLog(
             superblock, BatchId(base.op, base.hash), _standalone_batches(device, superblock)
         )
-    replica_log = read_remains(device)
+    replica_log = read_replica_log(device)
     if replica_log.log.damaged or not replica_log.end.is_certain:
         raise DirectoryRefused(
             f"op {replica_log.last_op() + 1}: this log is damaged, and only its group"
@@ -152,7 +152,7 @@ def read_whole(device: Device) -> WholeLog:
     return WholeLog(superblock, replica_log.begin, replica_log.batches())
 
 
-def read_remains(device: Device) -> ReadOnlyLog:
+def read_replica_log(device: Device) -> ReadOnlyLog:
     """Read a member's log to its end.
 
     Raises `DirectoryRefused` if the log is unusable, `AcknowledgedDataLost` if a group of one is

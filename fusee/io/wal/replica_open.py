@@ -5,7 +5,8 @@
     opened.log                  # the replica's `GroupStorage`
 
 The directory must come from `fusee.io.wal.files.format_directory`, with the group's member table,
-or from `fusee.io.wal.bootstrap.found_group`, which turns a standalone directory into slot 0.
+or from `fusee.io.wal.bootstrap.create_group_from_log`, which turns a standalone directory into slot
+0.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ from fusee.io.wal.files import (
 )
 from fusee.io.wal.rebuild import rebuild_log
 from fusee.io.wal.replica import ReplicaLog
-from fusee.io.wal.reservation import take_back
+from fusee.io.wal.reservation import clear_reservation
 from fusee.log.boot import next_boot
 from fusee.log.lookup import BatchReader
 from fusee.log.recovery.log_end import LogEnd
@@ -230,7 +231,9 @@ def _open(
     tail = read_tail(device.read, scan, kept_batches)
     # If this open advanced the base, the older segments are recycled at the next open.
     spares = load_spares(device, msgspec.structs.replace(booted, base=stored.superblock.base))
-    take_back(device)  # A crash after the format may have left the reservation behind (L-1).
+    clear_reservation(
+        device
+    )  # A crash after the format may have left the reservation behind (L-1).
     stored = save_superblock(device, booted, stored)
     writer = ReplicaWriter(
         end,

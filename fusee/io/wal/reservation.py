@@ -75,7 +75,7 @@ def save_reservation(device: Device, reservation: Reservation | None) -> None:
     device.create(FILE, (hash128(body), body))
 
 
-def take_back(device: Device) -> None:
+def clear_reservation(device: Device) -> None:
     """Clear the reservation of a formatted directory, if it still has one. Raises OSError."""
     if device.size(FILE) < 0:
         return
@@ -85,7 +85,7 @@ def take_back(device: Device) -> None:
     save_reservation(device, None)
 
 
-def found_member(
+def format_member(
     device: Device, reservation: Reservation, founded: BootstrapPoint, members: tuple[Member, ...]
 ) -> SuperblockVersion:
     """Durably turn a reserved directory into a member of its group. Raises `DirectoryRefused`.

@@ -14,9 +14,9 @@ import msgspec
 from fusee.base.errors import DirectoryRefused, EngineError
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.io.net.peers import Peers
-from fusee.io.wal.bootstrap import BootstrapPoint, found_group, new_learner
+from fusee.io.wal.bootstrap import BootstrapPoint, create_group_from_log, new_learner
 from fusee.io.wal.files import check_blank, format_directory, load_superblock
-from fusee.io.wal.reservation import Reservation, found_member, load_reservation, save_reservation
+from fusee.io.wal.reservation import Reservation, format_member, load_reservation, save_reservation
 from fusee.log.superblock import Checkpoint
 from fusee.wire.admin_messages import (
     Answer,
@@ -190,14 +190,14 @@ class UninitializedNode:
                 f"the member table does not list {name} in its reserved slot",
             )
         if self._has_log:
-            founded = found_group(
+            founded = create_group_from_log(
                 self._device, asked.members, self._checkpoint(), asked.format_level
             )
         else:
             founded = BootstrapPoint(
                 asked.group_id, asked.head, asked.shard_count, asked.format_level
             )
-            found_member(self._device, reserved, founded, asked.members)
+            format_member(self._device, reserved, founded, asked.members)
         self._end()
         return GroupCreated(founded.head, founded.shard_count)
 
@@ -269,7 +269,7 @@ class _NoGroup:
         raise error
 
 
-async def await_founding(
+async def wait_for_init(
     device: Device,
     me: ReplicaIdentity,
     environment: Environment,

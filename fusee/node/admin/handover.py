@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 ReportInterrupted = Callable[[tuple[InterruptedStep, ...]], None]
 """Receives the steps that were interrupted. May be called from any thread."""
-OnAsked = Callable[[int, float, ReportInterrupted], None]
+HandoverCallback = Callable[[int, float, ReportInterrupted], None]
 """Receives the successor's slot, the grace period in seconds, and the callback for the result."""
 
 
@@ -37,11 +37,11 @@ class HandoverBridge:
         self._node = node
         self._wake_engine = wake_engine
         self._wake_node = wake_node
-        self._on_asked: OnAsked = _nothing_runs
+        self._on_asked: HandoverCallback = _nothing_runs
         self._in_progress: dict[int, asyncio.Task[OperationStarted]] = {}
         """The handovers in progress, by view. One may outlast its view by its grace (HO-5)."""
 
-    def listen(self, on_asked: OnAsked) -> None:
+    def listen(self, on_asked: HandoverCallback) -> None:
         """Set the callback that is asked for a handover, on the engine's thread."""
         self._on_asked = on_asked
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from fusee.io.wal.files import read_superblock
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.superblock import BatchId, Checkpoint
-from fusee.store.catch_up import follow
+from fusee.store.catch_up import apply_missing_batches
 from fusee.store.checkpoint.export import checkpoint_at
 from fusee.store.validation import open_database
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from fusee.store.stores import Stores
 
 
-def founding_checkpoint(device: Device, stores: Stores) -> Checkpoint:
+def make_initial_checkpoint(device: Device, stores: Stores) -> Checkpoint:
     """Durably apply the whole log to the store of a locked directory, and return its checkpoint.
 
     The checkpoint is empty if the log still begins with its first batch, because the other members
@@ -35,6 +35,6 @@ def founding_checkpoint(device: Device, stores: Stores) -> Checkpoint:
     base, place = superblock.base, stores.place(superblock.store_op)
     with closing(open_database(place, superblock.group_id, base_op=base.op)) as store:
         scan = LogScan(device.read, device.files(), superblock)
-        follow(store, BatchId(base.op, base.hash), scan.batches())
+        apply_missing_batches(store, BatchId(base.op, base.hash), scan.batches())
         store.apply((), is_savepoint=True)
         return checkpoint_at(store.state)

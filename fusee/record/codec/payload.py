@@ -126,7 +126,7 @@ def _make_codec(annotation: Any, where: str, limit: int) -> Codec:
 _cached_codec = lru_cache(maxsize=4096)(_make_codec)
 
 
-def forget_codecs() -> None:
+def clear_codec_cache() -> None:
     """Clear the caches of codecs and plans, which keep their classes alive.
 
     The simulator calls this because it imports the same modules again and again.
@@ -181,7 +181,7 @@ def register_type(
         raise TypeError(f"Fusee stores {cls.__name__} itself; register a subclass or a wrapper")
     where = f"stored_as of {cls.__qualname__}"
     add_converter(Converter(cls, encode, decode, codec_for(stored_as, where=where).plan))
-    forget_codecs()
+    clear_codec_cache()
     register_classes(cls, where=where)
 
 

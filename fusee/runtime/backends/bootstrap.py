@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 
 from msgspec.structs import replace
 
-from fusee.api.requests import Request, Result, Runs
+from fusee.api.requests import ListRunsRequest, Request, ResultRequest
 from fusee.base.errors import EngineStopped, NoQuorum, NotInitialised
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.logging import logger
@@ -22,7 +22,7 @@ from fusee.client.results import within
 from fusee.client.router import CALL_S
 
 if TYPE_CHECKING:
-    from fusee.runtime.backends.standalone import OpenParameters
+    from fusee.runtime.backends.standalone import OpenProgress
     from fusee.runtime.lifecycle import Runtime
 
 R = TypeVar("R")
@@ -35,9 +35,7 @@ class PendingOpen:
     A run handle that was created in the meantime stays valid afterwards.
     """
 
-    def __init__(
-        self, runtime: Runtime, opening: OpenParameters, *, call_s: float = CALL_S
-    ) -> None:
+    def __init__(self, runtime: Runtime, opening: OpenProgress, *, call_s: float = CALL_S) -> None:
         self._runtime = runtime
         self._call_s = call_s
         self._opening = opening
@@ -77,7 +75,7 @@ class PendingOpen:
         try:
             while True:
                 with suppress(NoQuorum):
-                    await self._runtime.client.call(Runs(limit=1))
+                    await self._runtime.client.call(ListRunsRequest(limit=1))
                     return
         except BaseException:
             await self._runtime.close(0)
@@ -126,7 +124,7 @@ class PendingOpen:
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request once the engine is open. That wait counts towards its timeout."""
-        if isinstance(request, Result) and request.timeout_s is not None:
+        if isinstance(request, ResultRequest) and request.timeout_s is not None:
             begun_s = time.monotonic()
             await within(self.opened(), request.timeout_s, request.workflow_id)
             left_s = max(0.0, request.timeout_s - (time.monotonic() - begun_s))

@@ -28,8 +28,8 @@ from fusee.io.disk.file_device import FileDevice
 from fusee.io.host.background import StillWorking, run_in_background
 from fusee.io.wal.files import read_superblock
 from fusee.io.wal.replica_open import NoPeerHasBatch
-from fusee.node.admin.bootstrap import ReplicaIdentity, await_founding
-from fusee.node.admin.initial_checkpoint import founding_checkpoint
+from fusee.node.admin.bootstrap import ReplicaIdentity, wait_for_init
+from fusee.node.admin.initial_checkpoint import make_initial_checkpoint
 from fusee.node.history_file import HistoryFile
 from fusee.node.node_thread import NodeThread
 from fusee.node.replica_log_driver import ReplicaLogDriver
@@ -39,7 +39,7 @@ from fusee.runtime.backends.replica_store import ReplicaStore
 from fusee.runtime.backends.roles import Membership, RoleController
 from fusee.runtime.backends.standalone import (
     SEAL_SLOW_S,
-    OpenParameters,
+    OpenProgress,
     abandon,
     keep_locked_if_buffered,
 )
@@ -76,11 +76,11 @@ _NO_BACKUP = (
 )
 
 
-async def assemble_member(
+async def open_replicated_backend(
     path: Path,
     cluster: Cluster,
     surroundings: Environment,
-    opening: OpenParameters,
+    opening: OpenProgress,
     clock: Clock,
     wake: Wake,
 ) -> ReplicatedBackend:
@@ -106,7 +106,7 @@ async def assemble_member(
         device.remove_unfinished()
         stores = StoreFiles(path)
         superblock = await await_group(device, stores, cluster, surroundings, tls, opening)
-        me, opening.group_id = checked_self(superblock, cluster), superblock.group_id
+        me, opening.group_id = check_identity(superblock, cluster), superblock.group_id
         open_log = partial(ReplicaLogDriver, device, surroundings, on_space=space.tell)
         store = ReplicaStore(stores, superblock, wake)
         history = HistoryFile(path, superblock.group_id)
@@ -114,7 +114,7 @@ async def assemble_member(
             me, open_log, surroundings, wake, tls, checkpoints=store.shelf, history_file=history
         )
         await open_node(thread, store, me, cluster)
-        backend = take_seat(thread, space, clock, store, cluster.me)
+        backend = create_backend(thread, space, clock, store, cluster.me)
     except BaseException as error:
         _stop_node(thread, directory)
         abandon(directory, device)
@@ -141,7 +141,7 @@ async def open_node(
     thread.call(addresses)
 
 
-def take_seat(
+def create_backend(
     thread: NodeThread,
     space: DiskSpace,
     clock: Clock,
@@ -330,7 +330,7 @@ async def await_group(
     cluster: Cluster,
     surroundings: Environment,
     tls: Tls | None,
-    opening: OpenParameters,
+    opening: OpenProgress,
 ) -> Superblock:
     """Return the directory's superblock, first waiting for `cluster init` if it has no group."""
     superblock = read_superblock(device)
@@ -341,7 +341,7 @@ async def await_group(
     host, port = cluster.listen or split_address(me.address)
     waiting = partial(_report_uninitialized, cluster, opening)
     try:
-        return await await_founding(
+        return await wait_for_init(
             device,
             me,
             surroundings,
@@ -349,13 +349,13 @@ async def await_group(
             port,
             tls,
             on_waiting=waiting,
-            checkpoint=partial(founding_checkpoint, device, stores),
+            checkpoint=partial(make_initial_checkpoint, device, stores),
         )
     finally:
         opening.is_blank = False
 
 
-def _report_uninitialized(cluster: Cluster, opening: OpenParameters) -> None:
+def _report_uninitialized(cluster: Cluster, opening: OpenProgress) -> None:
     opening.is_blank = True
     if opening.on_blank is not None:
         opening.on_blank()
@@ -382,7 +382,7 @@ def _report_uninitialized(cluster: Cluster, opening: OpenParameters) -> None:
     )
 
 
-def checked_self(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
+def check_identity(superblock: Superblock, cluster: Cluster) -> LocalIdentity:
     """Check the directory against `cluster`, and return the identity of this replica.
 
     Where the addresses differ, the group's committed member table wins.

@@ -18,11 +18,11 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.errors import EngineStopped
-    from fusee.engine.commit_log import Following, GroupCommitLog, Leading
+    from fusee.engine.commit_log import BackupRole, GroupCommitLog, PrimaryRole
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
     from fusee.executor.lag_admission import MeasureLag
-    from fusee.node.admin.handover import OnAsked
+    from fusee.node.admin.handover import HandoverCallback
     from fusee.runtime.lifecycle import Runtime
     from fusee.wire.calls import CallTransport
 
@@ -39,7 +39,7 @@ class Membership:
     calls: CallTransport
     name: str
     """The name of this replica, for messages."""
-    on_handover: Callable[[OnAsked], None]
+    on_handover: Callable[[HandoverCallback], None]
     """Sets the function that takes an operator's request for a handover."""
     is_store_going: Callable[[], bool] = lambda: False
     """Whether the run store is being replaced by another replica's (C-17)."""
@@ -105,7 +105,7 @@ class RoleController:
         await self.handover.leave(drain_s / 2)
         await self._runner.idle(deadline - self._loop.time())
 
-    def change_role(self, role: Leading | Following) -> None:
+    def change_role(self, role: PrimaryRole | BackupRole) -> None:
         """Become the primary or a backup. Called in order with the commits."""
         has_led, was_replaced = self.roles.leads, self.roles.is_replaced
         running = [attempt for attempt in self._runner.running if not attempt.is_lost]

@@ -27,9 +27,9 @@ from fusee.base.logging import logger
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
-from fusee.io.disk.submitter import MakeSubmitter, Submitter
+from fusee.io.disk.submitter import DeviceSubmitter, MakeSubmitter
 from fusee.io.host.background import StillWorking, run_in_background
-from fusee.io.host.environment import thread_aside
+from fusee.io.host.environment import start_thread_or_run_inline
 from fusee.io.host.wakeup import Wake
 from fusee.io.wal.files import NewGroup
 from fusee.io.wal.maintenance import LogMaintenance
@@ -73,7 +73,7 @@ CLOCK_BEHIND_S = 5.0
 
 
 @dataclass(slots=True)
-class OpenParameters:
+class OpenProgress:
     """The progress of opening an engine. Health probes read it from other threads."""
 
     is_blank: bool = False
@@ -90,7 +90,7 @@ class OpenParameters:
 
 
 @dataclass(slots=True)
-class Assembly:
+class StandaloneBackend:
     """The `Backend` of an engine without a cluster. Its node runs on the application's loop."""
 
     node: EngineNode
@@ -101,7 +101,7 @@ class Assembly:
     """The run store; None if a test keeps all runs in memory."""
     directory: Directory | None = None
     device: Device | None = None
-    submitter: Submitter | None = None
+    submitter: DeviceSubmitter | None = None
     log: StandaloneLog | None = None
     """None in memory, like `device` and `submitter`."""
     yield_gil: Callable[[], None] | None = None
@@ -208,7 +208,7 @@ class LogMaintenanceService(Service):
         self._upkeep.close()
 
 
-def assemble_memory(clock: Clock, wake: Wake) -> Assembly:
+def open_memory_backend(clock: Clock, wake: Wake) -> StandaloneBackend:
     """Return a backend that keeps everything in memory, and whose writes complete at once."""
     group_id = os.urandom(16)
     state = _state(group_id, view=0, head_op=0, head_hash=NO_HASH, ts_us=0)
@@ -218,12 +218,12 @@ def assemble_memory(clock: Clock, wake: Wake) -> Assembly:
     place = MemoryLocation()
     stored = OpenedStore(open_database(place, group_id, base_op=0), place)
     node = LocalNode(state, MemoryLog(stored.index), clock)
-    return Assembly(node, stored.recovery.table, SEAL_SLOW_S, (), stored)
+    return StandaloneBackend(node, stored.recovery.table, SEAL_SLOW_S, (), stored)
 
 
-async def assemble_directory(
-    path: Path, clock: Clock, wake: Wake, *, run_aside: RunAside = thread_aside
-) -> Assembly:
+async def open_directory_backend(
+    path: Path, clock: Clock, wake: Wake, *, run_aside: RunAside = start_thread_or_run_inline
+) -> StandaloneBackend:
     """Lock a directory, recover its log and its runs, and return its backend.
 
     Calibrating a disk takes half a second the first time, so it runs in a thread. Raises
@@ -233,7 +233,7 @@ async def assemble_directory(
     directory = Directory.acquire(path)
     path = directory.path  # Absolute, in case the application changes its working directory.
     device: FileDevice | None = None
-    backend: Assembly | None = None
+    backend: StandaloneBackend | None = None
     try:
         calibration = await run_in_background(
             lambda: calibrate(path), "fusee-calibration", run_aside, wake
@@ -242,7 +242,7 @@ async def assemble_directory(
         for name in device.remove_unfinished():
             LOGGER.info("%s: removed %s, which a crash left half made", path, name)
         place = FileLocation(path)
-        backend = assemble_on(device, directory, clock, wake, place=place, reads_ahead=True)
+        backend = open_device_backend(device, directory, clock, wake, place=place, reads_ahead=True)
         assert backend.log is not None
         # Open the file now, when a failure is harmless. Later it would fail the first write.
         device.open_to_write(backend.log.file)
@@ -294,7 +294,7 @@ def _refusal(path: Path, error: OSError | sqlite3.OperationalError) -> Directory
     )
 
 
-def assemble_on(
+def open_device_backend(
     device: Device,
     directory: Directory | None,
     clock: Clock,
@@ -302,10 +302,10 @@ def assemble_on(
     *,
     place: DatabaseLocation | None = None,
     sizes: SegmentSizes | None = None,
-    make_submitter: MakeSubmitter = Submitter,
+    make_submitter: MakeSubmitter = DeviceSubmitter,
     reads_ahead: bool = False,
     entropy: Callable[[int], bytes] = os.urandom,
-) -> Assembly:
+) -> StandaloneBackend:
     """Recover the log on a device, begin a new view, and return the backend.
 
     `place` is the location of the run store. Without it, the store is rebuilt in memory.
@@ -330,7 +330,7 @@ def assemble_on(
     except BaseException:
         stored.close()  # The traceback would keep it open, and block the next attempt.
         raise
-    return Assembly(
+    return StandaloneBackend(
         LocalNode(state, log, clock),
         stored.recovery.finish(),
         SEAL_FAST_S if fast else SEAL_SLOW_S,

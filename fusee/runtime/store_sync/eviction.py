@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.engine.run_state import RunState
-    from fusee.engine.scheduler import Scheduler
+    from fusee.engine.scheduler import RunScheduler
     from fusee.io.host.environment import Environment
 
 RUNS_AT_ONCE = 50
@@ -28,7 +28,7 @@ class EvictionScanner:
 
     def __init__(
         self,
-        scheduler: Scheduler,
+        scheduler: RunScheduler,
         loop: asyncio.AbstractEventLoop,
         surroundings: Environment,
         memory_bytes: int,

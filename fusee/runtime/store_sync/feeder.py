@@ -13,7 +13,7 @@ from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.client.search import SearchService
 from fusee.engine.projection.fold import no_pause
-from fusee.io.host.environment import NeverDone, run_here
+from fusee.io.host.environment import FinishedJob, run_inline
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.backpressure import StoreBackpressure
 from fusee.runtime.store_sync.eviction import EvictionScanner
@@ -102,7 +102,7 @@ class StoreFeeder:
         """False in a forked child, which must not write to the store (DR-7)."""
         self.slowing = StoreBackpressure(loop, node.slow, link.on_stuck)
         self._marks = MarkScheduler(node, stored.index, loop, link.mark_bytes, link.is_mark_wanted)
-        self._run_aside = run_here if stored.is_in_memory else surroundings.run_aside
+        self._run_aside = run_inline if stored.is_in_memory else surroundings.run_aside
         self.store = store = BatchApplier(
             stored.database,
             stored.index,
@@ -127,7 +127,7 @@ class StoreFeeder:
         )
 
     def _work(self, work: Callable[[], None], name: str) -> BackgroundJob:
-        return self._run_aside(work, name) if self._is_ours() else NeverDone()
+        return self._run_aside(work, name) if self._is_ours() else FinishedJob()
 
     def tick(self) -> None:
         """Feed newly committed batches to the store. This is cheap if there are none."""

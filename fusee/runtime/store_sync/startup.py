@@ -17,7 +17,7 @@ from fusee.engine.run_table import DamagedTable
 from fusee.store.failures import is_damage
 from fusee.store.location import MemoryLocation
 from fusee.store.reader import Reader
-from fusee.store.validation import doubt, not_now, open_database
+from fusee.store.validation import doubt, open_database, unavailable_error
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -45,7 +45,7 @@ class LogNeeded(Exception):
     """The store lacks batches from before the part of the log that was read."""
 
 
-class LogTail:
+class RecoveryTail:
     """The newest batches of a log that is being opened."""
 
     def __init__(self, *, keeps_all: bool) -> None:
@@ -94,7 +94,7 @@ class OpenedStore:
             connection = place.connect()
         except (sqlite3.Error, OSError) as error:
             database.close()
-            raise not_now(place, error) from error
+            raise unavailable_error(place, error) from error
         self.database = database
         self.store_op = store_op
         """Identifies the store on a replica, where a transaction may outlast its replacement."""
@@ -129,7 +129,7 @@ def open_with_store(
     """Open a log and its run store, reading only as much of the log as the store lacks."""
 
     def attempt(*, resumes: bool) -> tuple[RecoveryReport, OpenedStore]:
-        tail = LogTail(keeps_all=place.is_empty)
+        tail = RecoveryTail(keeps_all=place.is_empty)
         recovered = open_log(on_batch=tail.keep, resumes=resumes)
         return recovered, open_stored(place, recovered.log, tail)
 
@@ -139,7 +139,7 @@ def open_with_store(
         return attempt(resumes=False)
 
 
-def open_stored(place: DatabaseLocation, log: StandaloneLog, tail: LogTail) -> OpenedStore:
+def open_stored(place: DatabaseLocation, log: StandaloneLog, tail: RecoveryTail) -> OpenedStore:
     """Open the run store of an intact log, or rebuild it from that log (RS-6).
 
     Raises `AcknowledgedDataLost` if the store proves that the log has lost its end,
@@ -171,7 +171,7 @@ def open_stored(place: DatabaseLocation, log: StandaloneLog, tail: LogTail) -> O
         except (DamagedTable, RunStoreDamaged) as error:
             stored.close()
             if isinstance(cause := error.__cause__, sqlite3.Error) and not is_damage(cause):
-                raise not_now(place, cause) from cause
+                raise unavailable_error(place, cause) from cause
             if not state.applied_op:
                 raise
             # The log is intact, so the store is wrong: it is corrupt, or older than its WAL file.

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import CodeError, PendingAtContinue
 from fusee.engine.program import RunOutcome
-from fusee.journal.texts import Called
+from fusee.journal.texts import CodeAction
 from fusee.loop.asyncgens import CLOSING
 from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import OpKind, Status
@@ -107,7 +107,7 @@ def hold_if_stuck(site: str, pending: Collection[Any], machine: Machine) -> RunO
         f" ctx.continue_as_new(...) at {site}\n  hint: write `return ctx.continue_as_new(...)`;"
         " wait for signals before it, and cancel the tasks that read them if you wait for their end"
     )
-    return RunOutcome(Status.FAILED, b"", Called("waits", what), hold="continuing")
+    return RunOutcome(Status.FAILED, b"", CodeAction("waits", what), hold="continuing")
 
 
 def continuation_outcome(value: Any, site: str, unseen: UnseenSignals) -> RunOutcome:
@@ -115,5 +115,5 @@ def continuation_outcome(value: Any, site: str, unseen: UnseenSignals) -> RunOut
     if not isinstance(value, Continuation):
         raise CodeError(f"the workflow returned {repr_of(value):.100}, but {_not_returned(site)}")
     value.was_returned()
-    called = Called("returned", "")
+    called = CodeAction("returned", "")
     return RunOutcome(Status.CONTINUED, b"", called, next_start=value.start, unseen=unseen.numbers)

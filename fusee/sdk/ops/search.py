@@ -134,7 +134,7 @@ class AttributeOwner(Protocol):
         ...
 
 
-class Described:
+class RunAttributes:
     """The search attributes of one run, at the point that its code has reached."""
 
     __slots__ = ("_run", "attributes")

@@ -47,7 +47,7 @@ _ROW_BYTES = 256
 _PAGE_ROWS = 500
 
 
-class Chunk(msgspec.Struct, array_like=True, gc=False):
+class StoreChunk(msgspec.Struct, array_like=True, gc=False):
     """A part of a store's rows. Only the first chunk has `state`."""
 
     state: StoreState | None = None
@@ -57,7 +57,7 @@ class Chunk(msgspec.Struct, array_like=True, gc=False):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(Chunk).decode
+_decode = msgspec.msgpack.Decoder(StoreChunk).decode
 
 
 def content_id(state: StoreState) -> bytes:
@@ -72,19 +72,19 @@ def checkpoint_at(state: StoreState) -> Checkpoint:
 
 def read_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
     """Yield the chunks of the store that a read transaction sees."""
-    chunk, size_bytes = Chunk(read_state(connection)), 0
+    chunk, size_bytes = StoreChunk(read_state(connection)), 0
     for row, turns in _all_runs(connection):
         for start in range(0, len(turns), CHUNK_BYTES):
             piece = turns[start : start + CHUNK_BYTES]
             if size_bytes and size_bytes + _ROW_BYTES + len(piece) > CHUNK_BYTES:
                 yield _encode(chunk)
-                chunk, size_bytes = Chunk(), 0
+                chunk, size_bytes = StoreChunk(), 0
             chunk.runs.append((row, start, piece))
             size_bytes += _ROW_BYTES + len(piece)
     yield _encode(chunk)
     after = -1
     while gone := read_all_gone(connection, after, CHUNK_BYTES // _ROW_BYTES):
-        yield _encode(Chunk(gone=[row for row, _ in gone]))
+        yield _encode(StoreChunk(gone=[row for row, _ in gone]))
         after = gone[-1][0].id_hash
 
 
@@ -93,7 +93,9 @@ def only(data: bytes, keys: Collection[RunKey]) -> bytes:
     chunk = _decode(data)
     hashes = {hash_of_id(workflow_id) for workflow_id, _ in keys}
     runs = [run for run in chunk.runs if (run[0].id, run[0].ordinal) in keys]
-    return _encode(Chunk(chunk.state, runs, [row for row in chunk.gone if row.id_hash in hashes]))
+    return _encode(
+        StoreChunk(chunk.state, runs, [row for row in chunk.gone if row.id_hash in hashes])
+    )
 
 
 def _all_runs(connection: sqlite3.Connection) -> Iterator[tuple[RunRow, bytes]]:
@@ -105,7 +107,7 @@ def _all_runs(connection: sqlite3.Connection) -> Iterator[tuple[RunRow, bytes]]:
             number, is_more = row.number, True
 
 
-class Builder:
+class StoreBuilder:
     """Builds a database from chunks, which must arrive in order."""
 
     def __init__(self, place: DatabaseLocation) -> None:

@@ -21,7 +21,7 @@ from fusee.base.errors import EngineStopped, RunStoreDamaged
 from fusee.base.limits import KIB, MIB, STORAGE_RESERVE_BYTES, WIRE_FRAME_BYTES_MAX
 from fusee.base.logging import logger
 from fusee.log.superblock import Checkpoint
-from fusee.store.checkpoint.export import Builder, content_id, read_chunks
+from fusee.store.checkpoint.export import StoreBuilder, content_id, read_chunks
 from fusee.store.failures import is_damage
 
 if TYPE_CHECKING:
@@ -244,7 +244,7 @@ class CheckpointTransfer:
             return NO_HASH
 
     def _built(self, place: DatabaseLocation) -> Database:
-        builder = Builder(place)
+        builder = StoreBuilder(place)
         for known in self._unless_closed(self._incoming):
             self._await_room()
             builder.add(self._stores.taken.get(known) or b"")

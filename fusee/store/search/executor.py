@@ -49,7 +49,7 @@ from fusee.store.sqlite_version import MATERIALIZED
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
-    from fusee.engine.list_types import Held, ListRequest
+    from fusee.engine.list_types import HoldReasons, ListRequest
     from fusee.search.expressions import Condition, Order, Search
 
 RARE_RUNS = 1_000
@@ -129,7 +129,7 @@ class SearchExecutor:
         self._rare_runs = rare_runs
         self._held = Sql("")
 
-    def find(self, wanted: ListRequest, held: Held, now_us: int) -> RunPage:
+    def find(self, wanted: ListRequest, held: HoldReasons, now_us: int) -> RunPage:
         """Return one page of a list. Raises `BadQuery`."""
         if not 1 <= wanted.limit <= PAGE_RUNS_MAX:
             raise BadQuery(f"a page of a list has 1 to {PAGE_RUNS_MAX} runs")
@@ -160,7 +160,7 @@ class SearchExecutor:
             next_cursor = cursor_text(Cursor(hash_of(search), now_us, number, value, keys.asked))
         return RunPage(rows, next_cursor)
 
-    def count(self, wanted: ListRequest, held: Held, now_us: int) -> RunCount:
+    def count(self, wanted: ListRequest, held: HoldReasons, now_us: int) -> RunCount:
         """Count runs. Raises `BadQuery`."""
         search = parse(wanted.query)
         if search.order is not None:
@@ -241,7 +241,7 @@ class SearchExecutor:
         in_order = [start for start, is_in_order in starts if is_in_order]
         return _Start(in_order[0], is_rare=False) if in_order else None
 
-    def _row(self, values: tuple[Any, ...], held: Held) -> RunListRow:
+    def _row(self, values: tuple[Any, ...], held: HoldReasons) -> RunListRow:
         *columns, checksum = values
         row = StoredRow(*columns)
         check_row(row, checksum)
@@ -261,7 +261,7 @@ class SearchExecutor:
         )
 
 
-def _held_runs(held: Held) -> Sql:
+def _held_runs(held: HoldReasons) -> Sql:
     runs = [(*run, reason) for run, reason in held.items()]
     return Sql(HELD_RUNS, (_encode_json(runs).decode(),))
 

@@ -18,10 +18,10 @@ from fusee.search.expressions import (
     Between,
     Compare,
     Contains,
-    Field,
     Instant,
     IsNull,
     Not,
+    QueryField,
     StartsWith,
 )
 from fusee.search.resolve import FIELDS, HELD, kind_of
@@ -86,8 +86,8 @@ WHY_HELD = (
     f"iif({_LACKS_CODE}, {_NO_CODE}, (SELECT reason FROM held WHERE held.number = runs.number))"
 )
 
-_IS_HELD = Not(IsNull(Field(HELD)))
-_IS_OPEN = IsNull(Field("closed"))
+_IS_HELD = Not(IsNull(QueryField(HELD)))
+_IS_OPEN = IsNull(QueryField("closed"))
 _BEGAN = """(SELECT started_us >= at_us FROM runs WHERE number >= (low + high) / 2
         ORDER BY number LIMIT 1)"""
 _FIRST_SINCE = f"""(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.run_state import Finished, RunState, records_of
+from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.testing.checkers.comparison import Comparison
 
 if TYPE_CHECKING:
@@ -58,7 +58,7 @@ def compare_runs(table: RunTable, other: RunTable, over: Container[str] = ()) ->
 
 
 def _difference(
-    key: str, one: RunState | Finished | None, other: RunState | Finished | None
+    key: str, one: RunState | FinishedRun | None, other: RunState | FinishedRun | None
 ) -> Iterator[str]:
     if one is None:
         yield f"run {key} is in the log and not in memory"
@@ -70,13 +70,13 @@ def _difference(
         yield f"run {key} is {_status(one)} in memory and {_status(other)} in the log"
 
 
-def _encoded(run: RunState | Finished) -> object:
-    return run.journal if isinstance(run, Finished) else run.groups
+def _encoded(run: RunState | FinishedRun) -> object:
+    return run.journal if isinstance(run, FinishedRun) else run.groups
 
 
-def _key(run: RunState | Finished) -> str:
+def _key(run: RunState | FinishedRun) -> str:
     return f"{run.workflow_id}/{run.ordinal}"
 
 
-def _status(run: RunState | Finished) -> object:
+def _status(run: RunState | FinishedRun) -> object:
     return run.closed_status

@@ -20,12 +20,12 @@ from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
 from fusee.engine.lifecycle import unload
 from fusee.engine.list_types import NO_CODE
-from fusee.engine.run_state import Finished, Held, RunState
-from fusee.engine.scheduler import Scheduler
+from fusee.engine.run_state import FinishedRun, Hold, RunState
+from fusee.engine.scheduler import RunScheduler
 from fusee.io.host.clock import SystemClock
 from fusee.offline.runs import OfflineDirectory
 from fusee.record.kinds import Status
-from fusee.runtime.backends.standalone import assemble_memory
+from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
@@ -80,7 +80,7 @@ class Replay:
         self._load = Loader(
             Registry(workflows), lambda: self._core, os.urandom, platform.python_version()
         ).load
-        assembly = assemble_memory(SystemClock(), _ignore_wake)
+        assembly = open_memory_backend(SystemClock(), _ignore_wake)
         self._core = Core(
             assembly.node,
             table=table,
@@ -89,11 +89,11 @@ class Replay:
             wake=_nothing,
             random=Random(0),
         )
-        self._scheduler = Scheduler(self._core)
+        self._scheduler = RunScheduler(self._core)
 
-    def _loaded(self, run: RunState, machine: Machine) -> Program | Held:
+    def _loaded(self, run: RunState, machine: Machine) -> Program | Hold:
         loaded = self._load(run, machine)
-        self._program = None if isinstance(loaded, Held) else loaded
+        self._program = None if isinstance(loaded, Hold) else loaded
         return loaded
 
     def all(self) -> ReplayResult:
@@ -110,7 +110,7 @@ class Replay:
                 result.same += 1
         return result
 
-    def _one(self, found: RunState | Finished) -> tuple[str, str]:
+    def _one(self, found: RunState | FinishedRun) -> tuple[str, str]:
         """Replay one run. Return the reason and message if it differs, else two empty strings."""
         core, self._program = self._core, None
         run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)

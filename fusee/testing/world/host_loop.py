@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from contextvars import Context
     from types import AsyncGeneratorType
 
-    from fusee.loop.handles import Ready
+    from fusee.loop.handles import CallbackHandle
     from fusee.testing.world.scheduler import Event, Scheduler, Timetable
 
 T = TypeVar("T")
@@ -101,13 +101,13 @@ class HostLoop(WorkflowLoop):
         self._on_error = on_error
         self._on_iterated = on_iterated
         self._iteration_us = iteration_us
-        self._soon: deque[Ready] = deque()
+        self._soon: deque[CallbackHandle] = deque()
         self._due: Event | None = None
         self._is_over = False
 
     def call_soon(  # type: ignore[override]
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
-    ) -> Ready:
+    ) -> CallbackHandle:
         """Queue a callback for the next iteration."""
         handle = WorkflowLoop.call_soon(self, callback, *args, context=context)
         if self.made is not None:
@@ -120,7 +120,7 @@ class HostLoop(WorkflowLoop):
 
     def call_soon_threadsafe(  # type: ignore[override]
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
-    ) -> Ready:
+    ) -> CallbackHandle:
         """Queue a callback. All simulated threads share one real thread."""
         return self.call_soon(callback, *args, context=context)
 

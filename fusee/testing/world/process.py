@@ -20,7 +20,7 @@ from fusee.embed.engine import Engine
 from fusee.engine.lifecycle import reload
 from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
-from fusee.runtime.backends.standalone import Assembly, assemble_on
+from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.runtime.config import EngineConfig
 from fusee.testing.cold_process import make_loop, make_threads, modules_of
 from fusee.testing.world.device import PowerLost
@@ -213,8 +213,10 @@ class Process:
         self._asides.append(aside)
         return aside
 
-    def _assemble(self, clock: Clock, wake: Wake) -> Assembly | Awaitable[Assembly]:
-        assembly = assemble_on(
+    def _assemble(
+        self, clock: Clock, wake: Wake
+    ) -> StandaloneBackend | Awaitable[StandaloneBackend]:
+        assembly = open_device_backend(
             self.device,
             None,
             clock,

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Protocol
 
-from fusee.io.disk.submitter import Submitter
+from fusee.io.disk.submitter import DeviceSubmitter
 from fusee.log.device import Device
 
 if TYPE_CHECKING:
@@ -32,8 +32,8 @@ class SplitDevice(Device, Protocol):
         ...
 
 
-class SimSubmitter(Submitter):
-    """A `Submitter` for a simulated disk."""
+class SimSubmitter(DeviceSubmitter):
+    """A `DeviceSubmitter` for a simulated disk."""
 
     def __init__(
         self,

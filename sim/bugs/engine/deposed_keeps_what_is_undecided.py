@@ -1,6 +1,6 @@
 DESCRIPTION = "A deposed primary keeps its uncommitted record groups in its runs (V-12)."
 MODULE = "fusee.engine.roles"
-FRAGMENT = "        take_back(core.table, undecided)"
+FRAGMENT = "        undo_groups(core.table, undecided)"
 INSTEAD = ""
 LEVEL = "cluster"
 SCENARIO = "a_deposed_engine_is_as_rebuilt"

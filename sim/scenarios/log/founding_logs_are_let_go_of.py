@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from fusee.io.wal.bootstrap import found_group
+from fusee.io.wal.bootstrap import create_group_from_log
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
 from sim.harness.replica_log import ReplicaLogHarness
@@ -24,7 +24,7 @@ class FoundedPlay(ReplicaLogHarness):
         platters, table = Disk(), member_table(3)
         device = SimDevice(platters)
         write_alone(device, table[0].incarnation, sealed_op=FIRST_SEGMENT)
-        found_group(device, table)
+        create_group_from_log(device, table)
         self.disk = LoggedDisk(0, 3, 1_000, Random(0), upkeep=0.0, platters=platters)
 
 

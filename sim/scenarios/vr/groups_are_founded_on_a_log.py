@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from fusee.io.wal.bootstrap import BootstrapPoint, found_group, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, create_group_from_log, new_member
 from fusee.io.wal.files import NewGroup, format_directory
 from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.batch import build_batch
@@ -29,7 +29,7 @@ class Founding(ProtocolHarness):
         table = member_table(self.plan.members)
         if slot == 0:
             write_alone(device, table[0].incarnation)
-            self.founded = found_group(device, table)
+            self.founded = create_group_from_log(device, table)
         else:
             format_directory(device, new_member(self.founded, table, slot), now_us=0)
         return LoggedDisk(slot, len(table), 1_000, Random(slot), upkeep=0.0, platters=platters)

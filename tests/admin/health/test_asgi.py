@@ -10,7 +10,7 @@ import pytest
 
 from fusee import Engine
 from fusee.admin.health.asgi import HealthApp
-from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.health.checks import EngineStage, Vitals
 from tests.support.aio import in_loop
 from tests.support.probes import ask, until_code
 
@@ -31,7 +31,9 @@ async def called(app: HealthApp, **scope: Any) -> list[Any]:
 
 @pytest.fixture
 def app() -> HealthApp:
-    return HealthApp(lambda: Vitals(stage=Stage.OPEN, leads=True, has_quorum=True, lag_ms=0.0))
+    return HealthApp(
+        lambda: Vitals(stage=EngineStage.OPEN, leads=True, has_quorum=True, lag_ms=0.0)
+    )
 
 
 @in_loop

@@ -11,8 +11,8 @@ from fusee.admin.health.checks import (
     LAG_MS_MAX,
     PROBES,
     Check,
+    EngineStage,
     ProbeOptions,
-    Stage,
     Vitals,
     examine,
     passes,
@@ -49,7 +49,7 @@ statuses = st.builds(
 )
 vitals_of = st.builds(
     Vitals,
-    stage=st.sampled_from(Stage),
+    stage=st.sampled_from(EngineStage),
     stopped=st.sampled_from(("", "OSError(5)")),
     loop_silent_ms=st.sampled_from((0.0, 4_999.0, 5_001.0)),
     status=st.none() | statuses,
@@ -94,11 +94,13 @@ PRIMARY = msgspec.structs.replace(BACKUP, slot=0, is_leading=True, primary_heard
 
 
 def following(**status: object) -> Vitals:
-    return Vitals(stage=Stage.OPEN, lag_ms=3.0, status=msgspec.structs.replace(BACKUP, **status))
+    return Vitals(
+        stage=EngineStage.OPEN, lag_ms=3.0, status=msgspec.structs.replace(BACKUP, **status)
+    )
 
 
 def leading(**changes: object) -> Vitals:
-    sound = Vitals(stage=Stage.OPEN, lag_ms=0.0, status=PRIMARY, leads=True, has_quorum=True)
+    sound = Vitals(stage=EngineStage.OPEN, lag_ms=0.0, status=PRIMARY, leads=True, has_quorum=True)
     return msgspec.structs.replace(sound, **changes)
 
 
@@ -110,7 +112,7 @@ def test_a_sound_group_has_one_primary_and_every_replica_is_ready():
 
 
 def test_an_engine_that_is_alone_leads_its_group_of_one():
-    alone = Vitals(stage=Stage.OPEN, leads=True, has_quorum=True, lag_ms=0.0)
+    alone = Vitals(stage=EngineStage.OPEN, leads=True, has_quorum=True, lag_ms=0.0)
 
     assert {probe for probe in PROBES if passes(probe, alone, ANY)} == set(PROBES) - {"backup"}
 
@@ -129,7 +131,7 @@ def test_a_replica_is_not_ready_before_the_data_is_there():
 
 
 def test_a_replica_that_waits_for_its_group_has_started_and_is_not_ready():
-    blank = Vitals(stage=Stage.BLANK)
+    blank = Vitals(stage=EngineStage.BLANK)
 
     assert passes("livez", blank, ANY)
     assert passes("startupz", blank, ANY)
@@ -137,16 +139,16 @@ def test_a_replica_that_waits_for_its_group_has_started_and_is_not_ready():
 
 
 def test_who_reads_a_log_lives_and_has_not_started():
-    opening = Vitals(stage=Stage.OPENING)
+    opening = Vitals(stage=EngineStage.OPENING)
 
     assert passes("livez", opening, ANY)
     assert {probe for probe in PROBES if passes(probe, opening, ANY)} == {"livez"}
 
 
 def test_who_closes_gets_no_traffic_and_is_not_killed():
-    assert failing("primary", leading(stage=Stage.CLOSING)) == {"serving"}
-    assert failing("readyz", leading(stage=Stage.CLOSING)) == {"serving"}
-    assert passes("livez", leading(stage=Stage.CLOSING), ANY)
+    assert failing("primary", leading(stage=EngineStage.CLOSING)) == {"serving"}
+    assert failing("readyz", leading(stage=EngineStage.CLOSING)) == {"serving"}
+    assert passes("livez", leading(stage=EngineStage.CLOSING), ANY)
 
 
 def test_a_primary_of_another_view_than_the_one_asked_for_is_none():
@@ -176,7 +178,7 @@ def test_a_primary_has_proof_of_its_quorum_and_is_no_backup(vitals):
         assert status.is_leading
         assert vitals.has_quorum
         assert not status.is_abdicated
-        assert vitals.stage is not Stage.CLOSING
+        assert vitals.stage is not EngineStage.CLOSING
         assert not passes("backup", vitals, ANY)
 
 

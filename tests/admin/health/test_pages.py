@@ -8,11 +8,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.admin.health.checks import PROBES, Check, Stage, Vitals
+from fusee.admin.health.checks import PROBES, Check, EngineStage, Vitals
 from fusee.admin.health.pages import page_of
 
-OPEN = Vitals(stage=Stage.OPEN, leads=True, has_quorum=True, lag_ms=0.0)
-CLOSING = Vitals(stage=Stage.CLOSING, leads=True, has_quorum=True, lag_ms=0.0)
+OPEN = Vitals(stage=EngineStage.OPEN, leads=True, has_quorum=True, lag_ms=0.0)
+CLOSING = Vitals(stage=EngineStage.CLOSING, leads=True, has_quorum=True, lag_ms=0.0)
 
 
 def test_a_page_has_a_line_for_each_check():
@@ -39,7 +39,10 @@ def test_the_verbose_parameter_of_kubernetes_changes_nothing(verbose):
     assert page_of("primary", f"{verbose}&exclude=loop&exclude=serving", CLOSING).code == 200
 
 
-@given(st.sampled_from(sorted(PROBES)), st.sampled_from([OPEN, CLOSING, Vitals(stage=Stage.BLANK)]))
+@given(
+    st.sampled_from(sorted(PROBES)),
+    st.sampled_from([OPEN, CLOSING, Vitals(stage=EngineStage.BLANK)]),
+)
 def test_json_says_what_the_text_says(probe, vitals):
     text, data = page_of(probe, "", vitals), page_of(f"{probe}.json", "", vitals)
 
@@ -51,7 +54,7 @@ def test_json_says_what_the_text_says(probe, vitals):
 
 
 def test_the_status_is_told_whatever_it_is():
-    page = page_of("status.json", "", Vitals(stage=Stage.OPENING, stopped="gone"))
+    page = page_of("status.json", "", Vitals(stage=EngineStage.OPENING, stopped="gone"))
 
     said = json.loads(page.body)
     assert page.code == 200

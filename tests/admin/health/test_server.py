@@ -12,7 +12,7 @@ from contextlib import ExitStack, closing, contextmanager, suppress
 import pytest
 
 from cluster.local.ports import free_ports
-from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.health.checks import EngineStage, Vitals
 from fusee.admin.health.http import HEAD_BYTES_MAX
 from fusee.admin.health.server import HealthServer
 from fusee.base.limits import HEALTH_CONNECTIONS_MAX
@@ -21,7 +21,7 @@ from tests.support.probes import probe
 
 
 @contextmanager
-def served(stage=Stage.OPEN):
+def served(stage=EngineStage.OPEN):
     (port,) = free_ports(1)
     server = HealthServer(lambda: Vitals(stage=stage, leads=True, has_quorum=True, lag_ms=0.0))
     server.open("127.0.0.1", port)
@@ -52,7 +52,7 @@ def test_a_probe_is_answered_and_hung_up_on():
 
 
 def test_head_has_the_headers_of_get_and_no_body():
-    with served(Stage.OPENING) as port:
+    with served(EngineStage.OPENING) as port:
         with_body = sent(port, b"GET /readyz HTTP/1.1\r\nHost: a\r\n\r\n")
         without = sent(port, b"HEAD /readyz HTTP/1.1\r\nHost: a\r\n\r\n")
 
@@ -75,7 +75,9 @@ def test_head_has_the_headers_of_get_and_no_body():
         ),
     ],
 )
-@pytest.mark.parametrize(("stage", "code"), [(Stage.OPEN, b"200"), (Stage.CLOSING, b"503")])
+@pytest.mark.parametrize(
+    ("stage", "code"), [(EngineStage.OPEN, b"200"), (EngineStage.CLOSING, b"503")]
+)
 def test_the_probes_of_haproxy_and_kubernetes_get_the_verdict(head, stage, code):
     with served(stage) as port:
         answer = sent(port, head + b"\r\n\r\n")
@@ -134,7 +136,7 @@ def test_an_address_that_is_taken_is_named():
         with pytest.raises(
             OSError, match=f"cannot open the health port at 127.0.0.1:{port}"
         ) as refused:
-            HealthServer(lambda: Vitals(stage=Stage.OPEN)).open("127.0.0.1", port)
+            HealthServer(lambda: Vitals(stage=EngineStage.OPEN)).open("127.0.0.1", port)
 
     assert refused.value.errno == errno.EADDRINUSE
 

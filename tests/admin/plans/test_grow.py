@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from fusee.admin.plans.add_learners import CannotJoin, teach
+from fusee.admin.plans.add_learners import CannotJoin, make_learner
 from fusee.admin.plans.grow import members_since, slots_of
-from fusee.admin.status.evaluate import judge
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.io.host.environment import Environment
 from fusee.node.admin.bootstrap import ReplicaIdentity, UninitializedNode
 from fusee.wire.admin_messages import GetStatus, ReplicaCondition
@@ -17,7 +17,7 @@ from tests.support.replica_statuses import GROUP, blank, heard, standing, table
 
 
 def group(size):
-    view = judge([heard(standing(slot, size=size, view=size * 4)) for slot in range(size)])
+    view = evaluate_group([heard(standing(slot, size=size, view=size * 4)) for slot in range(size)])
     assert view is not None
     return view
 
@@ -81,6 +81,6 @@ async def test_a_blank_directory_learns_for_a_slot_that_nobody_had():
         device, ReplicaIdentity("orders", "r2", "r2:7001", "1.0.3"), Environment()
     )
     said = await node.answer(GetStatus())
-    own = await teach(group(1), 2, said, node.answer)
+    own = await make_learner(group(1), 2, said, node.answer)
     founded = await node.founded
     assert (own.slot, founded.own, founded.members) == (2, own, table(1))

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from fusee.admin.plans.recover import CannotRecover, plan_recovery
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
-from fusee.io.wal.read_only import read_remains
+from fusee.io.wal.read_only import read_replica_log
 from fusee.log.superblock import Checkpoint, Role
 from fusee.vr.messages import NOTHING
 from fusee.wire.admin_messages import ReplicaCondition
@@ -27,7 +27,7 @@ def left(slot: int, view: int = 2, count: int = 9, rots: int = 0):
     log.seal()
     if rots:
         log.rot(rots)
-    return read_remains(log.device)
+    return read_replica_log(log.device)
 
 
 def told(log, start_op: int = 9, epoch: int = 2):
@@ -142,7 +142,7 @@ def test_a_member_that_may_be_there_must_be_asked(trouble):
 
 
 def test_who_is_of_no_group_or_another_has_no_say():
-    alone, strange = read_remains(filled(3).device), left(0, count=1)
+    alone, strange = read_replica_log(filled(3).device), left(0, count=1)
     with pytest.raises(CannotRecover, match="a standalone engine"):
         plan_recovery({"here": alone}, [])
     strange.superblock = replace(strange.superblock, group_id=b"x" * 16)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 from msgspec.structs import replace
 
-from fusee.admin.plans.add_learners import CannotJoin, JoinTimeout, epoch_of, teach
+from fusee.admin.plans.add_learners import CannotJoin, JoinTimeout, epoch_of, make_learner
 from fusee.admin.plans.replace import check_old
-from fusee.admin.status.evaluate import judge
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.io.host.environment import Environment
 from fusee.io.wal.files import load_superblock
 from fusee.log.superblock import Role
@@ -31,7 +31,7 @@ from tests.support.replica_statuses import GROUP, blank, dead, heard, standing, 
 def without(slot):
     """The group as it is seen when one replica is dead."""
     left = [heard(standing(one, view=13 + (slot == 1))) for one in range(3) if one != slot]
-    view = judge([dead(slot), *left])
+    view = evaluate_group([dead(slot), *left])
     assert view is not None
     return view, view.replicas[slot]
 
@@ -77,7 +77,7 @@ def test_the_name_or_address_of_another_member_is_refused_before_anybody_is_rese
 
 
 def test_a_member_that_does_its_part_is_replaced_only_if_the_operator_is_sure():
-    view = judge([heard(standing(slot)) for slot in range(3)])
+    view = evaluate_group([heard(standing(slot)) for slot in range(3)])
     assert view is not None
     with pytest.raises(CannotJoin, match="--yes"):
         check_old(view, view.replicas[1], blank(1), is_sure=False)
@@ -85,7 +85,7 @@ def test_a_member_that_does_its_part_is_replaced_only_if_the_operator_is_sure():
 
 
 def test_the_only_replica_is_not_replaced_for_nobody_else_has_its_log():
-    view = judge([heard(standing(0, size=1))])
+    view = evaluate_group([heard(standing(0, size=1))])
     assert view is not None
     with pytest.raises(CannotJoin, match="the only replica.*fusee cluster grow"):
         check_old(view, view.replicas[0], blank(0), is_sure=True)
@@ -110,7 +110,7 @@ async def test_a_blank_directory_becomes_that_of_a_learner():
     )
     view, old = without(1)
 
-    own = await teach(view, old.slot, await node.answer(GetStatus()), node.answer)
+    own = await make_learner(view, old.slot, await node.answer(GetStatus()), node.answer)
 
     loaded = load_superblock(device)
     assert loaded is not None

@@ -10,7 +10,7 @@ from fusee.admin.plans.unreadable_batch import (
     find_unreadable_batch,
     question_of,
 )
-from fusee.admin.status.evaluate import judge
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.wire.admin_messages import BlockingBatch, GiveUp, MemberBatchState, ReplicaCondition
 from tests.support.replica_statuses import GROUP, blank, dead, heard, standing
 
@@ -26,7 +26,7 @@ def changing(slot: int, *said: int, view: int = 14, op: int = 9, **changes):
 
 
 def look(*asked):
-    view = judge(asked)
+    view = evaluate_group(asked)
     assert view is not None
     return view, find_unreadable_batch(view, asked)
 

@@ -24,8 +24,8 @@ from fusee.admin.messages import (
     CountReply,
     OwnerInfo,
     QueryReply,
+    Refusal,
     RefusalKind,
-    Refused,
     RunListReply,
     RunReply,
     SendSignal,
@@ -84,7 +84,7 @@ def test_the_owner_answers_every_request(tmp_path):
         assert [row.id for row in runs.rows] == ["order/1"]
         assert ask(tmp_path, AskCount("status = 'failed'")) == CountReply(RunCount(0))
         refused = ask(tmp_path, AskCount("Nothing = 1"))
-        assert isinstance(refused, Refused)
+        assert isinstance(refused, Refusal)
         assert refused.kind == RefusalKind.BAD_QUERY
 
         shown = ask(tmp_path, AskRun("order/1"))
@@ -278,7 +278,7 @@ def test_an_error_of_ours_is_an_answer_and_is_logged(tmp_path, caplog):
     with strange(tmp_path, fail):
         answer = ask(tmp_path, AskQuery("a", "q", b""))
 
-    assert answer == Refused("internal", "KeyError: 'lost'")
+    assert answer == Refusal("internal", "KeyError: 'lost'")
     assert "a request failed" in caplog.text
 
 
@@ -286,7 +286,7 @@ def test_ids_are_checked_before_the_engine_is_asked(tmp_path):
     with strange(tmp_path, forever):
         refused = ask(tmp_path, SendSignal("", "go", b"", "id"))
 
-    assert isinstance(refused, Refused)
+    assert isinstance(refused, Refusal)
     assert (refused.kind, refused.text) == (
         "invalid",
         "the workflow ID is empty; pass one that names it",
@@ -310,7 +310,7 @@ def test_closing_answers_the_calls_in_flight(tmp_path):
         assert reached.wait(300)
     caller.join(300)
 
-    assert answers == [Refused("stopped", "the engine was closed")]
+    assert answers == [Refusal("stopped", "the engine was closed")]
 
 
 def test_closing_ends_a_call_that_would_never_end(tmp_path):
@@ -374,7 +374,7 @@ def test_a_closing_engine_says_so(tmp_path):
     with strange(tmp_path, forever, refuse):
         refused = ask(tmp_path, AskRuns())
 
-    assert isinstance(refused, Refused)
+    assert isinstance(refused, Refusal)
     assert refused.kind == "closing"
 
 
@@ -394,6 +394,6 @@ def test_an_id_that_names_nothing_is_refused_at_the_socket_and_nothing_is_append
             SendSignal("order-1", "review", b"true", bad),
         ):
             refused = ask(tmp_path, request)
-            assert isinstance(refused, Refused)
+            assert isinstance(refused, Refusal)
             assert refused.kind == "invalid"
         assert node.appended == appended

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.admin.status.evaluate import judge
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import ReasonCode, ReplicaRole, State
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.wire.admin_messages import PeerReport, ReplicaCondition
@@ -14,7 +14,7 @@ from tests.support.replica_statuses import blank, dead, heard, standing, table
 
 
 def look(*asked, earlier=()):
-    view = judge(asked, earlier)
+    view = evaluate_group(asked, earlier)
     assert view is not None
     return view
 
@@ -151,7 +151,7 @@ def test_a_member_that_was_asked_under_two_addresses_counts_once():
 
 
 def test_nobody_who_answers_is_no_view_at_all():
-    assert judge([dead(0), dead(1)]) is None
+    assert evaluate_group([dead(0), dead(1)]) is None
 
 
 # ---------------------------------------------------------------- laws
@@ -200,7 +200,7 @@ def answers(draw):
 
 @given(answers())
 def test_laws_of_every_verdict(asked):
-    view = judge(asked)
+    view = evaluate_group(asked)
     if view is None:
         assert not any(isinstance(one, Reply) for one in asked)
         return
@@ -237,7 +237,7 @@ def test_laws_of_every_verdict(asked):
 def test_the_order_of_answers_does_not_matter(asked, random):
     shuffled = list(asked)
     random.shuffle(shuffled)
-    one, other = judge(asked), judge(shuffled)
+    one, other = evaluate_group(asked), evaluate_group(shuffled)
     assert (one is None) == (other is None)
     if one is not None and other is not None and one.is_initialised:
         assert (one.state, one.primary, one.replicas) == (
@@ -256,7 +256,7 @@ def test_a_replica_that_falls_silent_never_makes_a_group_look_better(asked, whic
         NoReply(one.address, PollFailure.NO_ANSWER, "no answer", 1000) if one is lost else one
         for one in asked
     ]
-    before, after = judge(asked), judge(silent)
+    before, after = evaluate_group(asked), evaluate_group(silent)
     if before is None or after is None or not (before.is_initialised and after.is_initialised):
         return
     # Of two that lead one view, one may be who falls silent.

@@ -11,10 +11,10 @@ from functools import partial
 import msgspec
 import pytest
 
-from fusee.admin.status.poll import NoAnswer, ask_group
+from fusee.admin.status.poll import NoAnswer, poll_group
 from fusee.admin.status.poll import ask as ask_for
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
-from fusee.base.limits import MIB, VISITS_MAX
+from fusee.base.limits import MIB, OPERATOR_CONNECTIONS_MAX
 from fusee.wire.admin_messages import (
     GetStatus,
     GetViewHistory,
@@ -25,7 +25,7 @@ from fusee.wire.admin_messages import (
 from fusee.wire.frame import HEADER_SIZE, FrameDecoder, WireFrameKind, encode_frame, encode_parts
 from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from tests.support.aio import TIME_LIMIT_S, LoopAhead, in_loop, in_loop_ahead, let_pass, until
-from tests.support.fake_replicas import GivenDesk, listening, staged
+from tests.support.fake_replicas import ScriptedHandler, listening, staged
 from tests.support.replica_statuses import standing
 
 ask = partial(ask_for, timeout_s=60)
@@ -35,16 +35,16 @@ QUESTION = encode_frame(WireFrameKind.REQUEST, encode(GetStatus()))
 
 @in_loop
 async def test_a_replica_answers():
-    async with listening(GivenDesk(lambda question: standing(1))) as address:
+    async with listening(ScriptedHandler(lambda question: standing(1))) as address:
         assert await ask(address, GetStatus()) == standing(1)
 
 
 def test_one_live_member_names_the_others():
     with staged() as group:
-        asked = asyncio.run(ask_group([group.addresses[2]]))
+        asked = asyncio.run(poll_group([group.addresses[2]]))
         assert {one.address for one in asked} == set(group.addresses)
         group.kill(0)
-        asked = asyncio.run(ask_group(["127.0.0.1:1", group.addresses[2]]))
+        asked = asyncio.run(poll_group(["127.0.0.1:1", group.addresses[2]]))
     heard = {one.address for one in asked if isinstance(one, Reply)}
     unheard = {one.address: one for one in asked if isinstance(one, NoReply)}
     assert heard == set(group.addresses[1:])
@@ -64,11 +64,11 @@ async def test_a_replica_that_hangs_costs_its_second_and_no_more(loop: LoopAhead
         let_pass(60)
         await asyncio.Event().wait()
 
-    async with listening(GivenDesk(never)) as address:
+    async with listening(ScriptedHandler(never)) as address:
         error = await trouble_of(address)
         assert (error.trouble, error.was_sent) == (PollFailure.NO_ANSWER, True)
         assert str(error) == f"no answer from {address} within 60 s"
-        (one,) = await ask_group([address])
+        (one,) = await poll_group([address])
         assert isinstance(one, NoReply)
         assert one.text == f"no answer from {address} within 1 s"
 
@@ -115,7 +115,7 @@ def test_a_name_server_that_hangs_does_not_keep_who_asks_from_ending(monkeypatch
         raise socket.gaierror
 
     monkeypatch.setattr(socket, "getaddrinfo", hang)
-    (one,) = asyncio.run(ask_group(["r0.example:7001"], member_s=0.05))
+    (one,) = asyncio.run(poll_group(["r0.example:7001"], member_s=0.05))
     assert not has_answered.is_set()
     has_ended.set()
     assert isinstance(one, NoReply)
@@ -123,7 +123,7 @@ def test_a_name_server_that_hangs_does_not_keep_who_asks_from_ending(monkeypatch
 
 @in_loop
 async def test_each_address_of_a_name_is_tried(monkeypatch):
-    async with listening(GivenDesk(lambda question: standing(1))) as address:
+    async with listening(ScriptedHandler(lambda question: standing(1))) as address:
         both = [(0, 0, 0, "", (host, 0)) for host in ("::1", "127.0.0.1")]
         monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **kwargs: both)
         named = address.replace("127.0.0.1", "r1.example")
@@ -139,7 +139,7 @@ async def test_a_desk_that_fails_says_so_and_goes_on(caplog):
     def fail(question):
         raise KeyError("lost")
 
-    desk = GivenDesk(fail)
+    desk = ScriptedHandler(fail)
     async with listening(desk) as address:
         answer = await ask(address, GetViewHistory())
         assert answer == RequestRefusal("failed", "KeyError: 'lost'")
@@ -158,7 +158,7 @@ async def test_questions_at_once_are_answered_one_after_the_other():
         await gate.wait()
         return standing(len(gates) - 1)
 
-    async with listening(GivenDesk(wait)) as address:
+    async with listening(ScriptedHandler(wait)) as address:
         reader, writer = await asyncio.open_connection(*address.split(":"))
         writer.write(HELLO + QUESTION * 3)
         for count in (1, 2, 3):
@@ -185,7 +185,7 @@ async def test_a_question_ends_with_the_visitor_who_has_asked_it():
         finally:
             ended.set()
 
-    async with listening(GivenDesk(never)) as address:
+    async with listening(ScriptedHandler(never)) as address:
         asking = asyncio.ensure_future(ask(address, GetStatus()))
         await begun.wait()
         asking.cancel()
@@ -203,7 +203,7 @@ async def test_a_question_ends_with_the_visitor_who_has_asked_it():
 )
 @in_loop
 async def test_what_is_no_question_ends_the_visit_by_name(data, text):
-    async with listening(GivenDesk(lambda question: standing(0))) as address:
+    async with listening(ScriptedHandler(lambda question: standing(0))) as address:
         reader, writer = await asyncio.open_connection(*address.split(":"))
         writer.write(HELLO + data)
         said = await reader.read()
@@ -215,8 +215,11 @@ async def test_what_is_no_question_ends_the_visit_by_name(data, text):
 
 @in_loop
 async def test_more_visitors_than_there_is_room_for_are_hung_up_on():
-    async with listening(GivenDesk(lambda question: standing(0))) as address:
-        there = [await asyncio.open_connection(*address.split(":")) for _ in range(VISITS_MAX)]
+    async with listening(ScriptedHandler(lambda question: standing(0))) as address:
+        there = [
+            await asyncio.open_connection(*address.split(":"))
+            for _ in range(OPERATOR_CONNECTIONS_MAX)
+        ]
         for reader, writer in there:
             writer.write(HELLO)
             await reader.readexactly(8)
@@ -235,7 +238,7 @@ async def test_more_visitors_than_there_is_room_for_are_hung_up_on():
 @in_loop
 async def test_an_answer_on_its_way_is_delivered_when_the_replica_closes():
     answer = RequestRefusal("not_leading", "x" * 16 * MIB)  # More than the system's buffers take.
-    async with listening(GivenDesk(lambda question: answer)) as address:
+    async with listening(ScriptedHandler(lambda question: answer)) as address:
         reader, writer = await asyncio.open_connection(*address.split(":"))
         writer.write(HELLO + QUESTION)
         begun = await reader.readuntil(b"not_leading")

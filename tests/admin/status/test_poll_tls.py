@@ -14,7 +14,7 @@ from fusee.io.net.dev_certificates import Authority
 from fusee.io.net.tls import Tls
 from fusee.wire.admin_messages import GetStatus
 from tests.support.aio import in_loop
-from tests.support.fake_replicas import GivenDesk, listening
+from tests.support.fake_replicas import ScriptedHandler, listening
 from tests.support.replica_statuses import standing
 
 
@@ -32,7 +32,7 @@ async def trouble_of(address, tls):
 
 @in_loop
 async def test_a_certificate_of_the_cluster_is_let_in(tmp_path):
-    desk = GivenDesk(lambda question: standing(0))
+    desk = ScriptedHandler(lambda question: standing(0))
     async with listening(desk, tls=secured(tmp_path, "r0")) as address:
         bastion = secured(tmp_path, "bastion")
         assert await ask(address, GetStatus(), bastion, 10) == standing(0)
@@ -40,7 +40,7 @@ async def test_a_certificate_of_the_cluster_is_let_in(tmp_path):
 
 @in_loop
 async def test_another_authority_s_certificate_is_not_authorised(tmp_path):
-    async with listening(GivenDesk(None), tls=secured(tmp_path / "ours", "r0")) as address:
+    async with listening(ScriptedHandler(None), tls=secured(tmp_path / "ours", "r0")) as address:
         error = await trouble_of(address, secured(tmp_path / "theirs", "r0"))
     assert error.trouble is PollFailure.NOT_AUTHORISED
     assert "another authority" in str(error)
@@ -50,7 +50,7 @@ async def test_another_authority_s_certificate_is_not_authorised(tmp_path):
 async def test_another_cluster_s_certificate_is_not_authorised(tmp_path):
     """Of one authority, which serves two clusters against all advice."""
     tls = secured(tmp_path, "r0", "payments")
-    async with listening(GivenDesk(None), tls=tls) as address:
+    async with listening(ScriptedHandler(None), tls=tls) as address:
         error = await trouble_of(address, tls)
     assert error.trouble is PollFailure.NOT_AUTHORISED
     assert "*.orders.fusee.internal is expected" in str(error)
@@ -59,10 +59,10 @@ async def test_another_cluster_s_certificate_is_not_authorised(tmp_path):
 @in_loop
 async def test_who_speaks_tls_to_who_does_not_is_told_so(tmp_path):
     tls = secured(tmp_path, "r0")
-    async with listening(GivenDesk(None), tls=tls) as address:
+    async with listening(ScriptedHandler(None), tls=tls) as address:
         error = await trouble_of(address, None)
         assert "if it requires TLS, give --tls-cert" in str(error)
-    async with listening(GivenDesk(None)) as address:
+    async with listening(ScriptedHandler(None)) as address:
         error = await trouble_of(address, tls)
         assert "does not speak TLS" in str(error) or error.trouble is PollFailure.HUNG_UP
 

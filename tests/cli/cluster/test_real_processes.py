@@ -12,7 +12,7 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee.io.disk.file_device import FileDevice
-from fusee.io.disk.submitter import Submitter
+from fusee.io.disk.submitter import DeviceSubmitter
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.host.clock import SystemClock
 from fusee.io.wal.replica_open import open_replica_log
@@ -218,7 +218,7 @@ class Load(Thread):
 def lines_in(path):
     """Return what the log of a member holds, read from its files."""
     device = FileDevice(path, candidate_methods()[-1], 100_000)
-    submitter = Submitter(device, lambda call: None, SystemClock())
+    submitter = DeviceSubmitter(device, lambda call: None, SystemClock())
     log = open_replica_log(device, submitter=submitter).log
     batches = log.batches(1, log.head.op, 1 << 30)
     submitter.close()

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from fusee import Context, RunNotFound, workflow
-from fusee.api.requests import Runs, Show
+from fusee.api.requests import ListRunsRequest, ShowRequest
 from tests.support.owners import live, strange
 
 GONE = RunNotFound("it is gone")
@@ -23,8 +23,12 @@ def said(tmp_path):
     with live(tmp_path, [counts]) as owner:
         owner.call(owner.start(counts, "a", 3).result)
         client = owner.engine.life.client
-        shown = {n: owner.call(lambda n=n: client.call(Show("a", n, True))) for n in range(1, 5)}
-        listed = {n: owner.call(lambda n=n: client.call(Runs(f"run = {n}"))) for n in shown}
+        shown = {
+            n: owner.call(lambda n=n: client.call(ShowRequest("a", n, True))) for n in range(1, 5)
+        }
+        listed = {
+            n: owner.call(lambda n=n: client.call(ListRunsRequest(f"run = {n}"))) for n in shown
+        }
     return shown, listed
 
 

@@ -18,13 +18,18 @@ from fusee import (
     Signal,
     workflow,
 )
-from fusee.admin.plans.init import carry_out, plan_founding
-from fusee.admin.status.poll import ask, ask_group
+from fusee.admin.plans.init import carry_out, plan_init
+from fusee.admin.status.poll import ask, poll_group
 from fusee.admin.status.replies import Reply
-from fusee.api.requests import Show
+from fusee.api.requests import ShowRequest
 from fusee.base.clock import Clock
 from fusee.runtime.backends.bootstrap import PendingOpen
-from fusee.runtime.backends.standalone import Assembly, OpenParameters, Wake, assemble_directory
+from fusee.runtime.backends.standalone import (
+    OpenProgress,
+    StandaloneBackend,
+    Wake,
+    open_directory_backend,
+)
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, free_addresses
@@ -42,10 +47,10 @@ async def doubled(ctx: Context, number: int) -> int:
 
 async def found(addresses: list[str], log_of: str | None = None) -> None:
     """What `fusee cluster init` does, once every engine listens."""
-    asked = await ask_group(addresses)
+    asked = await poll_group(addresses)
     while not all(isinstance(one, Reply) for one in asked):
-        asked = await ask_group(addresses)
-    plan = plan_founding(addresses, asked, b"a fresh identity", log_of)
+        asked = await poll_group(addresses)
+    plan = plan_init(addresses, asked, b"a fresh identity", log_of)
     await carry_out(plan, lambda address, question: ask(address, question, timeout_s=300))
 
 
@@ -89,7 +94,7 @@ async def test_an_engine_that_belongs_to_no_group_yet_can_be_closed(tmp_path):
         async with Engine.open(
             tmp_path, workflows=[doubled], cluster=Cluster("a", addresses)
         ) as engine:
-            assert isinstance((await ask_group([addresses["a"]]))[0], Reply)
+            assert isinstance((await poll_group([addresses["a"]]))[0], Reply)
             run = engine.get(doubled, "order-1")
             with pytest.raises(TimeoutError):
                 await run.result(timeout=0.01)
@@ -103,8 +108,8 @@ async def test_an_engine_that_belongs_to_no_group_yet_can_be_closed(tmp_path):
 async def test_who_gives_up_at_the_moment_of_opening_leaves_nothing_open(tmp_path):
     """As a server does that is stopped while its application starts."""
 
-    async def assemble(clock: Clock, wake: Wake) -> Assembly:
-        assembly = await assemble_directory(tmp_path, clock, wake)
+    async def assemble(clock: Clock, wake: Wake) -> StandaloneBackend:
+        assembly = await open_directory_backend(tmp_path, clock, wake)
         opening.cancel()  # Too late to end the opening, and too early for who awaits it.
         return assembly
 
@@ -124,7 +129,7 @@ async def test_who_asks_for_it_gets_an_engine_that_answers(tmp_path):
         tmp_path, workflows=[doubled], cluster=Cluster("a", addresses), wait="ready"
     )
     opening = asyncio.ensure_future(engine.__aenter__())
-    while not isinstance((await ask_group([addresses["a"]]))[0], Reply):
+    while not isinstance((await poll_group([addresses["a"]]))[0], Reply):
         assert not opening.done()
     await found(list(addresses.values()))
     await opening
@@ -138,7 +143,7 @@ class NeverFounded:
 
     was_opened = False
 
-    def __init__(self, opening: OpenParameters) -> None:
+    def __init__(self, opening: OpenProgress) -> None:
         self.opening = opening
 
     async def open(self) -> None:
@@ -149,12 +154,12 @@ class NeverFounded:
 
 @in_loop
 async def test_calls_wait_for_a_group_no_longer_than_for_a_quorum():
-    opening = OpenParameters()
+    opening = OpenProgress()
     life: Any = NeverFounded(opening)
     founding = PendingOpen(life, opening, call_s=0.01)
     await founding.begin()
     with pytest.raises(NotInitialised, match="fusee cluster init"):
-        await founding.call(Show("order-1", None))
+        await founding.call(ShowRequest("order-1", None))
     await founding.end()
 
 
@@ -165,7 +170,7 @@ async def test_calls_of_a_replica_that_is_open_do_not_wait_for_its_opening():
             pass
 
     life: Any = OpensAtOnce()
-    founding = PendingOpen(life, OpenParameters())
+    founding = PendingOpen(life, OpenProgress())
     await founding.begin()
 
     with pytest.raises(StopIteration) as returned:

@@ -25,7 +25,7 @@ from fusee.base.errors import (
     WorkflowFailed,
 )
 from fusee.base.limits import (
-    CALLS_AWAY_MAX,
+    FORWARDED_CALLS_MAX,
     PAYLOAD_BYTES_MAX,
     WAITING_CALLS_MAX,
     WIRE_FRAME_BYTES_MAX,
@@ -230,7 +230,7 @@ async def test_after_half_a_minute_nobody_knows(loop: LoopAhead):
 @in_loop_ahead
 async def test_while_nobody_answers_some_ask_for_all(loop: LoopAhead):
     """Thousands may wait for a quorum, and must not keep two loops busy with asking for it."""
-    count = CALLS_AWAY_MAX - 1
+    count = FORWARDED_CALLS_MAX - 1
     async with three() as (group, (first, second, third)):
         await first.engine.start(waiter, "a", "hello")
         group.depose()
@@ -297,7 +297,7 @@ async def test_calls_on_their_way_have_a_bound():
         first.has_quorum = False
         asking = [
             asyncio.ensure_future(third.engine.get(waiter, "a").describe())
-            for _ in range(CALLS_AWAY_MAX)
+            for _ in range(FORWARDED_CALLS_MAX)
         ]
         await spin()
         with pytest.raises(Overloaded):

@@ -14,7 +14,7 @@ import pytest
 from msgspec.structs import replace
 
 from fusee import Context, EncodeError, Engine, Signal, workflow
-from fusee.admin.plans.init import InitRefused, plan_founding
+from fusee.admin.plans.init import InitRefused, plan_init
 from fusee.admin.status.poll import ask
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, level_needed
 from fusee.io.disk.new_directory import create_directory
@@ -195,7 +195,7 @@ def test_a_copy_keeps_its_level_and_a_standalone_engine_takes_the_newest(tmp_pat
 
 def planned_level(*standings, log_of=None) -> int:
     seeds = [row.address for row in table()]
-    return plan_founding(seeds, [heard(one) for one in standings], GROUP, log_of).format_level
+    return plan_init(seeds, [heard(one) for one in standings], GROUP, log_of).format_level
 
 
 def test_a_new_group_takes_the_newest_level_that_all_its_replicas_read():

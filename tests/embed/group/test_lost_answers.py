@@ -9,7 +9,7 @@ import pytest
 from fusee.api import requests
 from fusee.api.envelopes import Call, decode
 from fusee.base.errors import EngineStopped, OutcomeUnknown
-from fusee.base.limits import CALLS_AWAY_MAX, WAITING_CALLS_MAX
+from fusee.base.limits import FORWARDED_CALLS_MAX, WAITING_CALLS_MAX
 from fusee.client.retry_queue import TRIES_MAX
 from fusee.engine.commit_log import Pressure
 from sim.harness.engine_group import Group
@@ -126,7 +126,7 @@ async def test_who_waits_for_another_replica_hears_at_once_that_the_own_engine_h
 async def test_calls_that_have_waited_for_a_primary_wait_until_there_is_room():
     async with three() as (group, (_, second, third)):
         group.cut(0, 2)
-        count = 2 * CALLS_AWAY_MAX
+        count = 2 * FORWARDED_CALLS_MAX
         starting = [
             asyncio.ensure_future(third.engine.start(waiter, str(number), "x"))
             for number in range(count)
@@ -151,7 +151,7 @@ async def test_a_primary_that_is_overloaded_cannot_say_what_became_of_a_call():
         second.pressure = Pressure.STOP_STEPS
         waiting = [
             asyncio.ensure_future(
-                second.engine.life.here.call(requests.Signal("b", None, "go", b"", None))
+                second.engine.life.here.call(requests.SignalRequest("b", None, "go", b"", None))
             )
             for _ in range(WAITING_CALLS_MAX)
         ]
@@ -228,7 +228,7 @@ async def test_more_may_wait_for_the_newest_run_of_an_id_than_calls_are_on_their
     async with three() as (_, (first, _, third)):
         run = await first.engine.start(waiter, "a", "one")
         handle = third.engine.get(waiter, "a")
-        waiting = [asyncio.ensure_future(handle.result()) for _ in range(CALLS_AWAY_MAX + 1)]
+        waiting = [asyncio.ensure_future(handle.result()) for _ in range(FORWARDED_CALLS_MAX + 1)]
         await spin()
 
         await run.signal(go, "now")

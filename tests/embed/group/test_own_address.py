@@ -6,7 +6,7 @@ import pytest
 
 from fusee import Cluster
 from fusee.log.superblock import LogBase, Member, Role, Superblock
-from fusee.runtime.backends.replicated import checked_self
+from fusee.runtime.backends.replicated import check_identity
 
 TABLE = tuple(
     Member(slot, name, f"127.0.0.1:700{slot}", name.encode() * 16)
@@ -23,7 +23,7 @@ def test_the_address_in_the_code_is_compared_with_the_one_that_counts(role, said
     )
     cluster = Cluster("a", {**{one.name: one.address for one in TABLE}, "a": said})
 
-    checked_self(superblock, cluster)
+    check_identity(superblock, cluster)
 
     warned = [line for line in caplog.messages if "using the member table" in line]
     assert len(warned) == (said != OWN.address)

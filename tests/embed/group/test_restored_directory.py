@@ -8,7 +8,7 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee import Cluster, Context, Engine, workflow
-from fusee.admin.status.evaluate import judge
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import ReasonCode
 from fusee.admin.status.replies import Reply
 from fusee.base.errors import DirectoryRefused
@@ -58,7 +58,7 @@ async def test_a_replica_on_an_older_copy_of_its_directory_is_refused_and_named(
         await group.close(name)
 
         others = [await group.standing(one) for one in group.engines]
-        view = judge([Reply(one.address, one, 0, one.at_us) for one in others])
+        view = evaluate_group([Reply(one.address, one, 0, one.at_us) for one in others])
         assert view is not None
         reasons = [(one.code, one.replica) for one in view.reasons]
         assert (ReasonCode.REPLICA_SET_BACK, name) in reasons

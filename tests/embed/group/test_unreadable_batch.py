@@ -9,7 +9,7 @@ import pytest
 
 from fusee import RunNotFound
 from fusee.io.disk.write_methods import candidate_methods
-from fusee.io.wal.read_only import read_remains
+from fusee.io.wal.read_only import read_replica_log
 from fusee.log.batch import HEADER_SIZE
 from fusee.log.frame import ENVELOPE_SIZE
 from fusee.log.segment import segment_name
@@ -35,7 +35,7 @@ async def until_stored(engine, op) -> None:
 def rot_end(directory) -> int:
     """Damage the last batch of a directory; return its op."""
     with closed_directory(directory) as device:
-        log = read_remains(device).log
+        log = read_replica_log(device).log
     place = log.place_of(log.head.op)
     assert place is not None
     with open(directory / segment_name(place.segment), "r+b") as file:

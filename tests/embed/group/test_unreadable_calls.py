@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from fusee import Engine
-from fusee.api.requests import Runs
+from fusee.api.requests import ListRunsRequest
 from fusee.base.errors import BadQuery, EngineError, PayloadTooLarge
 from fusee.base.limits import PAGE_RUNS_MAX, QUERY_BYTES_MAX, WIRE_FRAME_BYTES_MAX
 from tests.embed.group.test_calls import go, three, waiter
@@ -44,7 +44,7 @@ async def test_a_call_that_the_primary_does_not_know_ends_no_other():
         await spin()
 
         with pytest.raises(EngineError, match=r"replica-0 of release .* does not understand"):
-            await third.engine.life.client.call(Runs(limit=PAGE_RUNS_MAX + 1))
+            await third.engine.life.client.call(ListRunsRequest(limit=PAGE_RUNS_MAX + 1))
 
         assert not first.line.refused
         await run.signal(go, "now")

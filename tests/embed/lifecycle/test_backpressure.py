@@ -15,10 +15,10 @@ from fusee import Context, Engine, Signal, workflow
 from fusee.base.limits import MIB, STOP_STEPS_BYTES, STORE_BEHIND_S_MAX
 from fusee.engine.commit_log import Pressure
 from fusee.io.host.environment import Environment
-from fusee.runtime.backends.standalone import assemble_memory
+from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, spin, until
-from tests.support.memory_worlds import HeldLog, StillClock, World, opened
+from tests.support.memory_worlds import HeldLog, ManualClock, World, opened
 from tests.support.steps import Held
 
 COUNT = 64
@@ -224,9 +224,9 @@ def test_a_gather_of_large_results_takes_little_more_than_they_and_their_journal
 
 @in_loop
 async def test_new_work_does_not_wait_for_a_store_that_was_replaced() -> None:
-    clock = StillClock()
+    clock = ManualClock()
     surroundings = Environment(clock=clock)
-    async with Engine(assemble_memory, Registry([ends]), surroundings=surroundings) as engine:
+    async with Engine(open_memory_backend, Registry([ends]), surroundings=surroundings) as engine:
         life: Any = engine.life
         await engine.run(ends, "a")
         life.filing.tick()

@@ -18,7 +18,7 @@ from fusee.base.checksum import hash128
 from fusee.io.disk.directory import Directory
 from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, SegmentSizes
-from fusee.runtime.backends.standalone import Assembly, assemble_on
+from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.sdk.registry import Registry
 from fusee.store.location import FILE
 from tests.support.counter_app import count_up
@@ -29,9 +29,9 @@ RUNS = 12
 NOT_THE_LOG = ("lock", "calibration.json", "owner.sock")
 
 
-def _assemble(path: Path, clock: Any, wake: Any) -> Assembly:
+def _assemble(path: Path, clock: Any, wake: Any) -> StandaloneBackend:
     directory = Directory.acquire(path)
-    return assemble_on(open_device(path), directory, clock, wake, sizes=SIZES)
+    return open_device_backend(open_device(path), directory, clock, wake, sizes=SIZES)
 
 
 @pytest.fixture(scope="module")

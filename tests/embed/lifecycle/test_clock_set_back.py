@@ -13,12 +13,12 @@ import pytest
 from fusee import Context, Engine, workflow
 from fusee.io.disk.directory import Directory
 from fusee.io.host.clock import SystemClock
-from fusee.runtime.backends.standalone import Assembly, assemble_on
+from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
 from tests.support.counter_app import count_up
 from tests.support.devices import open_device
-from tests.support.memory_worlds import MORNING_US, StillClock, opened
+from tests.support.memory_worlds import MORNING_US, ManualClock, opened
 
 
 class SetBack(SystemClock):
@@ -37,8 +37,8 @@ async def naps(ctx: Context) -> float:
 
 
 def opened_behind(path: Path, by_s: int) -> Engine:
-    def assemble(_: Any, wake: Any) -> Assembly:
-        return assemble_on(open_device(path), Directory.acquire(path), SetBack(by_s), wake)
+    def assemble(_: Any, wake: Any) -> StandaloneBackend:
+        return open_device_backend(open_device(path), Directory.acquire(path), SetBack(by_s), wake)
 
     return Engine(assemble, Registry([count_up, naps]))
 
@@ -80,7 +80,7 @@ def test_a_sleep_ends_though_the_clock_is_an_hour_behind_the_log(tmp_path: Path)
     scenario()
 
 
-class Adjustable(StillClock):
+class Adjustable(ManualClock):
     """Its wall clock can be set; the other one only goes on."""
 
     passed_us = 0

@@ -14,7 +14,7 @@ from fusee.admin.status import poll
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
 from fusee.io.net.dev_certificates import Authority
-from fusee.runtime.backends.standalone import assemble_memory
+from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.wire.admin_messages import Drain
@@ -56,7 +56,7 @@ async def test_a_blocked_loop_is_told_while_it_is_blocked():
     (port,) = free_ports(1)
     address, clock = f"127.0.0.1:{port}", AheadClock()
     engine = Engine(
-        assemble_memory,
+        open_memory_backend,
         Registry([doubled]),
         EngineConfig(health=f"127.0.0.1:{port}"),
         surroundings=Environment(clock=clock),

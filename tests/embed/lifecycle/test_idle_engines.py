@@ -11,11 +11,11 @@ from fusee.engine.lifecycle import is_loading
 from fusee.engine.residency.park import COMING_MAX
 from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
-from fusee.runtime.backends.standalone import assemble_memory
+from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
 from tests.support.held_writes import SlowDisk
-from tests.support.memory_worlds import StillClock, opened
+from tests.support.memory_worlds import ManualClock, opened
 
 word: Signal[str] = Signal[str]("word")
 
@@ -36,7 +36,7 @@ async def is_left(engine: Engine) -> None:
 
 @in_loop
 async def test_a_run_that_was_only_described_leaves_memory_again() -> None:
-    async with Engine(assemble_memory, Registry([listens]), surroundings=IMPATIENT) as engine:
+    async with Engine(open_memory_backend, Registry([listens]), surroundings=IMPATIENT) as engine:
         run = await engine.start(listens, "a")
         await is_left(engine)
         await run.describe()
@@ -51,7 +51,7 @@ def runs_in_memory() -> list[RunState]:
 @in_loop
 async def test_who_waits_for_the_end_of_a_run_does_not_keep_it_in_memory() -> None:
     others = runs_in_memory()  # Of tests whose code refuses to leave.
-    async with Engine(assemble_memory, Registry([listens]), surroundings=IMPATIENT) as engine:
+    async with Engine(open_memory_backend, Registry([listens]), surroundings=IMPATIENT) as engine:
         waiting = asyncio.create_task(engine.run(listens, "a"))
         async with asyncio.timeout(300):
             while not engine.life.core.table.open_count:
@@ -90,10 +90,10 @@ async def sleeps_long(ctx: Context) -> None:
 @in_loop
 async def test_however_many_runs_are_due_at_once_few_are_replayed_at_a_time() -> None:
     count = 3 * COMING_MAX
-    clock = StillClock()
+    clock = ManualClock()
     surroundings = Environment(clock=clock, park_after_s=0.0)
     async with Engine(
-        assemble_memory, Registry([sleeps_long]), surroundings=surroundings
+        open_memory_backend, Registry([sleeps_long]), surroundings=surroundings
     ) as engine:
         core = engine.life.core
         for number in range(count):
@@ -139,9 +139,9 @@ async def test_few_of_the_runs_that_are_due_soon_cost_memory() -> None:
         await ctx.sleep(10 + number / 10)
         ended.append(number)
 
-    clock, ended = StillClock(), list[int]()
+    clock, ended = ManualClock(), list[int]()
     surroundings = Environment(clock=clock, park_after_s=0.0)
-    async with Engine(assemble_memory, Registry([naps]), surroundings=surroundings) as engine:
+    async with Engine(open_memory_backend, Registry([naps]), surroundings=surroundings) as engine:
         core = engine.life.core
         engine.life.scheduler.parking.window_runs_max = 10
         async with asyncio.timeout(300):

@@ -10,7 +10,7 @@ import pytest
 from fusee import Context, Engine, workflow
 from fusee.base.errors import DirectoryRefused
 from fusee.log.segment import SegmentSizes, segment_number
-from fusee.runtime.backends.standalone import assemble_on
+from fusee.runtime.backends.standalone import open_device_backend
 from fusee.sdk.registry import Registry
 from fusee.store.location import FILE, FileLocation
 from tests.support.aio import in_loop
@@ -29,7 +29,9 @@ async def echoes(ctx: Context, text: str) -> str:
 
 def engine_in(directory: Path, device: RamDevice, sizes: SegmentSizes = SIZES) -> Engine:
     place = FileLocation(directory)
-    return Engine(partial(assemble_on, device, None, place=place, sizes=sizes), Registry([echoes]))
+    return Engine(
+        partial(open_device_backend, device, None, place=place, sizes=sizes), Registry([echoes])
+    )
 
 
 async def work(

@@ -13,11 +13,11 @@ from fusee import Context, Signal, workflow
 from fusee.embed.engine import Engine
 from fusee.engine.residency.memory_budget import WAITING_BYTES, weight_of
 from fusee.io.host.environment import Environment
-from fusee.runtime.backends.standalone import assemble_memory
+from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, spin
-from tests.support.memory_worlds import StillClock
+from tests.support.memory_worlds import ManualClock
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
@@ -31,9 +31,9 @@ class Crowd:
     """An engine that has room for so many runs. In it nobody leaves because he rests."""
 
     def __init__(self, room_for: int, *workflows: Workflow[Any, Any]) -> None:
-        self.clock = StillClock()
+        self.clock = ManualClock()
         self.engine = Engine(
-            assemble_memory,
+            open_memory_backend,
             Registry(workflows),
             EngineConfig(drain=0.0, memory_bytes=room_for * (WAITING_BYTES + 300)),
             surroundings=Environment(

@@ -16,7 +16,7 @@ from fusee.io.disk.calibration import Calibration, identify_disk, recall
 from fusee.io.disk.directory import Directory, _held
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.host.environment import Environment
-from fusee.runtime.backends.standalone import assemble_directory
+from fusee.runtime.backends.standalone import open_directory_backend
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, spin, until
 
@@ -48,7 +48,9 @@ async def returns(ctx: Context) -> str:
 
 
 def engine_on(path: Path, later: Later) -> Engine:
-    return Engine(functools.partial(assemble_directory, path, run_aside=later), Registry([returns]))
+    return Engine(
+        functools.partial(open_directory_backend, path, run_aside=later), Registry([returns])
+    )
 
 
 def let_go(path: Path) -> None:
@@ -125,7 +127,7 @@ def test_a_transaction_of_the_store_that_outlasts_the_close_keeps_the_directory_
 
     @in_loop
     async def claim() -> None:
-        assemble = functools.partial(assemble_directory, tmp_path)
+        assemble = functools.partial(open_directory_backend, tmp_path)
         surroundings = Environment(run_aside=later)
         async with Engine(assemble, Registry([returns]), surroundings=surroundings) as engine:
             await engine.run(returns, "w")

@@ -11,9 +11,9 @@ import pytest
 
 from fusee import Context, Engine, RunHeld, Signal, workflow
 from fusee.io.host.environment import Environment
-from fusee.runtime.watchdog import LOOKS
+from fusee.runtime.watchdog import SAMPLES
 from tests.support.aio import in_loop
-from tests.support.memory_worlds import StillClock, World, opened
+from tests.support.memory_worlds import ManualClock, World, opened
 from tests.support.threads import NewThreads
 
 go: Signal[None] = Signal[None]("go")
@@ -23,7 +23,7 @@ class Onlooker:
     """Stands for the thread beside the loop: it looks when the test says so."""
 
     def __init__(self) -> None:
-        self.clock = StillClock()
+        self.clock = ManualClock()
         self.surroundings = Environment(clock=self.clock, look_aside=self)
         self.is_closed = False
 
@@ -212,7 +212,7 @@ def test_a_limit_that_is_none_is_refused_at_the_call(limit: float) -> None:
 
 async def reads(url: str) -> str:
     """A step that is async, and calls a library that is not."""
-    for _ in range(LOOKS + 2):
+    for _ in range(SAMPLES + 2):
         onlooker.look_on(0.5)
     return url
 

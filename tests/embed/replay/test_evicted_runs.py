@@ -9,11 +9,11 @@ import pytest
 
 from fusee import Context, Signal, workflow
 from fusee.engine.lifecycle import reload
-from fusee.engine.run_state import Held, RunState
+from fusee.engine.run_state import Hold, RunState
 from fusee.record.kinds import AnyRecord
 from tests.support import steps
 from tests.support.aio import in_loop
-from tests.support.eviction_loop import ForgettingLoop
+from tests.support.eviction_loop import EvictionLoop
 from tests.support.memory_worlds import World, opened
 
 word: Signal[str] = Signal[str]("word")
@@ -121,7 +121,7 @@ def test_a_forgetting_loop_has_a_run_replayed_after_every_operation() -> None:
         async with opened(chain) as world:
             assert await world.engine.run(chain, "w") == ["A", "B", "C"]
 
-    with asyncio.Runner(loop_factory=ForgettingLoop) as runner:
+    with asyncio.Runner(loop_factory=EvictionLoop) as runner:
         runner.run(main())
     assert len(begun) == 1 + 3, "it left memory after its first turn, and after all but the last"
 
@@ -134,13 +134,13 @@ def test_a_forgetting_loop_finds_code_that_depends_on_what_is_in_memory() -> Non
         begun.append("again")
         await ctx.options(name=f"try {len(begun)}").step(shout, "a")
 
-    async def main() -> Held | None:
+    async def main() -> Hold | None:
         async with opened(remembers) as world:
             await world.engine.start(remembers, "w")
             await world.settle()
             return world.held("w")
 
-    with asyncio.Runner(loop_factory=ForgettingLoop) as runner:
+    with asyncio.Runner(loop_factory=EvictionLoop) as runner:
         held = runner.run(main())
     assert held is not None
     assert "recorded step 'try 1' here but the code called step 'try 2'" in held.text

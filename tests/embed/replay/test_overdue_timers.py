@@ -12,10 +12,10 @@ from fusee import Context, workflow
 from fusee.embed.engine import Engine
 from fusee.engine.residency import park
 from fusee.io.host.environment import Environment
-from fusee.runtime.backends.standalone import assemble_directory
+from fusee.runtime.backends.standalone import open_directory_backend
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop, until
-from tests.support.memory_worlds import StillClock
+from tests.support.memory_worlds import ManualClock
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -43,14 +43,14 @@ async def sleeper(ctx: Context, rank: int, steps: int) -> None:
     await ctx.step(wake, rank)
 
 
-def engine_on(directory: Path, clock: StillClock) -> Engine:
+def engine_on(directory: Path, clock: ManualClock) -> Engine:
     surroundings = Environment(clock=clock, park_after_s=1e6)
     return Engine(
-        partial(assemble_directory, directory), Registry([sleeper]), surroundings=surroundings
+        partial(open_directory_backend, directory), Registry([sleeper]), surroundings=surroundings
     )
 
 
-async def fall_asleep(directory: Path, clock: StillClock, parked: range) -> None:
+async def fall_asleep(directory: Path, clock: ManualClock, parked: range) -> None:
     """Leave sleeping runs. The earlier a run is due, the later it starts and the longer it is."""
     asleep.clear()
     woken.clear()
@@ -77,7 +77,7 @@ async def fall_asleep(directory: Path, clock: StillClock, parked: range) -> None
 async def test_the_order_depends_neither_on_journals_nor_on_parking(
     tmp_path: Path, parked: range
 ) -> None:
-    clock = StillClock()
+    clock = ManualClock()
     await fall_asleep(tmp_path, clock, parked)
 
     async with engine_on(tmp_path, clock) as engine:
@@ -93,7 +93,7 @@ async def test_few_parked_runs_wait_in_memory_for_a_long_replay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(park, "COMING_MAX", 10)
-    clock = StillClock()
+    clock = ManualClock()
     await fall_asleep(tmp_path, clock, range(RUNS))
 
     async with engine_on(tmp_path, clock):

@@ -23,7 +23,7 @@ from fusee.embed.engine import Engine
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.describe import RunStatus
 from fusee.engine.ops.wait import signals_of
-from fusee.engine.run_state import Finished
+from fusee.engine.run_state import FinishedRun
 from fusee.record.kinds import Closed, Continues, SignalReceived, Started
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import groups_of, opened, records_in
@@ -311,7 +311,7 @@ async def test_a_thousand_continuations_cost_what_the_last_one_costs() -> None:
                 await asyncio.sleep(0)
             await world.settle()
             run, others = world.run_of("w"), list(world.core.table.all())[1:]
-            assert all(isinstance(other, Finished) for other in others), "they have left memory"
+            assert all(isinstance(other, FinishedRun) for other in others), "they have left memory"
             size = sum(map(len, run.groups))
             log = world.log
         async with opened(endless, log=log) as world:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 import pytest
 
 from fusee import BadQuery, Context, Engine, EngineStopped, RunStatus, SearchKey, workflow
-from fusee.api.requests import Runs
+from fusee.api.requests import ListRunsRequest
 from fusee.base.errors import NotPrimary
 from fusee.client.local import LocalDispatcher
 from tests.support.aio import in_loop
@@ -211,4 +211,4 @@ async def test_a_list_whose_store_was_closed_since_another_replica_leads_is_aske
         )
         client.finding = cast("Any", Closed())
         with pytest.raises(NotPrimary):
-            await client.call(Runs())
+            await client.call(ListRunsRequest())

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from fusee.base.errors import DirectoryRefused, EngineError, RunStoreDamaged
 from fusee.client.search import SearchService
 from fusee.engine.list_types import ListRequest
-from fusee.io.host.environment import run_here
+from fusee.io.host.environment import run_inline
 from fusee.log.superblock import Checkpoint, LogBase, Member, Superblock
 from fusee.runtime.backends.replica_store import ReplicaStore
 from fusee.store.checkpoint.export import checkpoint_at
@@ -184,7 +184,7 @@ async def test_damage_that_only_lists_meet_is_told_as_well(tmp_path: Path) -> No
     store, ruined = of_three(files, 0)
     stored = store.open()
     core = core_of(Seat(Group(), 0))
-    finding = SearchService(core, AllApplied(), stored, lambda: None, run_here, now, code=())
+    finding = SearchService(core, AllApplied(), stored, lambda: None, run_inline, now, code=())
 
     with pytest.raises(EngineError, match="malformed"):
         await finding.count(ListRequest("workflow = 'w'"))

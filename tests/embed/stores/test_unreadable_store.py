@@ -17,7 +17,7 @@ import pytest
 from fusee import DirectoryRefused, Engine, EngineError, RunStoreDamaged
 from fusee.io.disk.directory import Directory
 from fusee.log.segment import SegmentSizes
-from fusee.runtime.backends.standalone import Assembly, assemble_on
+from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.sdk.registry import Registry
 from fusee.store.location import FILE, OLD
 from sim.files.locations import VfsLocation
@@ -37,9 +37,11 @@ def volume_of(remains: SurvivingFiles) -> Volume:
 
 
 def engine_on(log: Path, volume: Volume) -> Engine:
-    def assemble(clock: Any, wake: Any) -> Assembly:
+    def assemble(clock: Any, wake: Any) -> StandaloneBackend:
         directory, place = Directory.acquire(log), VfsLocation(volume.directory, FILE)
-        return assemble_on(open_device(log), directory, clock, wake, sizes=SIZES, place=place)
+        return open_device_backend(
+            open_device(log), directory, clock, wake, sizes=SIZES, place=place
+        )
 
     return Engine(assemble, Registry([count_up]), has_admin=False)
 

@@ -17,7 +17,7 @@ from fusee.io.disk.directory import (
     Directory,
     check_file_system,
     find_holder,
-    kept_closed,
+    locked_for_reading,
 )
 from fusee.io.disk.mounts import Mount
 
@@ -99,7 +99,7 @@ def test_another_path_to_the_same_directory_is_the_same_directory(tmp_path):
 def test_who_removes_the_lock_file_lets_nobody_in(tmp_path):
     first = Directory.acquire(tmp_path)
     (tmp_path / LOCK_FILE).unlink()
-    with pytest.raises(DirectoryLocked), kept_closed(tmp_path):
+    with pytest.raises(DirectoryLocked), locked_for_reading(tmp_path):
         pass
     for _ in range(2):
         with pytest.raises(DirectoryLocked, match="already open in this process"):

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from fusee.io.disk.mounts import Disk, disk_at, find_mount, mount_of, parse_mountinfo
+from fusee.io.disk.mounts import DiskInfo, disk_at, find_mount, mount_of, parse_mountinfo
 
 MOUNTINFO = r"""
 22 27 0:21 / /proc rw,relatime - proc proc rw
@@ -71,14 +71,14 @@ def make_block(
 )
 def test_only_physical_disks_vouch_for_themselves(tmp_path, name, cache, protection):
     make_block(tmp_path, name, model="M", cache=cache)
-    assert disk_at(tmp_path / name) == Disk(name, "M", protection)
+    assert disk_at(tmp_path / name) == DiskInfo(name, "M", protection)
 
 
 def test_a_partition_is_reported_as_its_disk(tmp_path):
     disk = make_block(tmp_path, "nvme0n1", model="Fast One", cache="write through")
     (disk / "nvme0n1p2").mkdir()
     (disk / "nvme0n1p2" / "partition").write_text("2\n")
-    assert disk_at(disk / "nvme0n1p2") == Disk("nvme0n1", "Fast One", "yes")
+    assert disk_at(disk / "nvme0n1p2") == DiskInfo("nvme0n1", "Fast One", "yes")
 
 
 def test_a_mapped_disk_is_reported_as_the_one_below(tmp_path):
@@ -86,7 +86,7 @@ def test_a_mapped_disk_is_reported_as_the_one_below(tmp_path):
     mapped = make_block(tmp_path, "dm-0")
     (mapped / "slaves").mkdir()
     (mapped / "slaves" / "sda").symlink_to(disk)
-    assert disk_at(mapped) == Disk("sda", "Below", "no")
+    assert disk_at(mapped) == DiskInfo("sda", "Below", "no")
 
 
 def test_of_several_disks_below_none_speaks_for_all(tmp_path):
@@ -94,12 +94,12 @@ def test_of_several_disks_below_none_speaks_for_all(tmp_path):
     (array / "slaves").mkdir()
     for name in ("sda", "sdb"):
         (array / "slaves" / name).symlink_to(make_block(tmp_path, name))
-    assert disk_at(array) == Disk("md0", "software RAID", "unknown")
+    assert disk_at(array) == DiskInfo("md0", "software RAID", "unknown")
 
 
 def test_a_virtual_disk_is_called_what_it_is(tmp_path):
     block = make_block(tmp_path, "vda", cache="write through", driver="virtio_blk")
-    assert disk_at(block) == Disk("vda", "virtio", "unknown")
+    assert disk_at(block) == DiskInfo("vda", "virtio", "unknown")
 
 
 def test_without_a_block_device_there_is_no_disk(tmp_path):

@@ -11,7 +11,7 @@ import pytest
 
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.submit_mode import WRITE_NS_INLINE_MAX
-from fusee.io.disk.submitter import Submitter
+from fusee.io.disk.submitter import DeviceSubmitter
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.wakeup import wake_loop
@@ -54,7 +54,7 @@ class HandClock:
 @pytest.fixture
 def slow(owner):
     device = HeldDevice(SLOW_NS)
-    submitter = Submitter(device, owner.wake, SystemClock())
+    submitter = DeviceSubmitter(device, owner.wake, SystemClock())
     yield device, submitter
     device.outcomes.put(None)
     assert submitter.close()
@@ -66,7 +66,7 @@ def submit(submitter, outcomes, offset=0):
 
 def test_on_a_fast_disk_a_write_is_done_when_submit_returns(owner):
     device, outcomes = HeldDevice(FAST_NS), []
-    submitter = Submitter(device, owner.wake, HandClock())
+    submitter = DeviceSubmitter(device, owner.wake, HandClock())
     device.outcomes.put(None)
     submit(submitter, outcomes)
     assert outcomes == [None]
@@ -79,7 +79,7 @@ def test_on_a_fast_disk_a_write_is_done_when_submit_returns(owner):
 
 def test_an_inline_failure_is_reported_not_raised(owner):
     device, outcomes, failure = HeldDevice(FAST_NS), [], OSError(5, "no")
-    submitter = Submitter(device, owner.wake, HandClock())
+    submitter = DeviceSubmitter(device, owner.wake, HandClock())
     device.outcomes.put(failure)
     submit(submitter, outcomes)
     assert outcomes == [failure]
@@ -87,7 +87,7 @@ def test_an_inline_failure_is_reported_not_raised(owner):
 
 def test_an_interrupt_is_reported_and_raised(owner):
     device, outcomes = HeldDevice(FAST_NS), []
-    submitter = Submitter(device, owner.wake, HandClock())
+    submitter = DeviceSubmitter(device, owner.wake, HandClock())
     device.outcomes.put(KeyboardInterrupt())
     with pytest.raises(KeyboardInterrupt):
         submit(submitter, outcomes)
@@ -96,7 +96,7 @@ def test_an_interrupt_is_reported_and_raised(owner):
 
 def test_on_done_may_submit_the_next_write(owner):
     device, outcomes = HeldDevice(FAST_NS), []
-    submitter = Submitter(device, owner.wake, HandClock())
+    submitter = DeviceSubmitter(device, owner.wake, HandClock())
     device.outcomes.put(None)
     device.outcomes.put(None)
     submitter.submit("a", 0, BLOCK, lambda _: submit(submitter, outcomes, 4096))
@@ -145,7 +145,7 @@ def test_writes_of_the_thread_keep_their_order(owner, slow):
 
 def test_a_fast_disk_that_stalls_is_given_to_the_thread_until_it_has_recovered(owner):
     device, clock, outcomes = HeldDevice(FAST_NS), HandClock(), []
-    submitter = Submitter(device, owner.wake, clock)
+    submitter = DeviceSubmitter(device, owner.wake, clock)
 
     def writer_of_one_write():
         device.outcomes.put(None)
@@ -173,7 +173,7 @@ def test_a_fast_disk_that_stalls_is_given_to_the_thread_until_it_has_recovered(o
 def test_close_reports_the_write_in_flight_and_ends_the_thread(owner):
     device, outcomes = HeldDevice(SLOW_NS), []
     new = NewThreads()
-    submitter = Submitter(device, owner.wake, SystemClock())
+    submitter = DeviceSubmitter(device, owner.wake, SystemClock())
     submit(submitter, outcomes)
     device.outcomes.put(None)
     assert submitter.close()
@@ -188,7 +188,7 @@ def test_close_reports_the_write_in_flight_and_ends_the_thread(owner):
 
 def test_close_does_not_wait_for_ever_for_a_hanging_disk(owner):
     device, outcomes = HeldDevice(SLOW_NS), []
-    submitter = Submitter(device, owner.wake, SystemClock())
+    submitter = DeviceSubmitter(device, owner.wake, SystemClock())
     submit(submitter, outcomes)
     device.begun.get(timeout=300)
     assert not submitter.close(timeout_s=0)
@@ -201,7 +201,7 @@ def test_close_does_not_wait_for_ever_for_a_hanging_disk(owner):
 def test_a_loop_closed_before_its_write_ended_is_not_an_error():
     device = HeldDevice(SLOW_NS)
     loop = asyncio.new_event_loop()
-    submitter = Submitter(device, wake_loop(loop), SystemClock())
+    submitter = DeviceSubmitter(device, wake_loop(loop), SystemClock())
     submit(submitter, [])
     device.begun.get(timeout=300)
     loop.close()
@@ -216,7 +216,7 @@ def test_on_a_real_disk_and_a_real_loop(tmp_path, flush_ns):
 
     async def main():
         loop = asyncio.get_running_loop()
-        submitter = Submitter(device, wake_loop(loop), SystemClock())
+        submitter = DeviceSubmitter(device, wake_loop(loop), SystemClock())
         for index in range(64):
             done = loop.create_future()
             frame = device.buffer(4096)
@@ -245,7 +245,7 @@ def no_forced_thread_switches():
 def test_a_loop_that_computes_and_yields_does_not_starve_the_writer(owner):
     device, clock, outcomes = HeldDevice(SLOW_NS), HandClock(), []
     clock.step_ns = SLOW_NS  # Every yield is due.
-    submitter = Submitter(device, owner.wake, clock)
+    submitter = DeviceSubmitter(device, owner.wake, clock)
     submit(submitter, outcomes)
     device.begun.get(timeout=300)
     device.outcomes.put(None)  # From here on the writer needs only the GIL.

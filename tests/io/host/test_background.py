@@ -8,7 +8,7 @@ import threading
 import pytest
 
 from fusee.io.host.background import run_in_background
-from fusee.io.host.environment import thread_aside
+from fusee.io.host.environment import start_thread_or_run_inline
 from tests.support.aio import in_loop
 
 
@@ -22,7 +22,9 @@ async def test_work_of_several_parts_is_broken_off_in_each() -> None:
 
     wake = asyncio.get_running_loop().call_soon_threadsafe
     waiting = asyncio.ensure_future(
-        run_in_background(work, "work", thread_aside, wake, break_off=is_wanted.release)
+        run_in_background(
+            work, "work", start_thread_or_run_inline, wake, break_off=is_wanted.release
+        )
     )
     await asyncio.sleep(0)
     waiting.cancel()

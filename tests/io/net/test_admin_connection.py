@@ -9,7 +9,7 @@ from fusee.io.net.admin_connection import AdminConnection
 from fusee.wire.admin_messages import GetStatus, RequestRefusal, encode
 from fusee.wire.frame import FrameDecoder, WireFrameKind, encode_frame
 from tests.support.aio import in_loop, until
-from tests.support.fake_replicas import GivenDesk
+from tests.support.fake_replicas import ScriptedHandler
 
 QUESTION = encode_frame(WireFrameKind.REQUEST, encode(GetStatus()))
 
@@ -18,7 +18,7 @@ QUESTION = encode_frame(WireFrameKind.REQUEST, encode(GetStatus()))
 async def test_a_visitor_who_takes_no_answers_is_not_read_until_it_does():
     loop = asyncio.get_running_loop()
     desk, decoder = (
-        GivenDesk(lambda question: RequestRefusal("long", "x" * 900_000)),
+        ScriptedHandler(lambda question: RequestRefusal("long", "x" * 900_000)),
         FrameDecoder(),
     )
     ours, theirs = socket.socketpair()

@@ -23,7 +23,7 @@ from fusee.wire.hello import ADMIN_FORMAT, AdminHello
 from tests.io.net.test_peers import group
 from tests.io.net.test_tls import DAY_S
 from tests.support.aio import in_loop, spin, until
-from tests.support.fake_replicas import GivenDesk
+from tests.support.fake_replicas import ScriptedHandler
 from tests.support.replica_statuses import standing
 from tests.wire.groups import replica
 
@@ -58,7 +58,7 @@ async def test_nobody_gets_in_by_resuming_what_an_earlier_authority_allowed(tmp_
                 raise ConnectionResetError
             return connection.session
 
-    async with group(replica("b"), tls={"b": own}, handler=GivenDesk(None), hello_s=300) as (
+    async with group(replica("b"), tls={"b": own}, handler=ScriptedHandler(None), hello_s=300) as (
         _,
         ports,
     ):
@@ -91,7 +91,7 @@ async def ask_across(change, path, days=0):
         await is_due.wait()
         return standing(0)
 
-    desk = GivenDesk(answer)
+    desk = ScriptedHandler(answer)
     async with group(replica("b"), tls={"b": own}, handler=desk, hello_s=300) as ((b,), ports):
         asking = asyncio.create_task(ask(f"127.0.0.1:{ports[1]}", GetStatus(), operator, 300))
         await until(lambda: bool(desk.asked))
@@ -122,7 +122,7 @@ async def test_an_operator_whom_the_new_files_would_let_in_gets_its_answer(tmp_p
 @in_loop
 async def test_an_operator_whose_connection_breaks_behind_a_renewal_stops_nobody(tmp_path):
     own, operator = secured(tmp_path, "b"), secured(tmp_path, "bastion").calling
-    desk = GivenDesk(None)
+    desk = ScriptedHandler(None)
     async with group(replica("b"), tls={"b": own}, handler=desk, hello_s=300) as ((b,), ports):
 
         def come() -> ssl.SSLSocket:

@@ -12,7 +12,7 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.base.limits import PEER_QUEUE_BYTES_MAX, STRANGERS_MAX
+from fusee.base.limits import PEER_QUEUE_BYTES_MAX, UNIDENTIFIED_CONNECTIONS_MAX
 from fusee.io.host.wakeup import wake_loop
 from fusee.io.net.peers import Peers
 from fusee.io.net.rpc import RpcTransport
@@ -219,7 +219,8 @@ async def test_an_owner_that_raises_is_told_and_hears_nothing_more():
 async def test_only_so_many_may_be_there_without_a_hello():
     async with group(replica("b")) as ((b,), ports):
         strangers = [
-            await asyncio.open_connection("127.0.0.1", ports[1]) for _ in range(STRANGERS_MAX + 3)
+            await asyncio.open_connection("127.0.0.1", ports[1])
+            for _ in range(UNIDENTIFIED_CONNECTIONS_MAX + 3)
         ]
         await until(lambda: b.peers.refused["too many without a hello"] >= 3)
         for _, writer in strangers:
@@ -230,7 +231,8 @@ async def test_only_so_many_may_be_there_without_a_hello():
 async def test_members_come_in_while_silent_strangers_take_all_places():
     async with group(replica("b"), hello_s=60) as ((b,), ports):
         strangers = [
-            await asyncio.open_connection("127.0.0.1", ports[1]) for _ in range(STRANGERS_MAX)
+            await asyncio.open_connection("127.0.0.1", ports[1])
+            for _ in range(UNIDENTIFIED_CONNECTIONS_MAX)
         ]
         member = Replica(replica("a"))
         member.peers.call({1: ("127.0.0.1", ports[1])})

@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from fusee.base.limits import CALLS_HEARD_BYTES_MAX, PAYLOAD_BYTES_MAX, PEER_QUEUE_BYTES_MAX
+from fusee.base.limits import PAYLOAD_BYTES_MAX, PEER_QUEUE_BYTES_MAX, RECEIVED_CALL_BYTES_MAX
 from fusee.io.host.wakeup import wake_loop
 from fusee.io.net.peers import Peers
 from fusee.io.net.rpc import RpcTransport
@@ -216,7 +216,7 @@ def test_an_application_that_takes_nothing_makes_neither_side_keep_more_than_the
             here, there = a.lines._known[1], b.lines._active[0]
             assert here.queued_bytes - here.written_bytes <= PEER_QUEUE_BYTES_MAX
             kept_bytes = there.received_bytes - there.taken_bytes
-            assert kept_bytes <= CALLS_HEARD_BYTES_MAX + PAYLOAD_BYTES_MAX + 1024
+            assert kept_bytes <= RECEIVED_CALL_BYTES_MAX + PAYLOAD_BYTES_MAX + 1024
             b.listen()  # It has time again: nothing is lost.
             await until(lambda: len(b.heard) == sent)
             assert [int.from_bytes(data[:4], "little") for _, data in b.heard] == list(range(sent))

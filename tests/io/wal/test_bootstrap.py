@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.wal.bootstrap import BootstrapPoint, found_group, new_member
+from fusee.io.wal.bootstrap import BootstrapPoint, create_group_from_log, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.superblock import BatchId, Checkpoint
 from tests.support.logs import INCARNATION, filled, open_log
@@ -19,7 +19,7 @@ TABLE = (msgspec.structs.replace(MEMBERS[0], incarnation=INCARNATION), *MEMBERS[
 def founded() -> tuple[RamDevice, BootstrapPoint, list]:
     log = filled(12)
     again = open_log(log.device)
-    return log.device, found_group(log.device, TABLE), again.batches
+    return log.device, create_group_from_log(log.device, TABLE), again.batches
 
 
 def test_a_lone_log_becomes_that_of_slot_0():
@@ -40,7 +40,7 @@ def test_founding_does_not_lower_the_format_level():
     open_log(device)
 
     with pytest.raises(DirectoryRefused, match="the group would be at level 1"):
-        found_group(device, TABLE, format_level=1)
+        create_group_from_log(device, TABLE, format_level=1)
 
 
 def test_it_cannot_be_opened_alone_any_more():
@@ -48,7 +48,7 @@ def test_it_cannot_be_opened_alone_any_more():
     with pytest.raises(DirectoryRefused, match="member of a group"):
         open_log(device)
     with pytest.raises(DirectoryRefused, match="member of a group"):
-        found_group(device, TABLE)
+        create_group_from_log(device, TABLE)
 
 
 def test_the_others_cannot_speak_about_what_they_never_had():
@@ -69,8 +69,8 @@ def test_a_log_that_was_let_go_of_needs_the_checkpoint_of_its_end():
     device = open_log(log.device).device
     for wrong in (Checkpoint(), msgspec.structs.replace(checkpoint, op=last.op - 1)):
         with pytest.raises(DirectoryRefused, match="has not reached the log's end, batch 30"):
-            found_group(device, TABLE, wrong)
-    found_group(device, TABLE, checkpoint)
+            create_group_from_log(device, TABLE, wrong)
+    create_group_from_log(device, TABLE, checkpoint)
     assert MemberLog(device).opened.superblock.checkpoint == checkpoint
 
 
@@ -78,7 +78,7 @@ def test_a_member_table_that_does_not_fit_changes_nothing():
     device = filled(2).device
     before = {name: bytes(data) for name, data in device.content.items()}
     with pytest.raises(DirectoryRefused, match="another directory"):
-        found_group(device, MEMBERS)
+        create_group_from_log(device, MEMBERS)
     with pytest.raises(ValueError, match="one, three or five"):
-        found_group(device, TABLE[:2])
+        create_group_from_log(device, TABLE[:2])
     assert device.content == before

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.io.wal.read_only import ReadOnlyLog, read_remains, read_whole
+from fusee.io.wal.read_only import ReadOnlyLog, read_replica_log, read_whole
 from fusee.log.superblock import Checkpoint
 from fusee.vr.messages import NOTHING
 from tests.support.logs import filled
@@ -28,18 +28,18 @@ def member(slot: int, view: int, batches=BATCHES) -> MemberLog:
 def rotten(log: MemberLog, op: int) -> ReadOnlyLog:
     """What is left when one batch of a log has rotted."""
     log.rot(op)
-    return read_remains(log.device)
+    return read_replica_log(log.device)
 
 
 def test_a_newer_log_view_counts_for_more_than_a_longer_log():
     long, new = member(1, 1), member(2, 2, BATCHES[:3])
-    assert read_remains(new.device).rank > read_remains(long.device).rank
+    assert read_replica_log(new.device).rank > read_replica_log(long.device).rank
 
 
 def test_a_log_is_read_whole_and_not_changed():
     log = member(1, 1)
     before = {name: bytes(data) for name, data in log.device.content.items()}
-    remains = read_remains(log.device)
+    remains = read_replica_log(log.device)
     assert list(remains.batches()) == BATCHES
     assert list(read_whole(log.device).batches) == BATCHES
     assert log.device.content == before
@@ -48,7 +48,7 @@ def test_a_log_is_read_whole_and_not_changed():
 def test_a_damaged_batch_comes_from_whoever_has_that_very_batch():
     damaged = rotten(member(1, 1), 5)
     other = chain(id_of(BATCHES[3]), 8, mark=1)
-    strangers = [read_remains(member(2, 1, [*BATCHES[:4], *other]).device)]
+    strangers = [read_replica_log(member(2, 1, [*BATCHES[:4], *other]).device)]
     assert damaged.last_op() == damaged.last_op(strangers) == 4
     assert list(damaged.batches(strangers)) == BATCHES[:4]
 
@@ -61,10 +61,10 @@ def test_a_gap_is_filled_from_another_copy():
     log = member(1, 1)
     for frame in [one for one in frames(log.device) if one.op in (5, 6, 7)]:
         garble(log.device, frame, 0)
-    damaged = read_remains(log.device)
+    damaged = read_replica_log(log.device)
 
     assert (damaged.last_op(), damaged.hash_of(5)) == (4, None)
-    assert list(damaged.batches([read_remains(member(2, 1).device)])) == BATCHES
+    assert list(damaged.batches([read_replica_log(member(2, 1).device)])) == BATCHES
 
 
 def test_a_damaged_log_is_no_copy_of_its_group():
@@ -103,6 +103,6 @@ def test_damage_that_a_checkpoint_holds_is_where_a_log_begins():
 
 def test_a_directory_without_a_log_says_so():
     with pytest.raises(DirectoryRefused, match="never used"):
-        read_remains(member_device())
+        read_replica_log(member_device())
     with pytest.raises(DirectoryRefused):
-        read_remains(RamDevice())
+        read_replica_log(RamDevice())

@@ -11,7 +11,7 @@ import pytest
 
 from fusee.base.checksum import hash128
 from fusee.base.errors import DirectoryRefused, EngineStopped
-from fusee.io.disk.submitter import Submitter
+from fusee.io.disk.submitter import DeviceSubmitter
 from fusee.io.host.clock import SystemClock
 from fusee.io.wal.replica_open import MemberBarred, open_replica_log
 from fusee.log.superblock import COPY_DISTANCE, UncertainOps
@@ -132,7 +132,9 @@ def test_after_an_error_nothing_more_is_durable_and_everybody_is_told():
 
 def test_an_interrupt_stops_the_log_and_everybody_hears_of_it():
     device = member_device()
-    log = open_replica_log(device, submitter=Submitter(device, lambda _: None, SystemClock())).log
+    log = open_replica_log(
+        device, submitter=DeviceSubmitter(device, lambda _: None, SystemClock())
+    ).log
     device.fail_after(0, KeyboardInterrupt())
     errors: list[BaseException | None] = []
     with pytest.raises(KeyboardInterrupt):

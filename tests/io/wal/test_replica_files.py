@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.io.disk.file_device import FileDevice
-from fusee.io.disk.submitter import Submitter
+from fusee.io.disk.submitter import DeviceSubmitter
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.host.clock import SystemClock
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
@@ -21,7 +21,7 @@ from tests.support.members import MEMBERS, chain, id_of
 def test_duties_are_durable_on_files(owner, tmp_path, flush_ns):
     device = FileDevice(tmp_path, candidate_methods()[0], flush_ns)
     format_directory(device, new_member(BootstrapPoint(GROUP), MEMBERS, 2), now_us=0)
-    submitter = Submitter(device, owner.wake, SystemClock())
+    submitter = DeviceSubmitter(device, owner.wake, SystemClock())
     log = open_replica_log(device, submitter=submitter, sizes=SMALL, reads_ahead=True).log
     old = chain(BatchId(), 3)
     new = chain(id_of(old[0]), 20, size=9_000, mark=1)
@@ -42,7 +42,7 @@ def test_duties_are_durable_on_files(owner, tmp_path, flush_ns):
 
     assert ended == [None] * len(duties)
     device = FileDevice(tmp_path, candidate_methods()[0], flush_ns)
-    submitter = Submitter(device, owner.wake, SystemClock())
+    submitter = DeviceSubmitter(device, owner.wake, SystemClock())
     again = open_replica_log(device, submitter=submitter, sizes=SMALL)
     assert again.log.batches(1, 100, 1 << 30) == [old[0], *new]
     assert (again.superblock.log_view, again.superblock.vouch) == (1, start)

@@ -10,7 +10,7 @@ from fusee.io.wal.files import load_superblock
 from fusee.io.wal.reservation import (
     FILE,
     Reservation,
-    found_member,
+    format_member,
     load_reservation,
     save_reservation,
 )
@@ -34,7 +34,7 @@ def test_a_reservation_is_there_until_it_is_released():
 def test_a_member_s_directory_is_not_blank():
     device = RamDevice()
     save_reservation(device, MINE)
-    stored = found_member(device, MINE, BootstrapPoint(GROUP), MEMBERS)
+    stored = format_member(device, MINE, BootstrapPoint(GROUP), MEMBERS)
     superblock = stored.superblock
     assert (superblock.slot, superblock.epoch, superblock.members) == (1, 1, MEMBERS)
     with pytest.raises(DirectoryRefused, match="not blank"):
@@ -63,7 +63,7 @@ def test_a_crash_leaves_one_of_the_three(fate):
     steps = (
         lambda device: save_reservation(device, MINE),
         lambda device: save_reservation(device, None),
-        lambda device: found_member(device, MINE, BootstrapPoint(GROUP), MEMBERS),
+        lambda device: format_member(device, MINE, BootstrapPoint(GROUP), MEMBERS),
     )
     for done, step in enumerate(steps):
         device = CrashDevice()

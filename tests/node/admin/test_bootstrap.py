@@ -8,7 +8,7 @@ import errno
 import msgspec
 import pytest
 
-from fusee.admin.plans.init import InitRefused, carry_out, plan_abort, plan_founding
+from fusee.admin.plans.init import InitRefused, carry_out, plan_abort, plan_init
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.base.errors import DirectoryRefused
 from fusee.io.host.environment import Environment
@@ -94,7 +94,7 @@ class Blanks:
         return [Reply(seed, one, 1, 1) for seed, one in said if isinstance(one, StatusReply)]
 
     async def found(self, fresh_id=FRESH, log_of=None):
-        plan = plan_founding(SEEDS, await self.look(), fresh_id, log_of)
+        plan = plan_init(SEEDS, await self.look(), fresh_id, log_of)
         return await carry_out(plan, self.ask)
 
 
@@ -179,7 +179,7 @@ async def test_a_command_that_ended_anywhere_is_finished_or_undone(calls):
         answered += 1
         return await blanks.ask(address, question)
 
-    plan = plan_founding(SEEDS, await blanks.look(), FRESH)
+    plan = plan_init(SEEDS, await blanks.look(), FRESH)
     if calls < 6:
         with pytest.raises(Gone):
             await carry_out(plan, ask)
@@ -204,8 +204,8 @@ async def test_a_command_that_ended_anywhere_is_finished_or_undone(calls):
 async def test_of_two_founders_at_once_one_is_stopped_at_the_first_replica():
     blanks = Blanks()
     look = await blanks.look()
-    one = plan_founding(SEEDS, look, FRESH)
-    other = plan_founding(tuple(reversed(SEEDS)), look, b"another identity")
+    one = plan_init(SEEDS, look, FRESH)
+    other = plan_init(tuple(reversed(SEEDS)), look, b"another identity")
     outcomes = await asyncio.gather(
         carry_out(one, blanks.ask), carry_out(other, blanks.ask), return_exceptions=True
     )
@@ -299,7 +299,7 @@ def reserved_for(slot, **changes):
 )
 def test_what_cannot_be_one_group_is_refused_with_a_reason(asked, text):
     with pytest.raises(InitRefused, match=text):
-        plan_founding([one.address for one in asked], asked, FRESH)
+        plan_init([one.address for one in asked], asked, FRESH)
 
 
 @pytest.mark.parametrize(("slot", "epoch"), [(1, 2), (0, 1)], ids=["later_epoch", "slot_0"])
@@ -307,7 +307,7 @@ def test_a_reservation_that_may_have_been_a_member_is_not_founded_again(slot, ep
     asked = [Reply(seed, standing(at, epoch=epoch), 1, 1) for at, seed in enumerate(SEEDS)]
     asked[slot] = reserved_for(slot)
     with pytest.raises(InitRefused, match=f"r{slot} may be a former member"):
-        plan_founding(SEEDS, asked, FRESH)
+        plan_init(SEEDS, asked, FRESH)
 
 
 def test_an_abort_is_refused_for_a_founded_member_that_is_no_seed():
@@ -333,7 +333,7 @@ async def test_a_group_may_begin_with_the_log_of_an_engine_that_ran_alone():
     with pytest.raises(InitRefused, match="fusee cluster init --from r2"):
         await blanks.found()
     with pytest.raises(InitRefused, match="r1 has no log"):
-        plan_founding(SEEDS, [blank(0), blank(1), blank(2)], FRESH, "r1")
+        plan_init(SEEDS, [blank(0), blank(1), blank(2)], FRESH, "r1")
     members = await blanks.found(log_of="r2")
     assert [member.name for member in members] == ["r2", "r0", "r1"]
     assert members[0].incarnation == INCARNATION
@@ -349,7 +349,7 @@ async def test_a_group_may_begin_with_the_log_of_an_engine_that_ran_alone():
 async def test_an_abort_leaves_the_log_of_a_lone_engine_alone():
     blanks, _ = with_log(0)
     before = dict(blanks.devices[0].content)
-    plan = plan_founding(SEEDS, await blanks.look(), FRESH, "r0")
+    plan = plan_init(SEEDS, await blanks.look(), FRESH, "r0")
     for place in plan.in_order[:2]:
         await blanks.ask(place.asked_at, Reserve(plan.group_id, place.slot))
     released = plan_abort(SEEDS, await blanks.look())

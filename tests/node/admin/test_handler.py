@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from fusee.admin.plans.failover import outcome_of
-from fusee.admin.status.evaluate import judge
+from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import State
 from fusee.admin.status.poll import ask
 from fusee.admin.status.replies import Reply
@@ -54,7 +54,7 @@ async def look(replicas):
         for answer in answers
         if isinstance(answer, StatusReply)
     ]
-    view = judge(asked)
+    view = evaluate_group(asked)
     assert view is not None
     return view
 
