@@ -73,7 +73,7 @@ async def until(condition: Callable[[], bool]) -> None:
 
 async def until_parked(engine: Engine) -> None:
     """Wait until no run is in memory."""
-    await until(lambda: not engine.life.core.table.open_runs())
+    await until(lambda: not engine.runtime.core.table.open_runs())
 
 
 def id_of(kind: str, number: int) -> str:
@@ -91,7 +91,7 @@ async def signal_some(engine: Engine, ids: list[str]) -> None:
 def impatient(directory: Path, workflows: list[Workflow[Any, Any]]) -> Engine:
     """Return an engine whose runs leave memory as soon as they wait, and not after seconds."""
     assemble = functools.partial(open_directory_backend, directory)
-    return Engine(assemble, Registry(workflows), surroundings=Environment(park_after_s=0.0))
+    return Engine(assemble, Registry(workflows), environment=Environment(park_after_s=0.0))
 
 
 async def start_until(engine: Engine, first: int, last: int) -> None:

@@ -32,7 +32,8 @@ from fusee.engine.run_index import NothingStored
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
-from fusee.runtime.backends.standalone import StandaloneBackend, Wake, open_device_backend
+from fusee.io.host.wakeup import Wake
+from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.runtime.store_sync.feeder import RunStoreService
 from fusee.sdk.registry import Registry
 from fusee.store.location import FileLocation
@@ -125,12 +126,12 @@ class CountingDevice(FileDevice):
 
 def remove_store(engine: Engine) -> None:
     """Make a new engine keep all runs in memory, so that its log is never trimmed."""
-    life = engine.life
-    service = next(one for one in life.services if isinstance(one, RunStoreService))
+    runtime = engine.runtime
+    service = next(one for one in runtime.services if isinstance(one, RunStoreService))
     service.close()
-    life.services.remove(service)
-    life.filing = None
-    life.core.table.begin_anew(NothingStored())
+    runtime.services.remove(service)
+    runtime.feeder = None
+    runtime.core.table.switch_store(NothingStored())
 
 
 async def build(directory: Path, mib: int, wave: int) -> dict[str, float]:
@@ -162,7 +163,7 @@ async def reopen(directory: Path) -> NoReturn:
     begun = perf_counter()
     async with Engine.open(directory, workflows=[handle]) as engine:
         took = perf_counter() - begun
-        runs = sum(1 for _ in engine.life.core.table.in_memory())
+        runs = sum(1 for _ in engine.runtime.core.table.in_memory())
         peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1024
         print(json.dumps({"s": took, "runs": runs, "peak_mib": peak}), flush=True)
         os._exit(0)  # Else the store would take the tail, and the log let go of it.
@@ -184,7 +185,7 @@ async def first_commit(directory: Path) -> dict[str, float]:
         opened = perf_counter() - begun
         await engine.start(empty, f"first-{os.getpid()}")
         committed = perf_counter() - begun
-        assert engine.life.core.table.open_count >= PARKED
+        assert engine.runtime.core.table.open_count >= PARKED
     return {"open_s": opened, "commit_s": committed}
 
 

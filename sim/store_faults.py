@@ -166,8 +166,8 @@ class StoreProcess(Process):
     @property
     def has_flush_failed(self) -> bool:
         """Whether one has, under the store that its engine has now."""
-        filing = self.engine.life.filing
-        return self.has_store_failed and filing is not None and filing.store.index.has_flush_failed
+        feeder = self.engine.runtime.feeder
+        return self.has_store_failed and feeder is not None and feeder.store.index.has_flush_failed
 
     def may_end_by(self, error: BaseException) -> bool:
         """Whether an engine may stop, or not open, for this: its files have failed it."""
@@ -179,11 +179,11 @@ class StoreProcess(Process):
             return True
         return super().may_end_by(error)
 
-    def _run_aside(self, work: Callable[[], None], name: str) -> SimBackgroundJob:
+    def _start_short_job(self, work: Callable[[], None], name: str) -> SimBackgroundJob:
         if name == "fusee-store" and self.is_store_hanging:
             self.world.marks.hit("store:hanging")
             work = partial(self._run_later, work, name)
-        return super()._run_aside(partial(self._work_as, work, name), name)
+        return super()._start_short_job(partial(self._work_as, work, name), name)
 
     def _work_as(self, work: Callable[[], None], name: str) -> None:
         self._thread = name
@@ -194,7 +194,7 @@ class StoreProcess(Process):
 
     def _run_later(self, work: Callable[[], None], name: str) -> None:
         if self.is_alive:  # A thread ends with its process.
-            self._run_aside(work, name)
+            self._start_short_job(work, name)
 
     def pass_store_point(self, *, is_saved: bool) -> None:
         """A run store is about to commit, or has flushed: the process may die."""

@@ -60,7 +60,7 @@ def open_engine(directory: str, workflows: list[Any], cluster: Cluster) -> Engin
         partial(open_replicated_backend, Path(directory), cluster, around, opening),
         Registry(workflows),
         EngineConfig(on_stop="exit"),
-        surroundings=around,
+        environment=around,
         opening=opening,
     )
 

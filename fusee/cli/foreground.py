@@ -54,6 +54,6 @@ async def run_until_stopped(
 
 def _count_running_steps(engine: Engine) -> int:
     try:
-        return len(engine.life.runner.running)
+        return len(engine.runtime.runner.running)
     except EngineError:
         return 0  # The replica is still waiting for `fusee cluster init`.

@@ -134,7 +134,7 @@ def _plan_loss(view: GroupView, replica: ReplicaView) -> tuple[LossImpact, Failo
     Fails with exit code 5 if the group cannot spare the replica.
     """
     loss = loss_of(view, replica.name)
-    if loss is None or not loss.is_bearable:
+    if loss is None or not loss.keeps_quorum:
         why = "it is no longer a member" if loss is None else f"without {replica.name} {loss.text}"
         raise CommandFailed(ExitCode.REFUSED, f"refused: {why}. Nothing was changed")
     try:
@@ -167,7 +167,7 @@ async def _wait_until_spare(
     while True:
         now = target.evaluate(await poll_group(target.seeds, target.tls))
         loss = None if now is None else loss_of(now, replica.name)
-        if loss is not None and loss.is_bearable and not loss.leads:
+        if loss is not None and loss.keeps_quorum and not loss.leads:
             return loss
         if time.monotonic() >= deadline:
             break

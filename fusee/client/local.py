@@ -28,7 +28,7 @@ from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commit_log import Pressure
 from fusee.engine.list_types import ListRequest
-from fusee.engine.lookup import SignalRefusal, not_found
+from fusee.engine.lookup import CommandRefusal, not_found
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import Closed, Started, Status
@@ -74,7 +74,7 @@ class LocalDispatcher:
         """Generates the IDs of calls that come without one."""
         self._confirm = confirm
         """Asks a quorum whether this engine is still the primary; None if it is standalone."""
-        self.finding: SearchService | None = None
+        self.search: SearchService | None = None
         """Answers lists and counts; None if there is no run store."""
         self._waiters: set[asyncio.Future[Any]] = set()
         self._unobserved = UnobservedFailures(core, loop)
@@ -147,7 +147,7 @@ class LocalDispatcher:
         """
         try:
             return call(*args, **kwargs)
-        except (SignalRefusal, RunStoreDamaged):
+        except (CommandRefusal, RunStoreDamaged):
             raise
         except BaseException as error:
             self._on_bug(error)
@@ -211,7 +211,7 @@ class LocalDispatcher:
         """Call into the engine; raise a refusal only once the state behind it is committed."""
         try:
             return self._guarded(call, *args, **kwargs)
-        except SignalRefusal as refused:
+        except CommandRefusal as refused:
             await self.committed(refused.ticket)
             await self._confirmed()
             error: FuseeError = refused.error
@@ -354,7 +354,7 @@ class LocalDispatcher:
         # Confirm first: afterwards the engine knows all that its node had decided (FR-2).
         await self._confirmed()
         self._check_usable()
-        assert self.finding is not None, "an engine without a run store lists nothing"
+        assert self.search is not None, "an engine without a run store lists nothing"
         future: asyncio.Future[T] = self._loop.create_future()
 
         def take(answer: asyncio.Task[T]) -> None:
@@ -366,7 +366,7 @@ class LocalDispatcher:
             else:
                 future.set_exception(error)
 
-        task = self._loop.create_task(ask(self.finding))
+        task = self._loop.create_task(ask(self.search))
         task.add_done_callback(take)
         try:
             return await self._wait_for(future)

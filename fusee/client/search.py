@@ -69,7 +69,7 @@ class SearchService:
         store: ApplyProgress,
         stored: SearchableStore,
         feed: Callable[[], object],
-        run_aside: Callable[[Callable[[], None], str], BackgroundJob],
+        start_short_job: Callable[[Callable[[], None], str], BackgroundJob],
         wake: Wake,
         code: Sequence[tuple[str, str]],
     ) -> None:
@@ -80,7 +80,7 @@ class SearchService:
         self._store = store
         self._stored = stored
         self._executor: SearchExecutor | None = None
-        self._run_aside = run_aside
+        self._start_short_job = start_short_job
         self._wake = wake
         self._lock = asyncio.Lock()
         self._in_use = Lock()
@@ -106,7 +106,7 @@ class SearchService:
         try:
             await self._wait_until_applied(self._core.log.committed_op)
             async with self._lock:
-                self._stored.index.check_believed()
+                self._stored.index.check_trusted()
                 core = self._core
                 held, now_us = held_of(core.table.in_memory()), core.log.now_us()
                 executor = self._executor = self._executor or self._connect()
@@ -118,9 +118,9 @@ class SearchService:
                 return await run_in_background(
                     work,
                     "fusee-finder",
-                    self._run_aside,
+                    self._start_short_job,
                     self._wake,
-                    break_off=executor.break_off,
+                    interrupt=executor.interrupt,
                 )
         finally:
             self._query_count -= 1
@@ -149,10 +149,10 @@ class SearchService:
         self._store.when_applied(op, then)
         await done
 
-    def break_off(self) -> None:
+    def interrupt(self) -> None:
         """Interrupt the running query, because the store is about to be closed."""
         if self._executor is not None:
-            self._executor.break_off()
+            self._executor.interrupt()
 
     def close(self) -> None:
         """Close the connection. Close the store first: in memory, it uses the same connection."""
@@ -166,7 +166,7 @@ class SearchService:
                 finally:
                     self._in_use.release()
                 return
-            self._executor.break_off()
+            self._executor.interrupt()
 
 
 def held_of(runs: Iterable[RunState | FinishedRun]) -> HoldReasons:

@@ -61,7 +61,7 @@ class _OpenState:
     """The state that opening creates. All views from `options(...)` share it, even earlier ones."""
 
     def __init__(self) -> None:
-        self.life: Runtime | None = None
+        self.runtime: Runtime | None = None
         self.pending_open: PendingOpen | None = None
         """Opens a replica, whose group may not have been initialized yet."""
         self.systemd: SystemdNotifier | None = None
@@ -83,7 +83,7 @@ class Engine(EngineCalls):
         config: EngineConfig | None = None,
         *,
         has_admin: bool = True,
-        surroundings: Environment | None = None,
+        environment: Environment | None = None,
         opening: OpenProgress | None = None,
         joins_group: bool = False,
     ) -> None:
@@ -92,7 +92,7 @@ class Engine(EngineCalls):
         self._open_backend = assemble
         self._registry = registry
         self._has_admin = has_admin
-        self._surroundings = surroundings or Environment()
+        self._environment = environment or Environment()
         self._state = _OpenState()
         self._opening = opening or OpenProgress()
         self._has_health_app = False
@@ -189,12 +189,12 @@ class Engine(EngineCalls):
             telemetry=telemetry,
             accept_unknown_workflows=accept_unknown_workflows,
         )
-        surroundings, opening = Environment(), OpenProgress()
+        environment, opening = Environment(), OpenProgress()
         return Engine(
-            _open_backend(os.fspath(settings.dir), cluster, surroundings, opening),
+            _open_backend(os.fspath(settings.dir), cluster, environment, opening),
             Registry(workflows),
             settings,
-            surroundings=surroundings,
+            environment=environment,
             opening=opening,
             joins_group=cluster is not None,
         )
@@ -202,33 +202,33 @@ class Engine(EngineCalls):
     # ------------------------------------------------------------ opening and closing
 
     async def __aenter__(self) -> Self:
-        if self._state.life is not None:
+        if self._state.runtime is not None:
             raise EngineError(
                 "this engine was opened before, and an engine opens only once; call Engine.open"
                 " again"
             )
         loop = asyncio.get_running_loop()
         self._state.bridge.attach(loop)
-        self._state.life = Runtime(
+        self._state.runtime = Runtime(
             loop,
             self._open_backend,
             self._registry,
             self.config,
-            self._surroundings,
+            self._environment,
             has_admin=self._has_admin,
         )
         if self._has_health_app or self.config.health is not False:
-            self._state.life.enable_metrics()
+            self._state.runtime.enable_metrics()
         self._serve_health()
         if self.config.systemd_notify:
             self._state.systemd = SystemdNotifier(loop, lambda: self.stopped is not None)
             self._state.systemd.report_opening()
         try:
-            await self._open(self._state.life)
+            await self._open(self._state.runtime)
         except BaseException as error:
             self._stop_health_reports()
             if isinstance(error, DirectoryLocked):  # Nothing was opened, so it may be tried again.
-                self._state.life = self._state.pending_open = None
+                self._state.runtime = self._state.pending_open = None
                 self._state.bridge.attach(None)
             raise
         if self._state.systemd is not None:
@@ -286,27 +286,29 @@ class Engine(EngineCalls):
         Args:
             drain: How long to wait for step functions. The default is the `drain` setting.
         """
-        if self._state.life is not None:
+        if self._state.runtime is not None:
             if self._state.systemd is not None:
                 self._state.systemd.report_closing()
             try:
                 if self._state.pending_open is not None:
                     await self._state.pending_open.end()
-                await self._state.life.close(seconds(self.config.drain if drain is None else drain))
+                await self._state.runtime.close(
+                    seconds(self.config.drain if drain is None else drain)
+                )
             finally:
                 self._stop_health_reports()  # Last, so that probes see the engine closing.
 
     @property
     def stopped(self) -> BaseException | None:
         """The error that stopped the engine; None while it runs, or after a normal close."""
-        return None if self._state.life is None else self._state.life.stopped
+        return None if self._state.runtime is None else self._state.runtime.stopped
 
     @property
-    def life(self) -> Runtime:
+    def runtime(self) -> Runtime:
         """The internals of the open engine, for the command line and tests. Not a public API."""
-        if self._state.life is None or not self._state.life.was_opened:
+        if self._state.runtime is None or not self._state.runtime.was_opened:
             raise EngineError(NOT_OPEN)
-        return self._state.life
+        return self._state.runtime
 
     # ------------------------------------------------------------ health
 
@@ -320,7 +322,7 @@ class Engine(EngineCalls):
         from fusee.admin.health.asgi import HealthApp
 
         self._has_health_app = True
-        if (runtime := self._state.life) is not None:
+        if (runtime := self._state.runtime) is not None:
             if asyncio._get_running_loop() is runtime.loop:  # pyright: ignore[reportPrivateUsage]
                 runtime.enable_metrics()
             else:
@@ -332,7 +334,7 @@ class Engine(EngineCalls):
         from fusee.runtime.health import HealthMonitor
 
         return HealthMonitor(
-            self._opening, lambda: self._state.life, self._surroundings.clock, wake
+            self._opening, lambda: self._state.runtime, self._environment.clock, wake
         )
 
     def _serve_health(self) -> None:
@@ -372,7 +374,7 @@ class Engine(EngineCalls):
             except EncodeError:
                 call_at_level(INITIAL_LEVEL, check, args, kwargs)
         runtime = (
-            self.life
+            self.runtime
             if self._state.pending_open is None
             else await self._state.pending_open.opened()
         )
@@ -381,7 +383,7 @@ class Engine(EngineCalls):
             payload = call_at_level(level, check, args, kwargs)
         else:
             payload = check(args, kwargs)
-        request_id = self._options.request_id or self._surroundings.entropy(16).hex()
+        request_id = self._options.request_id or self._environment.entropy(16).hex()
         policy = self._options.policy
         request = StartRequest(
             workflow_id,
@@ -416,7 +418,7 @@ class Engine(EngineCalls):
     def _client(self) -> Caller:
         if self._state.pending_open is not None and not self._state.pending_open.is_over:
             return self._state.pending_open
-        return self.life.client
+        return self.runtime.client
 
     def _registered(self, workflow: Workflow[Any, Any]) -> Workflow[Any, Any]:
         if not isinstance(workflow, Workflow):  # pyright: ignore[reportUnnecessaryIsInstance]
@@ -441,7 +443,7 @@ class Engine(EngineCalls):
 
 
 def _open_backend(
-    path: str, cluster: Cluster | None, surroundings: Environment, opening: OpenProgress
+    path: str, cluster: Cluster | None, environment: Environment, opening: OpenProgress
 ) -> OpenBackend:
     if cluster is None:
         if path == MEMORY:
@@ -450,4 +452,4 @@ def _open_backend(
     # Imported here because a standalone engine needs neither sockets nor TLS.
     from fusee.runtime.backends.replicated import open_replicated_backend
 
-    return functools.partial(open_replicated_backend, Path(path), cluster, surroundings, opening)
+    return functools.partial(open_replicated_backend, Path(path), cluster, environment, opening)

@@ -58,11 +58,12 @@ class Core:
         "holds_logged",
         "is_awake",
         "journal_limits",
+        "leaked_tasks",
         "load_program",
         "log",
         "meter",
         "on_append",
-        "on_unheard",
+        "on_unobserved_failure",
         "random",
         "ready",
         "say",
@@ -71,7 +72,6 @@ class Core:
         "storage_full",
         "table",
         "timers",
-        "unwilling",
         "wake",
         "watch",
     )
@@ -101,7 +101,7 @@ class Core:
         """Counts the work for metrics; None unless the engine has a health endpoint."""
         self.on_append: Callable[[RunState, Sequence[AnyRecord]], None] | None = None
         """Sees each group of records after it is appended, under the run's `last_ticket`."""
-        self.on_unheard: Callable[[tuple[str, str]], object] = _ignore_failure
+        self.on_unobserved_failure: Callable[[tuple[str, str]], object] = _ignore_failure
         """Called with the key and the error of a run that failed while no caller waited for it."""
         self.table = table
         self.gate = Gate()
@@ -123,7 +123,7 @@ class Core:
         """How many runs were held in the hour that ends at `held_until_us`."""
         self.detached: deque[tuple[RunState, Program]] = deque()
         """Programs that were removed from their runs and still have to be unwound."""
-        self.unwilling = 0
+        self.leaked_tasks = 0
         """How many workflow tasks have refused to unwind. Their memory is leaked."""
 
     # ------------------------------------------------------------ primitives

@@ -62,7 +62,7 @@ class Gate:
         self.shut = False
         self.committed = committed
 
-    def shut_for_good(self) -> None:
+    def shut_permanently(self) -> None:
         """Drop the waiting actions and accept no more: the log has stopped."""
         self.shut = True
         self._waiting.clear()

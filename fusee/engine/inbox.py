@@ -48,7 +48,7 @@ def record_undelivered(core: Core, run: RunState, arrival: OpResult) -> None:
         run.inbox.append(arrival)
 
 
-def keep_arrived(core: Core, run: RunState) -> None:
+def record_inbox(core: Core, run: RunState) -> None:
     """Record the outcomes in the inbox of a run that is about to lose its next turn.
 
     Without this, a step would run again although the process did not crash.

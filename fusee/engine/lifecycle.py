@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import NonDeterminism, PayloadError, RunHeld
 from fusee.engine.core import WARNING
-from fusee.engine.inbox import clear_inbox, keep_arrived
+from fusee.engine.inbox import clear_inbox, record_inbox
 from fusee.engine.run_state import Hold
 from fusee.journal.history import DamagedJournal
 from fusee.journal.texts import woken_from_outside
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from fusee.engine.program import Program
     from fusee.engine.run_state import RunState
 
-HELD_TOLD_MAX = 20
+HOLDS_LOGGED_MAX = 20
 """How many held runs are logged by name in one hour. A bad deploy can hold every run."""
 
 
@@ -67,14 +67,14 @@ def _forget(core: Core, run: RunState) -> None:
 
 def reload(core: Core, run: RunState) -> None:
     """Unload a run's code and queue the run for replay."""
-    keep_arrived(core, run)
+    record_inbox(core, run)
     unload(core, run)
     core.queue(run)
 
 
 def hold(core: Core, run: RunState, held: Hold) -> None:
     """Hold a run that cannot continue. It has not failed, and uses no CPU."""
-    keep_arrived(core, run)
+    record_inbox(core, run)
     run.held = held
     unload(core, run)
     if core.meter is not None:
@@ -82,7 +82,7 @@ def hold(core: Core, run: RunState, held: Hold) -> None:
     waiting, run.queries = run.queries, []
     for _, _, reply in waiting:
         core.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))
-    if run.is_open and not held.is_meant:
+    if run.is_open and not held.is_expected:
         _log_hold(core, run, held)
 
 
@@ -122,11 +122,11 @@ def is_loading(run: RunState) -> bool:
 def _log_leaked_tasks(core: Core, run: RunState, names: list[str]) -> None:
     """Count and log the tasks of a run that refused to unwind."""
     for name in names:
-        core.unwilling += 1
-        if core.unwilling.bit_count() == 1:  # Powers of two: it can happen at every parking.
+        core.leaked_tasks += 1
+        if core.leaked_tasks.bit_count() == 1:  # Powers of two: it can happen at every parking.
             text = (
                 f"workflow task {run.key} {name} refused to unwind when its run was unloaded, so"
-                f" its memory is leaked ({core.unwilling} such tasks so far). Re-raise in every"
+                f" its memory is leaked ({core.leaked_tasks} such tasks so far). Re-raise in every"
                 " `except BaseException` and bare `except` of workflow code"
             )
             core.say([(WARNING, text)])
@@ -138,9 +138,9 @@ def _log_hold(core: Core, run: RunState, held: Hold) -> None:
     if now_us >= core.held_until_us:
         core.holds_logged, core.held_until_us = 0, now_us + HOUR_US
     core.holds_logged += 1
-    if core.holds_logged > HELD_TOLD_MAX:
+    if core.holds_logged > HOLDS_LOGGED_MAX:
         return
     text = f"run {run.key} is held ({held.reason}): {held.text}"
-    if core.holds_logged == HELD_TOLD_MAX:
+    if core.holds_logged == HOLDS_LOGGED_MAX:
         text += "\n  If more runs are held, `fusee runs list --status held` lists them"
     core.gate.when(run.last_ticket, core.say, [(WARNING, text)])

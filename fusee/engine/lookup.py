@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
 
 
-class SignalRefusal(Exception):
+class CommandRefusal(Exception):
     """A request was refused. The caller gets `error` once `ticket` is committed."""
 
     def __init__(self, error: FuseeError, ticket: Ticket) -> None:
@@ -42,12 +42,12 @@ def not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNotF
 
 
 def find_open(core: Core, workflow_id: str, ordinal: int | None) -> RunState:
-    """Return the open run of an ID. Raises `SignalRefusal` when there is none."""
+    """Return the open run of an ID. Raises `CommandRefusal` when there is none."""
     run = core.table.follow(workflow_id, ordinal)
     if run is None:
-        raise SignalRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
+        raise CommandRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
     if isinstance(run, FinishedRun) or not run.is_open:
-        raise SignalRefusal(
+        raise CommandRefusal(
             WorkflowFinished(f"run {workflow_id}/{run.ordinal} has finished; it takes no messages"),
             ticket_of(core, run),
         )

@@ -142,7 +142,7 @@ class Program(Protocol):
         """Return `cancelled` and begin a new list."""
         ...
 
-    def take_said(self) -> list[tuple[int, str]]:
+    def take_log_lines(self) -> list[tuple[int, str]]:
         """Return the lines in `said` and clear it."""
         ...
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import NO_HASH
 from fusee.base.ids import OpNumber, Ticket
 from fusee.engine.commit_log import PrimaryRole
-from fusee.engine.inbox import keep_arrived
+from fusee.engine.inbox import record_inbox
 from fusee.engine.lifecycle import detach, unwind_some
 from fusee.engine.outcome_transfer import collect_uncommitted, transferable
 from fusee.engine.projection.undo import undo_groups
@@ -91,7 +91,7 @@ class Roles:
         # Every run with an outcome in its inbox is in the ready queue.
         for run in self._core.ready:
             if run.is_open:
-                keep_arrived(self._core, run)
+                record_inbox(self._core, run)
 
     def change(self, role: PrimaryRole | BackupRole) -> list[StepOutcome]:
         """Take a new role. A deposed engine has undone its undecided groups when this returns.
@@ -133,7 +133,7 @@ class Roles:
         has_more = bool(batches and self._log.read(OpNumber(fold.op + 1), 1))
         return self._dues.read(DUES_READ_MAX) or has_more or not is_unwound or not is_back
 
-    def begin_anew(self, index: RunIndex) -> None:
+    def switch_store(self, index: RunIndex) -> None:
         """Start again from another replica's store: no log reaches back to this one's (C-13)."""
         assert not self.leads, "a primary never replaces its store"
         self._scheduler.replace_store(index)

@@ -39,7 +39,7 @@ class Hold(msgspec.Struct, frozen=True):
 
     reason: str
     text: str
-    is_meant: bool = False
+    is_expected: bool = False
     """The hold is expected, so it is not logged."""
 
 

@@ -83,7 +83,7 @@ class RunTable:
         """For each entry of `_gone`, the batch that the store must apply before it may be dropped.
         """
 
-    def begin_anew(self, index: RunIndex) -> None:
+    def switch_store(self, index: RunIndex) -> None:
         """Forget all runs, because another replica's store has replaced this one's."""
         self.index = index
         self.open_count = index.open_count

@@ -14,7 +14,7 @@ from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.resume import ActiveRunLoader
 from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.engine.run_state import Hold
-from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION
+from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION
 from fusee.engine.turns import deliver, load, replay_one, timer_fired
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ class RunScheduler:
                 break
             if takeover is not None and takeover.withholds(key):
                 continue
-            if key.position == LOOK_POSITION:
+            if key.position == PREFETCH_POSITION:
                 parking.prefetch_timers()
             elif key.position == PARKED_POSITION:
                 parking.mark_due(key)
@@ -121,7 +121,7 @@ class RunScheduler:
 
     def replace_store(self, index: RunIndex) -> None:
         """Forget all runs and start again from a run store that another replica sent."""
-        self.core.table.begin_anew(index)
+        self.core.table.switch_store(index)
         self._loader = ActiveRunLoader(self.core.table)
 
     def begin_reign(self, dues: TimerIndex | None) -> None:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 REBUILD_SIZE_MIN = 64
 PARKED_POSITION = -1
 """The position of the timer that wakes a parked run. Operations have positions from 1."""
-LOOK_POSITION = -2
+PREFETCH_POSITION = -2
 """The position of the timer that reads the next due parked runs from the store."""
 
 

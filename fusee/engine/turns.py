@@ -198,7 +198,7 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
         program.said.extend((WARNING, text) for text in machine.warnings)
         machine.warnings = ()
     if program.said:
-        core.gate.when(ticket, core.say, program.take_said())
+        core.gate.when(ticket, core.say, program.take_log_lines())
     if program.cancelled:
         for op in program.take_cancelled():
             HANDLERS[op.kind].cancel(core, run, op)
@@ -295,9 +295,9 @@ def close(core: Core, run: RunState, program: Program) -> None:
     if ending.next_start is not None:
         continue_as_new.start_next_run(core, run, ending.next_start(), ending.unseen)
     if program.said:
-        core.gate.when(run.last_ticket, core.say, program.take_said())
+        core.gate.when(run.last_ticket, core.say, program.take_log_lines())
     if ending.status is FAILED and (run.workflow_id, run.ordinal) not in core.table.awaited:
-        core.gate.when(run.last_ticket, core.on_unheard, (run.key, ending.text))
+        core.gate.when(run.last_ticket, core.on_unobserved_failure, (run.key, ending.text))
     closed(core, run)
 
 

@@ -116,7 +116,7 @@ def is_caused_by_shutdown(error: BaseException | None) -> bool:
     return False
 
 
-def tell_cut_off(attempts: Iterable[Attempt], how: str) -> list[Attempt]:
+def log_cut_off(attempts: Iterable[Attempt], how: str) -> list[Attempt]:
     """Log the attempts that are about to be cut off and whose result is wanted; return them."""
     wanted = [attempt for attempt in attempts if not attempt.is_lost]
     for attempt in wanted:

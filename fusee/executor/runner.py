@@ -59,7 +59,7 @@ class StepRunner:
         self,
         loop: asyncio.AbstractEventLoop,
         threads: Threads,
-        surroundings: Environment,
+        environment: Environment,
         *,
         async_steps: int,
         sync_steps: int,
@@ -75,9 +75,9 @@ class StepRunner:
         self._on_bug = on_bug
         self._core: Core
         self._log: CommitLog
-        self._random = surroundings.random
-        self._function_of = surroundings.function_of
-        self._monotonic_ns = surroundings.clock.monotonic_ns
+        self._random = environment.random
+        self._function_of = environment.function_of
+        self._monotonic_ns = environment.clock.monotonic_ns
         self._waiting_async: deque[Attempt] = deque()
         self._waiting_sync: deque[Attempt] = deque()
         self._waiting_process: deque[Attempt] = deque()
@@ -87,7 +87,7 @@ class StepRunner:
         self._processes: ProcessPool | None = None
         """Made for the first step that needs it."""
         self._processes_max = process_steps
-        self._clock = surroundings.clock
+        self._clock = environment.clock
         self._attempts: dict[StepTask, Attempt] = {}  # In the order in which they began.
         self.in_flight = self._attempts.keys()
         """A live view of the attempts whose function has started and not ended."""

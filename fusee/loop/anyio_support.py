@@ -90,7 +90,7 @@ def _limit_polling(scope_class: Any) -> None:
         polls_again = deliver(scope, *origin)
         if polls_again and origin == (scope,):
             loop = _run_loop()
-            if loop is not None and loop.turns_a_run and not loop.semantics.is_legacy:
+            if loop is not None and loop.runs_workflow_code and not loop.semantics.is_legacy:
                 loop.limit_polling(scope, scope._cancel_handle)
         return polls_again
 

@@ -55,7 +55,7 @@ _NEVER_READY: deque[CallbackHandle] = deque(maxlen=0)
 class WorkflowLoop(IllegalCalls):
     """One run's event loop."""
 
-    turns_a_run = True
+    runs_workflow_code = True
     """False in the simulator's subclass, which runs a whole application instead of a workflow."""
     semantics = CURRENT
     """An older run's loop gets other semantics before its first turn."""
@@ -74,7 +74,7 @@ class WorkflowLoop(IllegalCalls):
         self._loose: Sized = ()
         self._closing: WorkflowTask[None] | None = None
         """The task that is currently closing an abandoned async generator."""
-        self.turning_in = 0
+        self.turn_thread_id = 0
         """The ID of the thread that is running a turn, or 0 between turns.
 
         Reading this is about six times faster than asking asyncio for the running loop.
@@ -119,7 +119,7 @@ class WorkflowLoop(IllegalCalls):
             self._polls, self._paused_polls = None, ()
         _set_running_loop(self)
         host_task = swap_current_task(self, None) if TASK_IS_PER_THREAD else None
-        self.turning_in = get_ident()
+        self.turn_thread_id = get_ident()
         try:
             while ready or (self._loose and self._close_dropped()):
                 handle = ready.popleft()
@@ -140,7 +140,7 @@ class WorkflowLoop(IllegalCalls):
                         raise
                     self._callback_failed(callback, error)
         finally:
-            self.turning_in = 0
+            self.turn_thread_id = 0
             if host_task is not None:
                 swap_current_task(self, host_task)
 
@@ -300,7 +300,7 @@ class WorkflowLoop(IllegalCalls):
         errors, self.errors = self.errors, []
         return errors
 
-    def forget_done(self) -> None:
+    def drop_done_tasks(self) -> None:
         """Drop finished tasks, and report any exception of theirs that was never retrieved.
 
         asyncio would report it at garbage collection, which may happen at any time or never.
@@ -316,7 +316,7 @@ class WorkflowLoop(IllegalCalls):
 
     def _is_exit(self, error: SystemExit) -> bool:
         """Return whether a SystemExit must end the process, not only the code that raised it."""
-        return not self.turns_a_run or came_by_signal(error)
+        return not self.runs_workflow_code or came_by_signal(error)
 
     def _callback_failed(self, callback: Callable[..., object], error: BaseException) -> None:
         if any(getattr(task, "_exception", None) is error for task in self.tasks):
@@ -331,7 +331,7 @@ class WorkflowLoop(IllegalCalls):
         for agen in self.run_asyncgens.take():
             await self._close_asyncgen(agen)
 
-    def closes_asyncgens(self) -> bool:
+    def close_abandoned_asyncgens(self) -> bool:
         """Close the generators that finished code left open. Return whether one is pending."""
         while self._closing is None:
             self.run_asyncgens.queue_unused(
@@ -344,7 +344,7 @@ class WorkflowLoop(IllegalCalls):
 
     def _close_dropped(self) -> bool:
         """Start to close the generators whose `async for` was left. Return whether any exist."""
-        if self._closing is not None or not self.turns_a_run:
+        if self._closing is not None or not self.runs_workflow_code:
             return False
         self.run_asyncgens.queue_dropped()
         return self._close_next()
@@ -417,7 +417,7 @@ class WorkflowLoop(IllegalCalls):
     def close(self) -> None:
         """Close the loop after its last turn. Remaining tasks unwind as in `evict`."""
         if not self._closed:
-            self.forget_done()
+            self.drop_done_tasks()
         self.evict()
 
     def is_closed(self) -> bool:
@@ -428,4 +428,4 @@ class WorkflowLoop(IllegalCalls):
 def in_workflow_code() -> bool:
     """Return whether the caller is workflow code, which must be deterministic."""
     loop = _get_running_loop()
-    return isinstance(loop, WorkflowLoop) and loop.turns_a_run
+    return isinstance(loop, WorkflowLoop) and loop.runs_workflow_code

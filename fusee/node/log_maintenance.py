@@ -63,7 +63,7 @@ class LogScrubber:
         if now_ns < self.due_ns:
             return Ready()
         self.due_ns = now_ns + SCRUB_INTERVAL_NS
-        self._next_op, lost = self._storage.look_through(self._next_op)
+        self._next_op, lost = self._storage.scrub_from(self._next_op)
         self._is_logged = self._is_logged and lost is not None
         return self._repair(lost, now_ns)
 
@@ -71,7 +71,7 @@ class LogScrubber:
         """Check for damage at a batch that the engine needs and the disk did not return."""
         if op <= self._replica.state.checkpoints.own.op:
             return Ready()  # A checkpoint covers the batch, so the engine gets a new store.
-        return self._repair(self._storage.look_through(op)[1], now_ns)
+        return self._repair(self._storage.scrub_from(op)[1], now_ns)
 
     def _repair(self, lost: BatchId | None, now_ns: int) -> Ready:
         if lost is None:

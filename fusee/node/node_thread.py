@@ -157,7 +157,9 @@ class NodeThread:
         self._peers: Peers
         self._clocks: ClockSkewMonitor
         self._reporter: ChangeReporter
-        self._history_writer = SerialExecutor(environment.run_apart, self._wake, "fusee-history")
+        self._history_writer = SerialExecutor(
+            environment.start_long_job, self._wake, "fusee-history"
+        )
         self._leads = False
         self._measurements: Measurements | None = None
         self._opened: Future[int] = Future()
@@ -285,7 +287,7 @@ class NodeThread:
         assert store is not None, "there is a run store"
         self._wake(lambda: store.made(store_op, checkpoint))
 
-    def lack_store(self, store_op: int) -> None:
+    def report_store_lost(self, store_op: int) -> None:
         """Report that the run store is damaged or missing, to fetch another replica's (C-17)."""
         store = self.node.store
         assert store is not None, "there is a run store"
@@ -375,7 +377,7 @@ class NodeThread:
         """Enable checkpoint transfers to and from this replica."""
         node, wake = self.node, self._wake
         self._checkpoint_jobs = SerialExecutor(
-            self._environment.run_apart, wake, "fusee-checkpoints"
+            self._environment.start_long_job, wake, "fusee-checkpoints"
         )
         node.store = CheckpointWorker(
             checkpoints, self._checkpoint_jobs.add, wake, node.on_store, node.on_failure

@@ -60,7 +60,7 @@ class GroupStorage(Protocol):
         """Return durable batches for the local engine, at least one if the first is readable."""
         ...
 
-    def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
+    def scrub_from(self, from_op: int) -> tuple[int, BatchId | None]:
         """Read a part of the log, starting at an op, to check that it is still readable (H-5).
 
         Return the op at which to continue (0 at the end), and an unreadable batch if one was found.

@@ -60,7 +60,7 @@ class HealthMonitor:
         runtime = self._runtime()
         if runtime is None or not runtime.was_opened:
             return vitals
-        backend, controller = runtime.assembly, runtime.member
+        backend, controller = runtime.backend, runtime.controller
         status = backend.status()
         return replace(
             vitals,

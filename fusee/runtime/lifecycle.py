@@ -19,11 +19,11 @@ from fusee.base.logging import logger
 from fusee.client.local import LocalDispatcher
 from fusee.engine.commit_log import Stopped
 from fusee.engine.core import Core
-from fusee.engine.inbox import keep_arrived
+from fusee.engine.inbox import record_inbox
 from fusee.engine.lifecycle import unload, unwind_some
 from fusee.engine.run_state import RunState
 from fusee.engine.scheduler import RunScheduler
-from fusee.executor.attempt import tell_cut_off
+from fusee.executor.attempt import log_cut_off
 from fusee.executor.runner import StepRunner
 from fusee.io.host import fork
 from fusee.io.host.wakeup import Wake, wake_loop
@@ -68,15 +68,15 @@ class Runtime:
 
     client: Caller
     """Takes this engine's calls to the engine that executes them, which may be another replica."""
-    here: LocalDispatcher
+    local: LocalDispatcher
     """Executes calls on this engine."""
     core: Core
     scheduler: RunScheduler
     pump: Pump
-    housekeeping: TickScheduler
+    ticks: TickScheduler
     runner: StepRunner
-    assembly: Backend
-    member: Controller
+    backend: Backend
+    controller: Controller
 
     def __init__(
         self,
@@ -84,7 +84,7 @@ class Runtime:
         assemble: OpenBackend,
         registry: Registry,
         config: EngineConfig,
-        surroundings: Environment,
+        environment: Environment,
         *,
         has_admin: bool,
     ) -> None:
@@ -92,11 +92,11 @@ class Runtime:
         self.wake_loop = wake_loop(loop)
         self.registry = registry
         self.config = config
-        self.surroundings = surroundings
+        self.environment = environment
         self.has_admin = has_admin
         self.stopped: BaseException | None = None
         self._assemble = assemble
-        self.filing: StoreFeeder | None = None
+        self.feeder: StoreFeeder | None = None
         self.services: list[Service] = []
         """The services that have started, in that order."""
         self.wants_metrics = False
@@ -112,18 +112,18 @@ class Runtime:
         """Open the backend, wire the core, and start the services."""
         install_run_semantics()
         check_ordered_set()
-        assembled = self._assemble(self.surroundings.clock, self.wake_loop)
-        self.assembly = await assembled if isinstance(assembled, Awaitable) else assembled
-        release = self.assembly.release
+        assembled = self._assemble(self.environment.clock, self.wake_loop)
+        self.backend = await assembled if isinstance(assembled, Awaitable) else assembled
+        release = self.backend.release
         try:
-            for report in self.assembly.reports:
+            for report in self.backend.reports:
                 LOGGER.warning("%s", report)
             self._wire()
             release = self._finish
             for service in services_of(self):
                 service.start()
                 self.services.append(service)
-            self.assembly.start(self)
+            self.backend.start(self)
             self.pump.wake()
         except BaseException:
             release()  # `__aexit__` does not run when `__aenter__` fails.
@@ -141,13 +141,13 @@ class Runtime:
             self.services.append(service)
 
     def _wire(self) -> None:
-        backend, loop, surroundings = self.assembly, self.loop, self.surroundings
-        threads = surroundings.make_threads(self.config.sync_threads, self.wake_loop)
+        backend, loop, environment = self.backend, self.loop, self.environment
+        threads = environment.make_threads(self.config.sync_threads, self.wake_loop)
         self._threads = threads
         self.runner = StepRunner(
             loop,
             threads,
-            surroundings,
+            environment,
             async_steps=self.config.async_steps,
             sync_steps=self.config.sync_threads,
             process_steps=self.config.step_processes,
@@ -159,18 +159,18 @@ class Runtime:
             table=backend.table,
             steps=self.runner,
             load_program=Loader(
-                self.registry, lambda: self.core, surroundings.entropy, surroundings.python
+                self.registry, lambda: self.core, environment.entropy, environment.python
             ).load,
             say=emit,
-            random=surroundings.random,
+            random=environment.random,
             wake=lambda: None,  # The pump, once there is one.
             journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
         )
         self.scheduler = RunScheduler(self.core)
         self.runner.bind(self.core)
         self._wire_pump()
-        self.member = backend.create_controller(self)
-        self.here, self.client = self.member.local, self.member.router
+        self.controller = backend.create_controller(self)
+        self.local, self.client = self.controller.local, self.controller.router
 
     def create_dispatcher(
         self,
@@ -183,28 +183,28 @@ class Runtime:
             self.loop,
             check_usable,
             LOGGER.warning,
-            self.assembly.node.stop,
-            self.surroundings.entropy,
+            self.backend.node.stop,
+            self.environment.entropy,
             confirm,
-            python=self.surroundings.python,
+            python=self.environment.python,
         )
 
     def _wire_pump(self) -> None:
-        backend, surroundings = self.assembly, self.surroundings
+        backend, environment = self.backend, self.environment
         self.pump = Pump(
             self.loop,
             self.scheduler,
             backend.node,
             steps_in_flight=self.runner.in_flight,
             yield_gil=backend.yield_gil,
-            coalescer=None if backend.node.is_instant else FlushCoalescer(surroundings.clock),
+            coalescer=None if backend.node.is_instant else FlushCoalescer(environment.clock),
             seal_delay_s=backend.seal_delay_s,
-            clock_look_s=surroundings.clock_look_s,
-            turns_max=surroundings.turns_max,
+            clock_check_s=environment.clock_check_s,
+            turns_max=environment.turns_max,
             after_iteration=self._after_iteration,
         )
         self.core.wake = self.pump.wake
-        self.housekeeping = TickScheduler(
+        self.ticks = TickScheduler(
             self.loop, backend.node, partial(self.pump.guarded, self._tick_services)
         )
         backend.node.listen(self.core.gate.open, self.pump.wake, self._on_stop)
@@ -215,12 +215,12 @@ class Runtime:
 
     def _after_iteration(self) -> None:
         """After each iteration: schedule the next tick, and resume work that waited for room."""
-        self.member.after_iteration()
-        self.housekeeping.note_activity()
+        self.controller.after_iteration()
+        self.ticks.note_activity()
         if self.runner.has_waiting:
             self.runner.start_waiting()
-        if self.here.waiting_for_room:
-            self.here.wake_if_room()
+        if self.local.waiting_for_room:
+            self.local.wake_if_room()
 
     def _tick_services(self) -> None:
         for service in self.services:
@@ -232,8 +232,8 @@ class Runtime:
             raise EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", self.stopped)
         if self._closed or not self.was_opened:
             raise EngineStopped("the engine is closed")
-        if fork.generation != self._generation and self.assembly.directory is not None:
-            self.assembly.directory.check_owner()
+        if fork.generation != self._generation and self.backend.directory is not None:
+            self.backend.directory.check_owner()
         loop = asyncio.get_running_loop()
         if loop is not self.loop:
             if in_workflow_code():
@@ -246,14 +246,14 @@ class Runtime:
         """The log has stopped: shut the gate for good, and fail all waiting calls."""
         cause = stopped.reason
         self.stopped = cause if cause is not None else EngineStopped()
-        self.core.gate.shut_for_good()
+        self.core.gate.shut_permanently()
         self.core.drain()
         self.runner.stop()
-        self.assembly.distrust(cause)
+        self.backend.distrust(cause)
         error = EngineStopped(f"the engine has stopped: {text_of(self.stopped)}", cause)
         error.__cause__ = cause
         LOGGER.critical("the engine has stopped and its process should end: %s", repr_of(cause))
-        self.member.stop(error)
+        self.controller.stop(error)
         if self.config.on_stop == "exit":
             os._exit(EXIT_CODE_STOPPED)
 
@@ -267,7 +267,9 @@ class Runtime:
     def _interrupted(self, error: BaseException) -> None:
         """A step raised SystemExit or KeyboardInterrupt: drain; asyncio ends the program."""
         self.core.drain()
-        self.member.stop(EngineStopped(f"a step raised {error!r}; the engine is draining", error))
+        self.controller.stop(
+            EngineStopped(f"a step raised {error!r}; the engine is draining", error)
+        )
 
     # ------------------------------------------------------------ closing
 
@@ -289,39 +291,39 @@ class Runtime:
 
     def is_ours(self) -> bool:
         """Whether this is the process that opened the directory, not a child forked later."""
-        directory = self.assembly.directory
+        directory = self.backend.directory
         return directory is None or directory.is_owner
 
     async def _drain(self, drain_s: float) -> None:
         """Let running step functions finish, cut off the rest, and commit the results."""
         try:
-            await self.member.drain(drain_s)
+            await self.controller.drain(drain_s)
         finally:
-            tell_cut_off(self.runner.running, "closing; it runs again after the next open")
+            log_cut_off(self.runner.running, "closing; it runs again after the next open")
             self.runner.stop()
         await self.runner.idle(drain_s / 2)
         for run in self.core.table.open_runs():
-            keep_arrived(self.core, run)
-        await flush_rest(self.assembly.node, self.here, drain_s / 2)
+            record_inbox(self.core, run)
+        await flush_rest(self.backend.node, self.local, drain_s / 2)
 
     def _finish(self) -> None:
         """Release everything without waiting, even if one of the releases raises."""
         with ExitStack() as releases:
             releases.callback(self._end.set_result, None)
-            releases.callback(self.assembly.release)
+            releases.callback(self.backend.release)
             for service in self.services:
                 releases.callback(service.close)
             releases.callback(self._threads.close)
             self.pump.close()
-            self.housekeeping.close()
+            self.ticks.close()
             self.runner.stop()
             # A run that is replayed only for a query is in the ready queue, but not in the table.
             for run in [*self.core.table.in_memory(), *self.core.ready]:
                 if isinstance(run, RunState):
                     unload(self.core, run)
             unwind_some(self.core, len(self.core.detached))
-            self.core.gate.shut_for_good()
-            self.member.stop(EngineStopped("the engine was closed"))
+            self.core.gate.shut_permanently()
+            self.controller.stop(EngineStopped("the engine was closed"))
 
 
 async def flush_rest(node: EngineNode, client: LocalDispatcher, timeout_s: float) -> None:

@@ -29,7 +29,7 @@ def _no_code(registry: Registry, run: RunState, facts: RunFacts) -> Hold:
         NO_CODE,
         f"run {run.key} is of {facts.workflow}@{facts.version}, which is not registered "
         f"(registered versions: {versions}); open the engine with that version",
-        is_meant=registry.is_empty,  # For example, a command that only sends a signal.
+        is_expected=registry.is_empty,  # For example, a command that only sends a signal.
     )
 
 

@@ -48,7 +48,7 @@ class MetricsService(Service):
         self._runtime = runtime
         self._measurements = Measurements(name for name, _ in runtime.registry.code)
         self._meter = Meter(
-            self._measurements, runtime.core.gate, runtime.surroundings.clock.monotonic_ns
+            self._measurements, runtime.core.gate, runtime.environment.clock.monotonic_ns
         )
         self._sampled_op = runtime.core.log.committed_op
         self._disk_due_s = self._held_due_s = 0.0
@@ -60,9 +60,9 @@ class MetricsService(Service):
     def start(self) -> None:
         runtime = self._runtime
         runtime.core.meter = runtime.runner.meter = self._meter
-        runtime.assembly.measure(self._measurements)
-        if runtime.assembly.device is not None:
-            self._measurements.calibrated_write_s = runtime.assembly.device.flush_ns / 1e9
+        runtime.backend.measure(self._measurements)
+        if runtime.backend.device is not None:
+            self._measurements.calibrated_write_s = runtime.backend.device.flush_ns / 1e9
         runtime.measurements = self._measurements
         self._set_timer()
 
@@ -90,7 +90,7 @@ class MetricsService(Service):
 
     def _sample_batch(self) -> None:
         """Measure the newest committed batch, which the node still has in memory."""
-        node = self._runtime.assembly.node
+        node = self._runtime.backend.node
         if node.committed_op == self._sampled_op or not node.batches_written:
             return
         self._sampled_op = node.committed_op
@@ -116,11 +116,11 @@ class MetricsService(Service):
             return
         if now_s >= self._held_due_s and self._held_task is None and self._may_held_differ():
             self._held_task = runtime.loop.create_task(self._update_held(), name="fusee-held-runs")
-        directory = runtime.assembly.directory
+        directory = runtime.backend.directory
         if directory is not None and now_s >= self._disk_due_s and not self._is_reading_disk:
             self._disk_due_s, self._is_reading_disk = now_s + DISK_EVERY_S, True
             try:
-                runtime.surroundings.run_aside(
+                runtime.environment.start_short_job(
                     partial(self._read_disk, directory.path), "fusee-usage"
                 )
             except RuntimeError:  # The system cannot start a thread now.
@@ -172,8 +172,8 @@ class MetricsService(Service):
         """Count by workflow and reason. Only the run store knows the parked runs without code."""
         runtime, label_of = self._runtime, self._measurements.label_of
         held: Counter[tuple[str, str]] = Counter()
-        if runtime.filing is not None:
-            without_code = await runtime.filing.finding.count(_WITHOUT_CODE)
+        if runtime.feeder is not None:
+            without_code = await runtime.feeder.search.count(_WITHOUT_CODE)
             for workflow, count in without_code.groups.items():
                 held[label_of(workflow or ""), NO_CODE] += count
         in_memory = Counter(

@@ -77,7 +77,7 @@ class Pump:
         yield_gil: Callable[[], None] | None,
         coalescer: FlushCoalescer | None,
         seal_delay_s: float,
-        clock_look_s: float,
+        clock_check_s: float,
         turns_max: int,
         after_iteration: Callable[[], None],
     ) -> None:
@@ -92,7 +92,7 @@ class Pump:
         self._yield_gil = yield_gil
         self._coalescer = coalescer
         self._seal_delay_s = seal_delay_s
-        self._clock_look_s = clock_look_s
+        self._clock_look_s = clock_check_s
         self.turns_max = turns_max
         """How many turns the next iteration may take."""
         self._after_iteration = after_iteration

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 def services_of(runtime: Runtime) -> list[Service]:
     """Return the services of an engine whose core is wired, in the order in which they start."""
-    backend, config = runtime.assembly, runtime.config
+    backend, config = runtime.backend, runtime.config
     services = [WorkerProcessService(runtime.runner), *backend.create_services(runtime)]
     if config.blocked_after is not None:
         services.append(WatchdogService(runtime, seconds(config.blocked_after)))
@@ -76,7 +76,7 @@ class WatchdogService(Service):
     def start(self) -> None:
         runtime = self._runtime
         self._watchdog = Watchdog(
-            runtime.core.watch, runtime.surroundings, self._blocked_after_s, runtime.wake_loop
+            runtime.core.watch, runtime.environment, self._blocked_after_s, runtime.wake_loop
         )
 
     def close(self) -> None:

@@ -63,19 +63,19 @@ class Watchdog:
     def __init__(
         self,
         watch: TurnMonitor,
-        surroundings: Environment,
+        environment: Environment,
         blocked_after_s: float,
         wake: Wake,
     ) -> None:
         self._watch = watch
-        self._monotonic_ns = surroundings.clock.monotonic_ns
+        self._monotonic_ns = environment.clock.monotonic_ns
         self._blocked_after_ns = round(blocked_after_s * 1e9)
         self._owner = threading.get_ident()
         self._warned = -1
-        self._probe = LoopProbe(wake, surroundings.clock)
+        self._probe = LoopProbe(wake, environment.clock)
         self._silent_samples = 0
         self._reported_sites: set[str] = set()
-        self._sampler = surroundings.look_aside(
+        self._sampler = environment.start_periodic_check(
             self.sample, blocked_after_s / SAMPLES, "fusee-watchdog"
         )
 

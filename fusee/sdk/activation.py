@@ -118,7 +118,7 @@ class Activation:
         self.loop = WorkflowLoop(self)
         self.woken = self.loop.ready
         self.said: list[tuple[int, str]] = []
-        """The log lines since the last `take_said`. The engine checks this list after every
+        """The log lines since the last `take_log_lines`. The engine checks this list after every
         turn."""
         self._workflow = workflow
         self._run = run
@@ -237,7 +237,7 @@ class Activation:
         error = error_of(main)
         if self.loop.has_asyncgens and not is_fully_closed(error, self._workflow, self.loop):
             return
-        self.loop.forget_done()
+        self.loop.drop_done_tasks()
         if error is None:
             try:
                 self.ending = self._returned(main.result())
@@ -266,7 +266,7 @@ class Activation:
         cancelled, self.cancelled = self.cancelled, []
         return cancelled
 
-    def take_said(self) -> list[tuple[int, str]]:
+    def take_log_lines(self) -> list[tuple[int, str]]:
         """Return the collected log lines, and clear the list."""
         said = self.said.copy()
         self.said.clear()
@@ -461,7 +461,7 @@ class Activation:
         machine = self.machine
         # A query handler runs between turns, so it fails the first test.
         if (
-            self.loop.turning_in != get_ident()
+            self.loop.turn_thread_id != get_ident()
             or self.loop.evicting
             or machine.mismatch is not None
         ):

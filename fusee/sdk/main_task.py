@@ -36,7 +36,7 @@ def is_fully_closed(
     """
     if error is not None and (isinstance(error, Evicted) or workflow.hold_reason(error)):
         return True
-    return not loop.closes_asyncgens()
+    return not loop.close_abandoned_asyncgens()
 
 
 def describe_state(

@@ -219,7 +219,7 @@ class WaitOp(Op[T]):
 
     def _note_read(self, *, takes: bool) -> None:
         # Only within a turn, because a replay does not repeat what a query handler read (J-7).
-        if self.unseen.numbers and self.owner.loop.turning_in:
+        if self.unseen.numbers and self.owner.loop.turn_thread_id:
             self.unseen.note_read(getattr(self, "_signal", 0), self.name, takes=takes)
 
     def done(self) -> bool:

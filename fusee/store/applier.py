@@ -89,7 +89,7 @@ class BatchApplier:
         loop: asyncio.AbstractEventLoop,
         wake: Wake,
         clock: Clock,
-        run_aside: Callable[[Callable[[], None], str], BackgroundJob],
+        start_short_job: Callable[[Callable[[], None], str], BackgroundJob],
         read: Callable[[OpNumber, int], Sequence[Batch]],
         on_savepoint: Callable[[OpNumber, bytes], object],
         on_applied: Callable[[], object] = lambda: None,
@@ -114,7 +114,7 @@ class BatchApplier:
         self._database = database
         self._loop, self._wake = loop, wake
         self._monotonic_ns = clock.monotonic_ns
-        self._run_aside = run_aside
+        self._start_short_job = start_short_job
         self._read = read
         self._on_savepoint, self._on_applied = on_savepoint, on_applied
         self._at_mark = at_mark
@@ -337,7 +337,7 @@ class BatchApplier:
             self._done = _TransactionResult(batches, is_savepoint, is_mark, error)
             self._wake(self._receive)
 
-        self._working = working = self._run_aside(work, "fusee-store")
+        self._working = working = self._start_short_job(work, "fusee-store")
         return working
 
     def _receive(self) -> None:

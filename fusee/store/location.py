@@ -95,11 +95,11 @@ class DatabaseLocation(Protocol):
         ...
 
     @property
-    def is_condemned(self) -> bool:
+    def is_marked_damaged(self) -> bool:
         """Whether the database was found damaged."""
         ...
 
-    def condemn(self) -> None:
+    def mark_damaged(self) -> None:
         """Record that the database is damaged, for the next process that opens it (RS-13)."""
         ...
 
@@ -142,8 +142,8 @@ class FileLocation:
         """
         with ExitStack() as last:
             with suppress(sqlite3.Error, OSError):
-                if self.is_condemned and not self.is_empty:
-                    self.condemn()  # The disk may accept the marker by now.
+                if self.is_marked_damaged and not self.is_empty:
+                    self.mark_damaged()  # The disk may accept the marker by now.
                     last.enter_context(self._reading("mode=ro")).execute("PRAGMA user_version")
             yield
 
@@ -170,11 +170,11 @@ class FileLocation:
         sync_directory(self._directory)
 
     @property
-    def is_condemned(self) -> bool:
+    def is_marked_damaged(self) -> bool:
         """Whether the file is marked as damaged."""
         return self._path in _unmarked or self._side(_DAMAGED).exists()
 
-    def condemn(self) -> None:
+    def mark_damaged(self) -> None:
         """Create the marker file. If that fails, the next process finds the damage itself."""
         _unmarked.add(self._path)
         with suppress(OSError):
@@ -246,9 +246,9 @@ class MemoryLocation:
         """Forget the database."""
         self._connection = None
 
-    is_condemned = False
+    is_marked_damaged = False
 
-    def condemn(self) -> None:
+    def mark_damaged(self) -> None:
         """Do nothing: the database ends with the process."""
 
     def renew_wal(self) -> None:

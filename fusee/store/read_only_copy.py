@@ -43,7 +43,7 @@ def open_copy(directory: Path, superblock: Superblock, begin_op: int) -> Databas
     `OSError`.
     """
     place = CopyLocation(directory, file_of(superblock.store_op))
-    if begin_op == 0 and place.is_condemned:
+    if begin_op == 0 and place.is_marked_damaged:
         raise StoreRejected(
             f"{place.name} was found damaged; the log still has all its data", CONDEMNED
         )
@@ -80,11 +80,11 @@ class CopyLocation:
         raise AssertionError(f"{self.name} is in a directory that this process does not own")
 
     @property
-    def is_condemned(self) -> bool:
+    def is_marked_damaged(self) -> bool:
         """Whether its owner has found it damaged."""
-        return self._original.is_condemned
+        return self._original.is_marked_damaged
 
-    def condemn(self) -> None:
+    def mark_damaged(self) -> None:
         """Do nothing: the owner will find the damage itself."""
 
     def renew_wal(self) -> None:

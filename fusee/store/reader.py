@@ -162,7 +162,7 @@ class Reader:
         """Return when the first closed run's retention expires, or None."""
         return self._read(first_expiry_us, self._connection)
 
-    def check_believed(self) -> None:
+    def check_trusted(self) -> None:
         """Raise `RunStoreDamaged` if a failed flush may have left valid but stale rows (RS-30)."""
         if self.has_flush_failed:
             raise RunStoreDamaged(
@@ -200,7 +200,7 @@ class Reader:
 
     def _read(self, read: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call `read`, and record any corruption that it finds."""
-        self.check_believed()
+        self.check_trusted()
         try:
             return read(*args, **kwargs)
         except RunStoreDamaged as error:
@@ -211,7 +211,7 @@ class Reader:
 
     def _ask(self, query: str, values: Sequence[object] | dict[str, object]) -> Any:
         """Run a query and return its only row."""
-        self.check_believed()
+        self.check_trusted()
         try:
             return self._connection.execute(query, values).fetchone()
         except sqlite3.Error as error:

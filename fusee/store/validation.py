@@ -75,7 +75,7 @@ def unavailable_error(place: DatabaseLocation, error: BaseException) -> Director
 
 
 def _open(place: DatabaseLocation, group_id: bytes, base_op: int, doubt: str) -> Database:
-    if place.is_condemned and base_op == 0:  # Otherwise a damaged store is better than none.
+    if place.is_marked_damaged and base_op == 0:  # Otherwise a damaged store is better than none.
         doubt = doubt or CONDEMNED
     is_unwritten = False
     if not place.is_empty and not doubt:
@@ -123,7 +123,7 @@ def _open_as_it_is(place: DatabaseLocation, group_id: bytes, base_op: int) -> Da
         # before the marker is written.
         place.renew_wal()
     except OSError:
-        if place.is_condemned:
+        if place.is_marked_damaged:
             raise  # An unmarked store must still open on a full disk.
     _check_file(place)
     connection = place.connect()

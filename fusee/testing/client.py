@@ -77,7 +77,7 @@ class SimEngine(EngineCalls):
 
         def make(engine: Engine) -> Awaitable[Run[R]]:
             given: Any = (args, kwargs)
-            registry = engine.life.registry
+            registry = engine.runtime.registry
             asked: Any = workflow
             if isinstance(registry, ColdRegistry) and isinstance(asked, Workflow):
                 given = registry.call(workflow, options.version, given)
@@ -140,7 +140,7 @@ class SimClient:
     async def _ask(self, request: Callable[[], Request[T]]) -> T:
         check_outside(self._world, "a method of a run handle")
         try:
-            return await self._world.call(lambda engine: engine.life.client.call(request()))
+            return await self._world.call(lambda engine: engine.runtime.client.call(request()))
         except QueryFailed as error:
             if error.__cause__ is not None:
                 # A cold process raised its own copy of the class.

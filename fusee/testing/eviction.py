@@ -38,15 +38,15 @@ def _is_serving(process: Process) -> bool:
 
 def _recall_parked(process: Process) -> list[RunState]:
     """Load the parked runs into memory, as a query would."""
-    life = process.engine.life
-    table = life.core.table
+    runtime = process.engine.runtime
+    table = runtime.core.table
     copies = [
         run for run in table.all() if isinstance(run, RunState) and run.is_open and run.is_parked
     ]
     found = [table.find(copy.workflow_id, copy.ordinal) for copy in copies]
     runs = [run for run in found if isinstance(run, RunState)]
     for run in runs:
-        life.core.queue(run)
+        runtime.core.queue(run)
     if runs:
-        life.pump.wake()
+        runtime.pump.wake()
     return runs

@@ -80,13 +80,13 @@ def held_runs(process: Process | None) -> list[str]:
         return []
     return [
         f"run {run.key} is held: {run.held.text}"
-        for run in process.engine.life.core.table.open_runs()
+        for run in process.engine.runtime.core.table.open_runs()
         if run.held is not None and run.held.reason in CODE_AT_FAULT
     ]
 
 
 def _open_runs(process: Process) -> list[RunState]:
-    table = process.engine.life.core.table
+    table = process.engine.runtime.core.table
     runs = table.all() if process.is_open else table.in_memory()  # A closed store is unreadable.
     return [run for run in runs if isinstance(run, RunState) and run.is_open]
 

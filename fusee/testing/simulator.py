@@ -348,13 +348,13 @@ class _IdleWatcher(WorldWatcher):
     def on_idle(self, process: Process) -> None:
         if process.is_at_rest:
             self._tell(process, is_at_rest=True)
-        life = process.engine.life
-        if life.filing is not None:
+        runtime = process.engine.runtime
+        if runtime.feeder is not None:
             age_s = (process.world.now_us - START_US) / 1e6
-            life.filing.eviction.park_after_s = max(
-                life.surroundings.park_after_s, age_s * PARK_AFTER_AGE
+            runtime.feeder.eviction.park_after_s = max(
+                runtime.environment.park_after_s, age_s * PARK_AFTER_AGE
             )
-        appended = life.assembly.node.appended
+        appended = runtime.backend.node.appended
         if self._chance and appended != self._looked_at:
             # A replay appends nothing, so a replayed run stays in memory until there is progress.
             self._looked_at = appended

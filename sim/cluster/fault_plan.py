@@ -150,7 +150,7 @@ def _settings(
         drain_s=random.choice([0.0, 0.1]),
         sync_threads=random.choice([1, 4]),
         async_steps=random.choice([2, 1000]),
-        clock_look_s=1.0,
+        clock_check_s=1.0,
         turns_max=random.choice([1, 2, 64, 64]),
         restart_us_max=random.choice([20_000, 300_000, 1_000_000]),
         park_after_s=random.choice([5.0, 0.3, 0.002]),

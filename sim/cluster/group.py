@@ -100,7 +100,7 @@ class SimCluster:
     def is_over(self) -> bool:
         """Whether every run has ended, and all replicas know of it."""
         primary = self.primary
-        if primary is None or primary.engine.life.core.table.open_count:
+        if primary is None or primary.engine.runtime.core.table.open_count:
             return False
         return self.operator.is_done and self.witness.has_converged()
 
@@ -149,7 +149,7 @@ class SimCluster:
             if process is None or not process.is_open:
                 said.append(f"{machine.slot} is not open")
                 continue
-            state, core = process.node.node.replica.state, process.engine.life.core
+            state, core = process.node.node.replica.state, process.engine.runtime.core
             said.append(
                 f"{machine.slot}{' leads' if process.leads else ''}: {state.status.value} in view"
                 f" {state.view}, {state.head_op}/{state.durable_op}/{state.commit_op}, folded"

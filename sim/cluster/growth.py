@@ -72,7 +72,7 @@ class Growth(WorldWatcher):
         superblock = read_superblock(SimDevice(first.disk))
         assert superblock is not None
         first.marks.hit("growth:by-store" if superblock.base.op else "growth:by-log")
-        if process.engine.life.core.table.open_count:
+        if process.engine.runtime.core.table.open_count:
             first.marks.hit("growth:runs-open")
         group.operator.found()
 

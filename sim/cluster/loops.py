@@ -83,7 +83,7 @@ class NodeLoop(ThreadLoop):
         self, callback: Callable[..., object], *args: Any, context: Context | None = None
     ) -> CallbackHandle:
         """Queue a callback behind all others."""
-        is_next = self.turning_in and not (self._soon or self._is_over)
+        is_next = self.turn_thread_id and not (self._soon or self._is_over)
         if is_next and not self.ready and self._scheduler.skip(self._iteration_us):
             return WorkflowLoop.call_soon(self, callback, *args, context=context)
         return HostLoop.call_soon(self, callback, *args, context=context)

@@ -165,8 +165,8 @@ class ClusterObserver(WorldWatcher):
     def are_stores_level(self) -> bool:
         """Whether the engines, which have converged, have sound stores with all that is decided."""
         return all(
-            process.engine.life.core.table.index.applied_op == len(self.decided)
-            and not process.engine.life.assembly.store.is_going()
+            process.engine.runtime.core.table.index.applied_op == len(self.decided)
+            and not process.engine.runtime.backend.store.is_going()
             for machine in self.members
             if (process := machine.process) is not None
         )
@@ -225,8 +225,8 @@ class ClusterObserver(WorldWatcher):
 
     def on_idle(self, process: Process) -> None:
         """Look into an engine that waits."""
-        core = process.engine.life.core
-        if process.engine.life.scheduler.takeover is None:
+        core = process.engine.runtime.core
+        if process.engine.runtime.scheduler.takeover is None:
             for text in (*lost_wakeups(core), *leftover_timers(core)):
                 self._ledger.blame(text)
         # Who hands over drains, too, and may be deposed without knowing it.
@@ -237,7 +237,7 @@ class ClusterObserver(WorldWatcher):
 
     def compared(self, process: ReplicaProcess) -> Comparison:
         """Compare an engine with what the decided log makes of a new one."""
-        core, roles = process.engine.life.core, process.member.roles
+        core, roles = process.engine.runtime.core, process.member.roles
         if not roles.leads:
             return compare_with_rebuilt(core, self.decided[: roles.folded_op], self._ledger.over)
         return compare(core.table, table_of(self.decided), self._ledger.over)
@@ -273,8 +273,8 @@ class ClusterObserver(WorldWatcher):
         if {state.head_op, state.commit_op, state.durable_op} != {count}:
             return False
         if roles.leads:
-            return not process.engine.life.assembly.node.uncommitted
-        return roles.folded_op == count and not process.engine.life.core.detached
+            return not process.engine.runtime.backend.node.uncommitted
+        return roles.folded_op == count and not process.engine.runtime.core.detached
 
     def check_end(self) -> None:
         """All engines are equal, and all disks hold what is decided, as far as they keep it."""

@@ -41,11 +41,11 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.engine.commit_log import BackupRole
     from fusee.io.host.environment import Environment
+    from fusee.io.host.wakeup import Wake
     from fusee.log.superblock import Checkpoint
     from fusee.node.channel import NodeSnapshot
     from fusee.node.checkpoint_worker import CheckpointStore
     from fusee.node.transport import Transport
-    from fusee.runtime.backends.standalone import Wake
     from fusee.vr.messages import AnyMessage
     from sim.cluster.machine import Machine
     from sim.cluster.suspension import Suspension
@@ -110,10 +110,10 @@ class SimNode(NodeThread):
         self._process.world.witness.on_checkpoint(self._process, checkpoint)
         super().made(store_op, checkpoint)
 
-    def lack_store(self, store_op: int) -> None:
+    def report_store_lost(self, store_op: int) -> None:
         """Tell the witness, too, that a store is given up."""
         self._process.world.witness.on_ruined(self._process)
-        super().lack_store(store_op)
+        super().report_store_lost(store_op)
 
     def _start(self, transport: Transport) -> None:
         super()._start(ObservedTransport(self._process, transport))
@@ -146,9 +146,9 @@ class ReplicaProcess(StoreProcess):
         if name in WRITE_POINTS and self.is_open and ready_to_install(self.node.node.replica.state):
             super().point("flipping")
 
-    def _surroundings(self) -> Environment:
+    def _environment(self) -> Environment:
         world = self.world
-        return replace(super()._surroundings(), clock=MachineClock(world), timing=world.timing)
+        return replace(super()._environment(), clock=MachineClock(world), timing=world.timing)
 
     def _make_threads(self, threads_max: int, wake: Wake) -> SimThreads:
         self._threads = SimThreads(self.timetable, self._thread_delay_us, threads_max, wake)
@@ -184,7 +184,7 @@ class ReplicaProcess(StoreProcess):
     @property
     def member(self) -> RoleController:
         """The engine's part in the group."""
-        member = self.engine.life.member
+        member = self.engine.runtime.controller
         assert member is not None
         return member
 
@@ -196,18 +196,18 @@ class ReplicaProcess(StoreProcess):
     async def _assemble(self, clock: Clock, wake: Wake) -> ReplicatedBackend:  # type: ignore[override]
         """Do as `fusee.runtime.backends.replicated.open_replicated_backend` on the world's disk and
         network."""
-        world, surroundings = self.world, self.engine._surroundings
+        world, environment = self.world, self.engine._environment
         replicas = {member.name: member.address for member in world.members}
         cluster = Cluster(world.name, replicas | {world.name: world.address}, plain=True)
         superblock = await await_group(
-            self.device, world.stores, cluster, surroundings, None, OpenProgress()
+            self.device, world.stores, cluster, environment, None, OpenProgress()
         )
         me = check_identity(superblock, cluster)
         space = DiskSpace(wake)
         open_log = partial(
             ReplicaLogDriver,
             self.device,
-            surroundings,
+            environment,
             on_space=space.tell,
             sizes=world.settings.sizes,
             make_submitter=self._make_submitter,
@@ -217,7 +217,7 @@ class ReplicaProcess(StoreProcess):
         store = ReplicaStore(world.stores, superblock, wake)
         loop = self.node_loop = self._thread_loop(NodeLoop, _nothing)
         node = self.node = SimNode(
-            self, me, open_log, surroundings, wake, checkpoints=store.shelf, loop=loop
+            self, me, open_log, environment, wake, checkpoints=store.shelf, loop=loop
         )
         await open_node(node, store, me, cluster)
         mark_bytes = world.settings.sizes.kept_bytes // 2
@@ -225,7 +225,7 @@ class ReplicaProcess(StoreProcess):
 
     def watch_roles(self) -> None:
         """Tell the world's witness of each role, once the engine has taken it up."""
-        seat = self.engine.life.assembly.seat
+        seat = self.engine.runtime.backend.node
         change = seat._on_role
 
         def changed(role: PrimaryRole | BackupRole) -> None:

@@ -50,7 +50,7 @@ class GroupLedger(Ledger):
         if process.world.is_alone:
             super().on_input(key, attempt, given)
             return
-        seat, now_us = process.engine.life.assembly.seat, process.world.now_us
+        seat, now_us = process.engine.runtime.backend.node, process.world.now_us
         if wrong := self.reigns.calls(key, attempt, seat.reign):
             self.blame(wrong)
         deposed_us = self.reigns.deposed_us(seat.reign)

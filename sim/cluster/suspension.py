@@ -32,7 +32,7 @@ class Suspension:
     def on_news(self, news: NodeSnapshot) -> None:
         """Begin between a commit and the step that has waited for it."""
         process = self._process
-        core = process.engine.life.core
+        core = process.engine.runtime.core
         committed = news.reached.committed
         if any(at <= committed and action is start_attempt for at, action, _ in core.gate._waiting):
             self._latest.cancel()

@@ -95,7 +95,7 @@ class FileWorld(StoreUnderTest):
 
     def _at_mark(self, state: StoreState) -> None:
         self.offered = checkpoint_at(state) if self.shelf.is_wanted else None
-        self.shelf.come_to_mark(checkpoint_at(state), self.store_op)
+        self.shelf.reach_mark(checkpoint_at(state), self.store_op)
 
     def give(self) -> bool:
         """Cut the snapshot into chunks, which must be true; return whether there were any."""

@@ -51,7 +51,7 @@ CLOCK_STEPS: Final = 0.002
 
 def is_settled(process: Process) -> bool:
     """Tell whether a process is idle, and knows nothing that its log does not."""
-    return process.is_idle and not process.engine.life.assembly.node.uncommitted
+    return process.is_idle and not process.engine.runtime.backend.node.uncommitted
 
 
 class EngineObserver(WorldWatcher):
@@ -126,11 +126,11 @@ class EngineObserver(WorldWatcher):
             self._mend(self._damaged)
             self._read()
             assert not self._is_blind, "a disk without rot can be read"
-        self._note("recovered", compare_runs(process.engine.life.core.table, self._rebuilt()))
+        self._note("recovered", compare_runs(process.engine.runtime.core.table, self._rebuilt()))
 
     def compare(self, process: Process) -> None:
         """Hold a process against the whole log. It is idle, and all that it has is committed."""
-        core = process.engine.life.core
+        core = process.engine.runtime.core
         self._note("rebuilt", compare(core.table, self._rebuilt()))
         self._note("unread", misread_signals(core))
 
@@ -223,10 +223,10 @@ class EngineObserver(WorldWatcher):
 
     def on_idle(self, process: Process) -> None:
         """Look into the process while nothing moves."""
-        core = process.engine.life.core
+        core = process.engine.runtime.core
         if core.table.open_count > len(core.table.open_runs()):
             self.world.marks.hit("run:only-stored")
-        if process.engine.life.filing.slowing.is_slowed:  # type: ignore[union-attr]
+        if process.engine.runtime.feeder.backpressure.is_slowed:  # type: ignore[union-attr]
             self.world.marks.hit("store:slowed")
         random = self._random
         for text in (*lost_wakeups(core), *leftover_timers(core)):
@@ -251,7 +251,7 @@ class EngineObserver(WorldWatcher):
             self._is_read = False
         is_late = self._ledger.facts.batch_count >= LATE_BATCHES
         self.counters["late_crashes"] += is_late and process.device.is_off
-        log = process.engine.life.assembly.log if process.has_opened else None
+        log = process.engine.runtime.backend.log if process.has_opened else None
         if log is not None and log.superblock.base.op:
             self.world.marks.hit("log:let-go")
         for text in self.store_trouble.on_end(process):  # type: ignore[arg-type]

@@ -101,8 +101,8 @@ class StoreFaultInjector:
 
     def on_end(self, process: StoreProcess) -> list[str]:
         """Return what is wrong with a life. To build a store anew hides what was done to it."""
-        filing = process.engine.life.filing if process.has_opened else None
-        failure = filing.store.failure if filing is not None else None
+        feeder = process.engine.runtime.feeder if process.has_opened else None
+        failure = feeder.store.failure if feeder is not None else None
         if isinstance(failure, RunStoreDamaged) and not process.has_store_failed:
             return [f"an undamaged run store was discarded: {failure}"]
         return []

@@ -220,8 +220,8 @@ class EngineHarness(WorldWatcher):
 
     def _closed_well(self, engine: Engine) -> None:
         """After an orderly close what functions brought is recorded."""
-        facts, life = self.ledger.facts, engine.life
-        cut_off = {attempt.key for attempt in life.runner.running}
+        facts, runtime = self.ledger.facts, engine.runtime
+        cut_off = {attempt.key for attempt in runtime.runner.running}
         for call in self.service.calls[self._calls_before :]:
             known = call.key in facts.completed or (
                 facts.attempts_failed.get(call.key, 0) >= call.attempt
@@ -231,7 +231,7 @@ class EngineHarness(WorldWatcher):
 
     def on_idle(self, process: Process) -> None:
         """Look into the process while nothing moves."""
-        core = process.engine.life.core
+        core = process.engine.runtime.core
         for text in (*lost_wakeups(core), *leftover_timers(core), *misread_signals(core).wrong):
             self.ledger.blame(text)
 
@@ -239,7 +239,7 @@ class EngineHarness(WorldWatcher):
         process = self.world.process
         if process is None or not process.is_open:
             return
-        for run in process.engine.life.core.table.all():
+        for run in process.engine.runtime.core.table.all():
             if isinstance(run, RunState) and run.held is not None:
                 self.ledger.blame(f"run {run.key} is held: {run.held.text.splitlines()[0]}")
 

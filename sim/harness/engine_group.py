@@ -45,9 +45,9 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.base.ids import ShardId
     from fusee.engine.commit_log import AtomicGroup
+    from fusee.io.host.wakeup import Wake
     from fusee.log.batch import Batch
     from fusee.node.admin.handover import HandoverCallback
-    from fusee.runtime.backends.standalone import Wake
     from fusee.runtime.lifecycle import Runtime
     from fusee.sdk.workflow import Workflow
 
@@ -220,7 +220,7 @@ class Seat:
     @property
     def member(self) -> RoleController:
         """The engine's part in the group."""
-        member = self.engine.life.member
+        member = self.engine.runtime.controller
         assert isinstance(member, RoleController)
         return member
 
@@ -356,8 +356,8 @@ class Group:
             quiet = 0 if any(self._is_busy(seat) for seat in self.seats) else quiet + 1
 
     def _is_busy(self, seat: Seat) -> bool:
-        life = seat.engine.life
-        return bool(life.core.ready or life.pump._scheduled or seat.busy)
+        runtime = seat.engine.runtime
+        return bool(runtime.core.ready or runtime.pump._scheduled or seat.busy)
 
     async def finish(self, awaitable: Awaitable[T]) -> T:
         """Wait for something; while nothing can move, time jumps to the next due time."""
@@ -365,7 +365,7 @@ class Group:
         try:
             while not task.done():
                 await self.settle()
-                running = [seat for seat in self.seats if seat.engine.life.runner.running]
+                running = [seat for seat in self.seats if seat.engine.runtime.runner.running]
                 if not task.done() and not running and not self.skip():
                     await asyncio.sleep(0.001)
             return task.result()
@@ -376,12 +376,12 @@ class Group:
         """Go to the primary's next due time; say whether there was one."""
         if self.primary is None:
             return False
-        life = self.primary.engine.life
-        due_us = life.core.timers.next_due_us()
+        runtime = self.primary.engine.runtime
+        due_us = runtime.core.timers.next_due_us()
         if due_us is None:
             return False
         self.now_us = max(self.now_us, due_us)
-        life.pump.wake()
+        runtime.pump.wake()
         return True
 
 
@@ -415,5 +415,5 @@ class FollowerService(Service):
         self._controller = controller
 
     def tick(self) -> None:
-        feeder = self._runtime.filing
-        self._controller.follow(is_slowed=feeder is not None and feeder.slowing.is_slowed)
+        feeder = self._runtime.feeder
+        self._controller.follow(is_slowed=feeder is not None and feeder.backpressure.is_slowed)

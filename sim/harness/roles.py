@@ -189,9 +189,9 @@ class RoleHarness:
         (next_one,) = [seat for seat in seats if seat is self.group.primary]
         (other,) = [seat for seat in seats if seat is not next_one]
         self.compare(other, "following to the end")
-        if other.engine.life.core.detached:
+        if other.engine.runtime.core.detached:
             raise ScenarioFailed("code of the lost reign is still there")
-        left = [run.key for run in next_one.engine.life.core.table.open_runs()]
+        left = [run.key for run in next_one.engine.runtime.core.table.open_runs()]
         if left:
             raise ScenarioFailed(f"runs that do not end: {left}")
         self.ledger.check(self.ledger.facts)
@@ -207,7 +207,7 @@ class RoleHarness:
     def compare(self, seat: Seat, when: str) -> None:
         """Compare an engine that follows with what it has folded of the log."""
         committed = self.group.batches[: seat.member.roles.folded_op]
-        compared = compare_with_rebuilt(seat.engine.life.core, committed)
+        compared = compare_with_rebuilt(seat.engine.runtime.core, committed)
         self.compared += compared.count
         if compared.wrong:
             raise ScenarioFailed(f"{when}: " + "\n  ".join(compared.wrong))

@@ -242,7 +242,7 @@ class Seed:
 
 
 async def _open_count(engine: Any) -> int:
-    count: int = engine.life.core.table.open_count
+    count: int = engine.runtime.core.table.open_count
     return count
 
 

@@ -84,5 +84,5 @@ def _is_whole(member: Member) -> bool:
     if not member.is_up:
         return True
     return (
-        member.disk.look_through(0)[1] is None and member.state.checkpoints.damaged_store_op is None
+        member.disk.scrub_from(0)[1] is None and member.state.checkpoints.damaged_store_op is None
     )

@@ -261,7 +261,7 @@ class MemberDisk:
         self.rot(op)
         self.frames[op - 1].is_late = True
 
-    def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
+    def scrub_from(self, from_op: int) -> tuple[int, BatchId | None]:
         """See whether everything that no checkpoint holds can be read."""
         first_op = max(from_op, self.base_op + 1, self.checkpoint.op + 1)
         for op in range(first_op, len(self.frames) + 1):

@@ -176,12 +176,12 @@ class LoggedDisk(MemberDisk):
             )
         return found
 
-    def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
+    def scrub_from(self, from_op: int) -> tuple[int, BatchId | None]:
         """Let both find the same damage. The real log names the last one of several in a row."""
-        expected, found = super().look_through(from_op), self._log.look_through(from_op)
+        expected, found = super().scrub_from(from_op), self._log.scrub_from(from_op)
         while found[1] is None and found[0] > from_op:  # The real log is read piece by piece.
             from_op = found[0]
-            found = self._log.look_through(from_op)
+            found = self._log.scrub_from(from_op)
         if found[0] != expected[0]:
             raise Violation(f"the log finds {found} damaged, and not {expected}")
         return found

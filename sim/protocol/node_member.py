@@ -106,9 +106,9 @@ class _ProcessIo:
             found.append(batch)
         return found
 
-    def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
+    def scrub_from(self, from_op: int) -> tuple[int, BatchId | None]:
         """See whether the log can still be read."""
-        return self._member.disk.look_through(from_op)
+        return self._member.disk.scrub_from(from_op)
 
     def submit_seal(self, on_done: OnDone) -> None:
         """Seals are the business of the byte level."""

@@ -78,11 +78,11 @@ class StoreUnderTest:
         database = self._open_database(self.disk)
         self.keeper = BatchApplier(
             database,
-            Reader(self.disk.connect(), database.state, self.disk.condemn),
+            Reader(self.disk.connect(), database.state, self.disk.mark_damaged),
             loop=self._loop,
             wake=self._loop.call_soon_threadsafe,
             clock=self,
-            run_aside=lambda work, name: SimBackgroundJob(self.scheduler, APPLY_US, work),
+            start_short_job=lambda work, name: SimBackgroundJob(self.scheduler, APPLY_US, work),
             read=self._read,
             on_savepoint=self._let_go,
             at_mark=self._at_mark,

@@ -224,10 +224,10 @@ def test_whatever_a_replica_is_in_each_series_comes_once_and_names_it(of):
 WITHOUT_THE_EXTRA = """
 import sys
 sys.modules["prometheus_client"] = None
-from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.health.checks import EngineStage, Vitals
 from fusee.admin.health.pages import page_of
 for name in ("livez", "metrics"):
-    page = page_of(name, "", Vitals(stage=Stage.OPEN))
+    page = page_of(name, "", Vitals(stage=EngineStage.OPEN))
     print(page.code, page.body.decode().splitlines()[0])
 """
 

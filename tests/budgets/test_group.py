@@ -38,7 +38,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.base.clock import Clock
-    from fusee.runtime.backends.standalone import StandaloneBackend, Wake
+    from fusee.io.host.wakeup import Wake
+    from fusee.runtime.backends.standalone import StandaloneBackend
 
 IDLE_S = 10
 
@@ -100,7 +101,10 @@ class LoopNode(NodeThread):
 def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopNode]) -> Engine:
     """Return an engine that is put together as `assemble_member` does it."""
     around = Environment(
-        clock=clock, run_aside=run_inline, run_apart=run_inline, give_way=lambda: None
+        clock=clock,
+        start_short_job=run_inline,
+        start_long_job=run_inline,
+        yield_to_loop=lambda: None,
     )
 
     async def assemble(_: Clock, wake: Wake) -> StandaloneBackend:
@@ -125,7 +129,7 @@ def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopN
         return create_backend(node, space, clock, store, cluster.me)
 
     registry, config = Registry([count_up]), EngineConfig(blocked_after=None)
-    return Engine(assemble, registry, config, has_admin=False, surroundings=around)
+    return Engine(assemble, registry, config, has_admin=False, environment=around)
 
 
 def calls_of(work: Callable[[Engine], Awaitable[None]], path: Path) -> CallCounts:
@@ -135,14 +139,16 @@ def calls_of(work: Callable[[Engine], Awaitable[None]], path: Path) -> CallCount
     async def measure(engines: list[Engine]) -> CallCounts:
         await engines[0].run(count_up, "warm", 10)
         await asyncio.sleep(2)
-        (primary,) = (engine for engine in engines if engine.life.member.roles.leads)
-        reign = primary.life.core.log.reign
+        (primary,) = (engine for engine in engines if engine.runtime.controller.roles.leads)
+        reign = primary.runtime.core.log.reign
         with counted_calls() as counts:
             await work(primary)
             await asyncio.sleep(0.3)
-        log = primary.life.core.log
+        log = primary.runtime.core.log
         assert log.role.reign == reign
-        assert {engine.life.core.table.index.applied_op for engine in engines} == {log.committed_op}
+        assert {engine.runtime.core.table.index.applied_op for engine in engines} == {
+            log.committed_op
+        }
         return counts
 
     async def main() -> CallCounts:

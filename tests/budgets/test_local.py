@@ -32,8 +32,8 @@ def calls_of(work: Callable[[Engine], Awaitable[None]], path: Path) -> CallCount
         with counted_calls() as counts:
             await work(engine)
             await asyncio.sleep(2)
-        table = engine.life.core.table
-        assert table.index.applied_op == engine.life.core.log.committed_op
+        table = engine.runtime.core.table
+        assert table.index.applied_op == engine.runtime.core.log.committed_op
         assert not list(table.in_memory())
         return counts
 

@@ -120,7 +120,7 @@ def remove_store(directory):
 
 
 def condemn_store(directory):
-    FileLocation(directory).condemn()
+    FileLocation(directory).mark_damaged()
 
 
 @pytest.mark.parametrize("name", ["plain", "two\nlines", "it cannot be used: ever"])

@@ -47,7 +47,7 @@ def test_an_action_may_ask_for_another_while_the_gate_opens() -> None:
 def test_nothing_ever_leaves_a_gate_that_was_shut() -> None:
     gate, left = Gate(), []
     gate.when(Ticket(2), left.append, "waiting")
-    gate.shut_for_good()
+    gate.shut_permanently()
     gate.when(Ticket(0), left.append, "durable long ago")
     gate.open(Ticket(5))
     assert left == []

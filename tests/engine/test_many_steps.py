@@ -57,7 +57,7 @@ def test_a_run_whose_steps_wait_for_room_can_be_replaced():
             ":memory:", workflows=[endless, quick], async_steps=2, drain=0.1
         ) as engine:
             await engine.start(endless, "one")
-            await until(lambda: len(engine.life.runner.running) == 2)
+            await until(lambda: len(engine.runtime.runner.running) == 2)
             replacing = engine.options(on_conflict="terminate_existing", version="2")
             assert await replacing.run(quick, "one") == "replaced"
             assert engine.stopped is None

@@ -48,7 +48,7 @@ def test_a_run_that_signals_itself_and_ends_leaves_a_log_that_opens():
             async with engine_of(device.survivor(), WORKFLOWS) as engine:
                 run = await engine.options(request_id="once").start(to_itself, "self")
                 assert await run.result() == "done"
-                device = engine.life.assembly.device
+                device = engine.runtime.backend.device
 
     asyncio.run(main())
 

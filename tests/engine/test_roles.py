@@ -19,7 +19,7 @@ from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commit_log import PrimaryRole
 from fusee.engine.core import Core
-from fusee.engine.lookup import SignalRefusal, find_open
+from fusee.engine.lookup import CommandRefusal, find_open
 from fusee.engine.ops import continue_as_new
 from fusee.engine.ops.wait import signals_of
 from fusee.engine.projection.recovery import Recovery
@@ -127,7 +127,7 @@ def test_what_is_taken_back_has_never_been(calls, kept):
     seat = group.primary = Seat(group, 0)
     core = core_of(seat)
     for number, call in enumerate(calls):
-        with suppress(SignalRefusal):
+        with suppress(CommandRefusal):
             if len(call) == 3:
                 workflow_id, request, on_conflict = call
                 started = Started("w", "1", b"", bytes([request]) * 16, number)
@@ -185,7 +185,7 @@ def test_a_run_whose_signals_the_next_one_still_lacks_is_not_deleted():
         signal_command.signal(core, "a", None, "s", f"{number}", b"x" * 700_000)
     continue_run(core, "a")
 
-    with pytest.raises(SignalRefusal) as refused:
+    with pytest.raises(CommandRefusal) as refused:
         delete.delete(core, "a", 1)
     assert "has not taken over yet" in str(refused.value.error)
 
@@ -241,7 +241,7 @@ def test_who_is_to_lead_may_take_a_store_that_stands_at_a_mark_of_its_own_reign(
     roles = Roles(RunScheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
     roles.change(PrimaryRole(Reign(1), OpNumber(1)))
 
-    roles.begin_anew(OpenedStore(database, place).index)
+    roles.switch_store(OpenedStore(database, place).index)
     roles.catch_up()
 
     assert roles.leads

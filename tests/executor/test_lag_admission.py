@@ -105,7 +105,7 @@ async def test_beside_a_node_that_never_answers_steps_still_run_and_a_hung_one_s
 
     group = Group()
     async with group.joined(flow) as one:
-        one.engine.life.runner.admit_by_lag(lambda on_lag: None)
+        one.engine.runtime.runner.admit_by_lag(lambda on_lag: None)
         group.elect(one)
         try:
             assert await one.engine.run(flow, "a") == 12

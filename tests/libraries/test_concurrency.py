@@ -153,7 +153,7 @@ async def test_a_run_inside_an_anyio_group_leaves_memory_and_comes_back() -> Non
         reload(world.core, world.run_of("run"))
 
         assert await world.finish(run.result()) == list(range(8))
-        assert world.core.unwilling == 0
+        assert world.core.leaked_tasks == 0
 
 
 @in_loop

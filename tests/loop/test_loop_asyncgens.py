@@ -69,7 +69,7 @@ def test_a_generator_is_closed_in_the_turn_in_which_its_loop_is_left_or_with_the
         run.finish()
         assert seen[2:] == ["second left", "second closed on LoudLoop"]
         this_loop = asyncio.get_running_loop()
-        assert not run.loop.closes_asyncgens()
+        assert not run.loop.close_abandoned_asyncgens()
         asyncio._set_running_loop(this_loop)
         run.loop.close()
         hooks.restore()
@@ -95,7 +95,7 @@ def ends_with(workflow: Coroutine[Any, Any, None], semantics: Semantics = CURREN
     try:
         run = Run(workflow, semantics)
         run.finish()
-        assert not run.loop.closes_asyncgens()
+        assert not run.loop.close_abandoned_asyncgens()
     finally:
         asyncio._set_running_loop(None)
         hooks.restore()

@@ -18,7 +18,7 @@ from tests.support.virtual_time import run_in_virtual_time
 
 async def chain(engine: Engine) -> None:
     if sys.argv[1] == "on":
-        engine.life.enable_metrics()
+        engine.runtime.enable_metrics()
     await engine.run(count_up, "chain", int(sys.argv[2]))
 
 

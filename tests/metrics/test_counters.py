@@ -62,7 +62,7 @@ def measured(engine: Engine) -> Engine:
 
 def scraped(engine: Engine) -> Scrape:
     """Scrape without waiting for the next tick."""
-    engine.life.services[-1].tick()
+    engine.runtime.services[-1].tick()
     return scrape(engine._health_monitor().read_vitals())
 
 
@@ -82,7 +82,7 @@ async def test_steps_are_told_from_sleeps_waits_and_messages(tmp_path):
             await engine.run(varied, "varied")
         await listening.result()
         found = await until(engine, 0, "fusee_runs_open")
-        assert not engine.life.core.meter._not_steps
+        assert not engine.runtime.core.meter._not_steps
 
     assert before.get("fusee_steps_total", workflow="varied", outcome="failed") == 0
     assert found.nonzero("fusee_steps_total") == {
@@ -115,7 +115,7 @@ async def test_nothing_is_counted_before_its_commit():
         running = asyncio.ensure_future(engine.run(count_up, "one", 1))
         await disk.settle()
         assert scraped(engine).nonzero("fusee_runs_started_total") == {}
-        run = engine.life.core.table.latest("one")
+        run = engine.runtime.core.table.latest("one")
         while run.is_open:
             await release(disk)
 
@@ -136,7 +136,7 @@ async def test_replay_counts_no_run_and_no_step(tmp_path):
         await until(engine, 1, "fusee_steps_total", workflow="listener", outcome="completed")
 
     async with Engine.open(tmp_path, workflows=[listener]) as engine:
-        assert engine.life.measurements is None
+        assert engine.runtime.measurements is None
         run = measured(engine).get(listener, "one")
         await run.signal("go")
         await run.result()
@@ -152,7 +152,7 @@ async def test_held_runs_include_parked_runs_without_code(tmp_path):
     async with measured(Engine.open(tmp_path, workflows=[listener])) as engine:
         await engine.start(listener, "one")
         await until(engine, 1, "fusee_steps_total", workflow="listener", outcome="completed")
-        engine.life.scheduler.parking.park(engine.life.core.table.latest("one"))
+        engine.runtime.scheduler.parking.park(engine.runtime.core.table.latest("one"))
 
     async with measured(Engine.open(tmp_path, workflows=[buggy])) as engine:
         found = await until(engine, 1, "fusee_runs_held", workflow="_other", reason="no-code")
@@ -237,7 +237,7 @@ async def test_a_deposed_primary_never_counts_what_it_did_not_commit():
         measured(first.engine)
         group.elect(first)
         await group.settle()
-        core = first.engine.life.core
+        core = first.engine.runtime.core
         lost = asyncio.ensure_future(first.engine.start(count_up, "lost", 0))
         while core.log.appended == core.log.committed:
             await asyncio.sleep(0)

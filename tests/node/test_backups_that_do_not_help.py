@@ -14,7 +14,7 @@ from tests.support.replica_statuses import heard, standing
 
 def may_be_lost(view):
     losses = {one.slot: loss_of(view, one.name) for one in view.replicas}
-    return [slot for slot, loss in losses.items() if loss is not None and loss.is_bearable]
+    return [slot for slot, loss in losses.items() if loss is not None and loss.keeps_quorum]
 
 
 @pytest.mark.parametrize("is_deaf", [True, False])

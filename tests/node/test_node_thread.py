@@ -74,7 +74,7 @@ class FailingClock(SystemClock):
 @in_loop
 async def test_a_tick_that_raises_ends_the_node_and_is_told():
     clock = FailingClock()
-    member = Member(0, surroundings=Environment(clock))
+    member = Member(0, environment=Environment(clock))
     await member.open()
     clock.fails = ArithmeticError("what nobody has foreseen")
     async with asyncio.timeout(300):

@@ -16,7 +16,7 @@ from tests.support.aio import in_loop
 from tests.wire.groups import NAMES, replica
 
 
-def come_to_mark(desk: Desk, **otherwise: bytes) -> None:
+def reach_mark(desk: Desk, **otherwise: bytes) -> None:
     made = Made(replace(checkpoint_at(desk.storage.disk.frames[-1].batch), **otherwise))
     desk.storage.disk.store.carry_out(made)
     desk.node.on_store(made)
@@ -34,10 +34,10 @@ async def test_a_dispute_is_logged_once_and_shown_until_a_quorum_agrees(caplog):
     for _ in range(2):
         node.mark(1)
         group.times.run(20)
-        come_to_mark(primary)
-        come_to_mark(drifted, content_id=b"another content.")
+        reach_mark(primary)
+        reach_mark(drifted, content_id=b"another content.")
         assert caplog.text.count("run stores differ") == 1
         assert (await asked.answer(GetStatus())).is_disputed
 
-    come_to_mark(late)
+    reach_mark(late)
     assert not (await asked.answer(GetStatus())).is_disputed

@@ -39,9 +39,9 @@ def test_the_turns_of_many_runs_share_fewer_units_than_they_take_iterations():
 
     async def story() -> None:
         primary = await play.lead()
-        life, workflow = primary.engine.life, play.group.registry.newest("perform")
-        life.pump.turns_max = 4
-        units = life.assembly.node.batches_written
+        runtime, workflow = primary.engine.runtime, play.group.registry.newest("perform")
+        runtime.pump.turns_max = 4
+        units = runtime.backend.node.batches_written
 
         async def run_all(engine) -> None:
             program = [["effect", 0]] * steps
@@ -49,7 +49,7 @@ def test_the_turns_of_many_runs_share_fewer_units_than_they_take_iterations():
 
         await primary.world.call(run_all)
 
-        assert life.assembly.node.batches_written - units < runs * (steps + 1) / 4 * 0.75
+        assert runtime.backend.node.batches_written - units < runs * (steps + 1) / 4 * 0.75
 
     play.tell(story())
     play.check()

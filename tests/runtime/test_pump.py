@@ -23,7 +23,7 @@ WRITES_MAX = 1 + TURNS_PER_ITERATION_MAX // (1 + WRITE_TURNS)
 
 async def writes_by_pass(engine: Engine, steps: int) -> list[int]:
     """Run a chain; return how many batches were written between each two passes of the loop."""
-    node = engine.life.assembly.node
+    node = engine.runtime.backend.node
     running = asyncio.create_task(engine.run(count_up, "chain", steps))
     written = [node.batches_written]
     while not running.done():
@@ -42,7 +42,7 @@ def test_a_chain_makes_several_writes_in_an_iteration_but_lets_the_loop_turn(tmp
 def test_the_caller_of_start_is_answered_after_one_write(tmp_path: Path):
     async def start(engine: Engine) -> int:
         await engine.start(count_up, "chain", 100)
-        return engine.life.assembly.node.batches_written
+        return engine.runtime.backend.node.batches_written
 
     assert run_in_virtual_time(start, tmp_path, count_up) == 1
 
@@ -64,7 +64,7 @@ def test_a_chain_returns_to_the_loop_after_each_write_while_another_step_waits(t
 def test_under_load_several_iterations_share_a_write(tmp_path: Path):
     async def burst(engine: Engine) -> int:
         await asyncio.gather(*(engine.run(count_up, f"{n}", 3) for n in range(1000)))
-        return engine.life.assembly.node.batches_written
+        return engine.runtime.backend.node.batches_written
 
     assert run_in_virtual_time(burst, tmp_path, count_up) < 4000 / TURNS_PER_ITERATION_MAX / 2
 
@@ -74,7 +74,7 @@ def test_a_reported_commit_is_followed_by_an_iteration_at_once_unless_it_answers
     tmp_path: Path, answers: bool, at_once: int
 ):
     async def report(engine: Engine) -> tuple[int, int]:
-        pump, core = engine.life.pump, engine.life.core
+        pump, core = engine.runtime.pump, engine.runtime.core
         await spin()
         before = pump.iterations
         pump.run_after(setattr, core, "has_answered", answers)
@@ -89,7 +89,7 @@ def test_the_pump_goes_on_after_a_report_that_raises(tmp_path: Path):
     async def report(engine: Engine) -> int:
         await spin()
         with pytest.raises(ValueError, match="invalid literal"):
-            engine.life.pump.run_after(int, "x")
+            engine.runtime.pump.run_after(int, "x")
         return await engine.run(count_up, "after", 2)
 
     assert run_in_virtual_time(report, tmp_path, count_up) == 2

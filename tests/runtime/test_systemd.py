@@ -46,7 +46,7 @@ async def test_an_engine_reports_each_stage_and_feeds_the_watchdog(systemd):
 async def test_a_stopped_engine_lets_the_watchdog_expire(systemd):
     async with Engine.open(":memory:", workflows=[], systemd_notify=True) as engine:
         await receive_other_than(systemd, "EXTEND")
-        engine.life.assembly.node.stop(OSError("the disk has failed"))
+        engine.runtime.backend.node.stop(OSError("the disk has failed"))
         await until(lambda: engine.stopped is not None)
 
         assert await receive_other_than(systemd, "WATCHDOG") == "STATUS=the engine has stopped"

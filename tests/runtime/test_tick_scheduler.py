@@ -25,8 +25,8 @@ async def measures(ctx: Context, text: str) -> int:
 
 
 def unfed_batches(engine: Engine) -> int:
-    life: Any = engine.life
-    return life.assembly.node.committed_op - life.filing.store.fed_op
+    runtime: Any = engine.runtime
+    return runtime.backend.node.committed_op - runtime.feeder.store.fed_op
 
 
 def test_small_batches_reach_the_store_after_a_delay(tmp_path: Path):

@@ -73,7 +73,7 @@ def test_a_store_arrives_whichever_write_on_its_way_is_the_last_of_a_process(nee
 
 
 def make_another_checkpoint(process) -> None:
-    sound = checkpoint_at(process.engine.life.core.table.index.state)
+    sound = checkpoint_at(process.engine.runtime.core.table.index.state)
     process.node.made(0, replace(sound, content_id=bytes(16)))
 
 
@@ -86,7 +86,7 @@ def add_a_row(process) -> None:
     [
         (make_another_checkpoint, "checkpoint .* is not what the log says"),
         (add_a_row, "run store .* is not what the log says"),
-        (lambda process: process.node.lack_store(0), "an undamaged run store"),
+        (lambda process: process.node.report_store_lost(0), "an undamaged run store"),
     ],
 )
 def test_a_mistake_in_one_store_is_blamed_though_its_group_would_get_over_it(mistake, blame):

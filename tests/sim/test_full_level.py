@@ -118,7 +118,7 @@ def test_checkers_that_had_nothing_to_compare_say_so():
 
     def look() -> None:
         assert world.process is not None
-        core = world.process.engine.life.core
+        core = world.process.engine.runtime.core
         logged = table_of(batches_of(SimDevice(world.disk), {}))
         rebuilt, unread = compare(core.table, logged), misread_signals(core)
         assert [*rebuilt.wrong, *unread.wrong] == []

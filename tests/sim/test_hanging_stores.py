@@ -54,7 +54,7 @@ def test_a_backup_whose_store_hangs_leaves_runs_in_the_log_unless_it_has_to_lead
     async def story() -> None:
         primary = await play.lead()
         backup = play.backup().process
-        table = backup.engine.life.core.table
+        table = backup.engine.runtime.core.table
         await hang(play, backup)
 
         for number in range(10):

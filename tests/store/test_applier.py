@@ -49,7 +49,7 @@ class Kept:
             loop=loop,
             wake=loop.call_soon_threadsafe,
             clock=self,
-            run_aside=lambda work, name: SimBackgroundJob(self.scheduler, apply_us, work),
+            start_short_job=lambda work, name: SimBackgroundJob(self.scheduler, apply_us, work),
             read=self.read,
             on_savepoint=lambda op, batch_hash: self.saved.append(op),
             at_mark=lambda state: self.marks.append(state.applied_op),

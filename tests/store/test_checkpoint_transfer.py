@@ -68,7 +68,7 @@ class Replica:
         applied_op = self.database.state.applied_op
         self.database.apply(self.log.batches[applied_op:], is_savepoint=True)
         checkpoint = checkpoint_at(self.database.state)
-        self.shelf.come_to_mark(checkpoint, 0)
+        self.shelf.reach_mark(checkpoint, 0)
         return checkpoint
 
 

@@ -78,7 +78,7 @@ def test_a_query_is_answered_down_to_the_last_level_that_is_allowed(
 @pytest.mark.parametrize("where", ["BEGIN", "SELECT", "COMMIT"])
 def test_wherever_a_question_is_broken_off_the_next_one_is_answered(where: str) -> None:
     story = Story([], rare_runs=1000)
-    breaks = [story.finder.break_off] * 2  # An engine that closes adds one to that of the caller.
+    breaks = [story.finder.interrupt] * 2  # An engine that closes adds one to that of the caller.
 
     def begins(statement: str) -> None:
         if statement.startswith(where) and breaks:

@@ -99,4 +99,4 @@ def test_a_store_of_a_new_sqlite_is_not_taken_for_damaged(tmp_path, base_op, has
         open_database(FileLocation(tmp_path), GROUP_ID, base_op=base_op)
 
     assert (tmp_path / FILE).read_bytes() == before
-    assert not FileLocation(tmp_path).is_condemned
+    assert not FileLocation(tmp_path).is_marked_damaged

@@ -195,7 +195,7 @@ def test_a_store_that_was_found_damaged_is_built_anew_by_the_next_process(direct
     change(directory, "UPDATE runs SET status = 2")
     place = FileLocation(directory)
     database = open_database(place, GROUP_ID, base_op=0)
-    index = Reader(place.connect(), database.state, place.condemn)
+    index = Reader(place.connect(), database.state, place.mark_damaged)
     with pytest.raises(RunStoreDamaged):
         index.find("a")
     index.close()
@@ -203,7 +203,7 @@ def test_a_store_that_was_found_damaged_is_built_anew_by_the_next_process(direct
 
     assert applied_op(directory, base_op=1) == 1, "the log cannot make up for what is left of it"
     assert applied_op(directory) == 0, "the log tells it all again"
-    assert not place.is_condemned
+    assert not place.is_marked_damaged
 
 
 def test_a_damaged_row_is_not_built_upon(directory: Path, log: RunLog) -> None:
@@ -259,7 +259,7 @@ def test_a_store_whose_disk_takes_no_mark_is_spared_all_the_same(
     database.apply([log.seal()])
     saved = (directory / FILE).read_bytes()
 
-    FileLocation(directory).condemn()
+    FileLocation(directory).mark_damaged()
     mark.unlink()
     database.close()
 
@@ -270,7 +270,7 @@ def test_a_store_whose_disk_takes_no_mark_is_spared_all_the_same(
 def test_a_wal_that_cannot_be_written_anew_leaves_no_copy(directory: Path) -> None:
     (directory / f"{FILE}-wal").write_bytes(b"frames")
     (directory / f"{FILE}-wal.new").symlink_to("nowhere/copy")
-    FileLocation(directory).condemn()
+    FileLocation(directory).mark_damaged()
 
     with pytest.raises(DirectoryRefused, match="cannot be opened"):
         open_database(FileLocation(directory), GROUP_ID, base_op=1)

@@ -83,7 +83,7 @@ class Replicas:
             partial(open_replicated_backend, self._directories / name, cluster, around, opening),
             Registry(self._workflows),
             EngineConfig(drain=0.2, health=self.health.get(name, False)),
-            surroundings=around,
+            environment=around,
             opening=opening,
             joins_group=True,
         )
@@ -97,8 +97,8 @@ class Replicas:
         """Open each engine anew that has stopped, as whoever looks after processes does."""
         while True:
             for name, engine in list(self.engines.items()):
-                if engine.life.stopped is not None:
-                    directory = engine.life.assembly.directory
+                if engine.runtime.stopped is not None:
+                    directory = engine.runtime.backend.directory
                     await self.close(name)
                     # Where writes are buffered it stays locked until its process ends: that is now.
                     assert directory is not None
@@ -109,9 +109,9 @@ class Replicas:
 
     def kill(self, name: str) -> None:
         """End a replica's node at once: its engine tells the others nothing any more."""
-        assembly = self.engines[name].life.assembly
-        assert isinstance(assembly, ReplicatedBackend)
-        assert assembly.thread.close()
+        backend = self.engines[name].runtime.backend
+        assert isinstance(backend, ReplicatedBackend)
+        assert backend.thread.close()
 
     async def standing(self, name: str) -> StatusReply:
         """Ask a replica how it stands, as operators do."""
@@ -137,7 +137,7 @@ class Replicas:
         """Wait until one of them leads, another than `but`; return its name."""
         while True:
             for name, engine in self.engines.items():
-                member = engine.life.member
+                member = engine.runtime.controller
                 if member is not None and member.roles.leads and name != but:
                     return name
             await asyncio.sleep(0.001)

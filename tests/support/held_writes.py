@@ -50,10 +50,10 @@ class SlowDisk:
 
     def _assemble(self, clock: Any, wake: Any) -> StandaloneBackend:
         make = functools.partial(open_device_backend, self.device, None, sizes=SMALL)
-        assembly = make(clock, wake, make_submitter=HeldSubmitter)
-        assert isinstance(assembly.submitter, HeldSubmitter)
-        self._submitter = assembly.submitter
-        return assembly
+        backend = make(clock, wake, make_submitter=HeldSubmitter)
+        assert isinstance(backend.submitter, HeldSubmitter)
+        self._submitter = backend.submitter
+        return backend
 
     async def settle(self) -> None:
         """Let the loop turn until whatever can happen without the disk has happened."""

@@ -70,9 +70,9 @@ def piled_up(before: Counter[str], after: Counter[str], times: int) -> dict[str,
 
 async def stored(engine: Engine) -> None:
     """Wait until the run store has everything, and memory has let go of what has finished."""
-    life = engine.life
-    assert life.filing is not None
-    life.filing.tick()
+    runtime = engine.runtime
+    assert runtime.feeder is not None
+    runtime.feeder.tick()
     applied = asyncio.get_running_loop().create_future()
-    life.filing.store.when_applied(life.assembly.node.committed_op, applied.set_result)
+    runtime.feeder.store.when_applied(runtime.backend.node.committed_op, applied.set_result)
     assert await applied is None

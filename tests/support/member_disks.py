@@ -64,8 +64,8 @@ class DiskStorage:
         found = list(takewhile(lambda batch: batch is not None, map(self.disk.whole, ops)))
         return found[: max(1, bytes_max // 1024)]
 
-    def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
-        return self.disk.look_through(from_op)
+    def scrub_from(self, from_op: int) -> tuple[int, BatchId | None]:
+        return self.disk.scrub_from(from_op)
 
     @property
     def wants_seal(self) -> bool:

@@ -40,12 +40,12 @@ def say(word: str) -> None:
 
 async def main(path: Path, name: str, port: int) -> None:
     device = FileDevice(path, candidate_methods()[-1], 100_000)
-    surroundings = Environment()
+    environment = Environment()
     loaded = load_superblock(device)
     if loaded is None or not loaded[0].superblock.is_of_group:
         me = ReplicaIdentity("orders", name, f"{HOST}:{port}", "1.0.3")
         superblock = await wait_for_init(
-            device, me, surroundings, HOST, port, on_waiting=lambda: say("blank")
+            device, me, environment, HOST, port, on_waiting=lambda: say("blank")
         )
     else:
         superblock = loaded[0].superblock

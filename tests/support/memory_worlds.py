@@ -24,12 +24,13 @@ from fusee.engine.projection.recovery import Recovery
 from fusee.engine.run_state import Hold, RunState
 from fusee.engine.run_table import RunTable
 from fusee.io.host.environment import Environment
+from fusee.io.host.wakeup import Wake
 from fusee.log.batch import Batch
 from fusee.node.local_node import LocalNode
 from fusee.node.memory_log import MemoryLog
 from fusee.record.group import Group, decode_records, decode_section, encode_section
 from fusee.record.kinds import AnyRecord, Completed, Delivered
-from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend, Wake, _state
+from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend, _state
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
@@ -154,11 +155,11 @@ class World:
 
     @property
     def core(self) -> Any:
-        return self.engine.life.core
+        return self.engine.runtime.core
 
     @property
     def scheduler(self) -> Any:
-        return self.engine.life.scheduler
+        return self.engine.runtime.scheduler
 
     def run_of(self, workflow_id: str) -> RunState:
         run = self.core.table.latest(workflow_id)
@@ -177,7 +178,7 @@ class World:
         quiet = 0
         while quiet < 5:
             await asyncio.sleep(0)
-            core, pump = self.engine.life.core, self.engine.life.pump
+            core, pump = self.engine.runtime.core, self.engine.runtime.pump
             due_us = core.timers.next_due_us()
             has_work = core.ready or (due_us is not None and due_us <= self.clock.now_us)
             may_turn = not core.draining and not core.log.is_full
@@ -186,7 +187,7 @@ class World:
     def advance(self, seconds: float) -> None:
         """Let time pass."""
         self.clock.now_us += round(seconds * 1e6)
-        self.engine.life.pump.wake()
+        self.engine.runtime.pump.wake()
 
     def skip(self) -> bool:
         """Go to the next due time; say whether there was one."""
@@ -194,7 +195,7 @@ class World:
         if due_us is None:
             return False
         self.clock.now_us = max(self.clock.now_us, due_us)
-        self.engine.life.pump.wake()
+        self.engine.runtime.pump.wake()
         return True
 
     async def finish(self, awaitable: Awaitable[T]) -> T:
@@ -203,7 +204,7 @@ class World:
         try:
             while not task.done():
                 await self.settle()
-                if not task.done() and not self.engine.life.runner.running and not self.skip():
+                if not task.done() and not self.engine.runtime.runner.running and not self.skip():
                     held = [
                         r.held for r in self.core.table.all() if isinstance(r, RunState) and r.held
                     ]
@@ -223,7 +224,7 @@ async def opened(
     drain: float = 0.0,
     sync_threads: int = 4,
     async_steps: int = 1000,
-    surroundings: Environment | None = None,
+    environment: Environment | None = None,
 ) -> AsyncIterator[World]:
     """Open an engine on what a log holds; its clock begins where the log ends."""
     if clock is None:
@@ -233,7 +234,7 @@ async def opened(
         world.assemble,
         Registry(workflows),
         EngineConfig(drain=drain, sync_threads=sync_threads, async_steps=async_steps),
-        surroundings=surroundings,
+        environment=environment,
     )
     async with world.engine:
         yield world

@@ -54,7 +54,7 @@ class Member:
         self,
         slot: int,
         make_log: Callable[[Wake], OpenedLog] | None = None,
-        surroundings: Environment | None = None,
+        environment: Environment | None = None,
     ) -> None:
         self.slot = slot
         self.storage = DiskStorage()
@@ -65,7 +65,7 @@ class Member:
         self.thread = NodeThread(
             replica("abc"[slot]),
             make_log or self._open_log,
-            surroundings or Environment(),
+            environment or Environment(),
             wake_loop(asyncio.get_running_loop()),
         )
         self.seat: ReplicatedCommitLog

@@ -30,7 +30,8 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.base.clock import Clock
-    from fusee.runtime.backends.standalone import StandaloneBackend, Wake
+    from fusee.io.host.wakeup import Wake
+    from fusee.runtime.backends.standalone import StandaloneBackend
     from fusee.sdk.workflow import Workflow
 
 T = TypeVar("T")
@@ -113,8 +114,11 @@ def run_in_virtual_time(
         Registry(workflows),
         EngineConfig(blocked_after=None),
         has_admin=False,
-        surroundings=Environment(
-            clock=clock, run_aside=run_inline, run_apart=run_inline, give_way=lambda: None
+        environment=Environment(
+            clock=clock,
+            start_short_job=run_inline,
+            start_long_job=run_inline,
+            yield_to_loop=lambda: None,
         ),
     )
 

@@ -92,10 +92,10 @@ class World:
         return has_finished
 
     def assemble(self, clock: Any, wake: Any) -> StandaloneBackend:
-        assembly = open_device_backend(self.disk, None, clock, wake, sizes=self._sizes)
+        backend = open_device_backend(self.disk, None, clock, wake, sizes=self._sizes)
         if self._make_node is not None:
-            assembly.node = self._make_node(assembly.node)
-        return assembly
+            backend.node = self._make_node(backend.node)
+        return backend
 
     async def _live(self) -> bool:
         asyncio.get_running_loop().set_exception_handler(_ignore_power_lost)
@@ -115,8 +115,8 @@ class World:
         assert self.live(), "without faults every run finishes"
         engine = self.engine
         assert engine is not None
-        assert engine.life.core.table.open_count == 0
-        assert engine.life.runner.running == []
+        assert engine.runtime.core.table.open_count == 0
+        assert engine.runtime.runner.running == []
         self.ledger.assert_kept()
 
 

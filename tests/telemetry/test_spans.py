@@ -73,7 +73,7 @@ async def test_an_attempt_that_a_failover_takes_back_is_not_exported(spans):
     is_deposed = False
 
     def has_run_the_step():
-        run = first.engine.life.core.table.latest("a")
+        run = first.engine.runtime.core.table.latest("a")
         return run is not None and run.program is not None and 2 in run.program.pending
 
     group = Group(pace=lambda: is_deposed or not has_run_the_step())
@@ -138,7 +138,7 @@ async def test_a_group_below_format_level_2_stores_no_context(spans):
         await group.settle()
         await primary.engine.start(order, "a")
 
-        assert primary.engine.life.core.table.latest("a").facts().trace_context == {}
+        assert primary.engine.runtime.core.table.latest("a").facts().trace_context == {}
 
 
 @in_loop
@@ -186,8 +186,8 @@ async def test_a_provider_that_raises_stops_no_run(provider, caplog):
 @in_loop
 async def test_without_a_provider_the_engine_has_no_hook():
     async with Engine.open(":memory:", workflows=[order]) as engine:
-        assert not any(isinstance(one, TelemetryService) for one in engine.life.services)
-        assert engine.life.core.on_append is None
+        assert not any(isinstance(one, TelemetryService) for one in engine.runtime.services)
+        assert engine.runtime.core.on_append is None
 
 
 @in_loop

@@ -24,7 +24,7 @@ class Idles(WorldWatcher):
 
     def on_idle(self, process: Process) -> None:
         self.at_s.append((process.world.now_us - START_US) // 1_000_000)
-        self.uncommitted += process.engine.life.assembly.node.uncommitted
+        self.uncommitted += process.engine.runtime.backend.node.uncommitted
 
 
 def test_a_process_is_idle_between_the_things_it_waits_for_and_never_while_it_writes() -> None:

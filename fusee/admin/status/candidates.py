@@ -59,7 +59,7 @@ def _candidate(replica: ReplicaView) -> Candidate:
 class LossImpact(msgspec.Struct, frozen=True):
     """Whether a group keeps its quorum without one replica, with an explanation."""
 
-    is_bearable: bool
+    keeps_quorum: bool
     text: str
     leads: bool
     """The replica is the primary, so it should hand over first."""

@@ -220,11 +220,11 @@ def check(target: GroupTarget, name: str, output: str) -> None:
         raise unknown_replica_failure(view, name)
     if output == JSON:
         print_json(
-            {"can_lose": loss.is_bearable, "replica": name, "leads": loss.leads, "text": loss.text}
+            {"can_lose": loss.keeps_quorum, "replica": name, "leads": loss.leads, "text": loss.text}
         )
     else:
-        click.echo(f"{'yes' if loss.is_bearable else 'no'}: without {name} {loss.text}")
-        if loss.is_bearable and loss.leads:
+        click.echo(f"{'yes' if loss.keeps_quorum else 'no'}: without {name} {loss.text}")
+        if loss.keeps_quorum and loss.leads:
             click.echo(f"{name} is the primary; first run: fusee node drain --replica {name}")
-    if not loss.is_bearable:
+    if not loss.keeps_quorum:
         raise click.exceptions.Exit(ExitCode.FAILED)

@@ -92,18 +92,18 @@ def dev(
         raise click.UsageError(str(error)) from None
 
     async def report_open(asked: asyncio.Event) -> None:
-        await _wait_for_replay(engine.life, asked)
-        _print_banner(_startup_banner(engine.life, directory, workflows), output)
+        await _wait_for_replay(engine.runtime, asked)
+        _print_banner(_startup_banner(engine.runtime, directory, workflows), output)
 
     if asyncio.run(run_until_stopped(engine, report_open, stop_fd)):
         ctx.exit(ExitCode.INTERRUPTED)
 
 
-async def _wait_for_replay(life: Runtime, asked: asyncio.Event) -> None:
+async def _wait_for_replay(runtime: Runtime, asked: asyncio.Event) -> None:
     """Wait until the open runs have been replayed, for at most `REPLAY_S_MAX`."""
     until = time.monotonic() + REPLAY_S_MAX
-    core = life.core
-    while life.scheduler.has_stored_runs or any(map(_is_replaying, core.table.open_runs())):
+    core = runtime.core
+    while runtime.scheduler.has_stored_runs or any(map(_is_replaying, core.table.open_runs())):
         if time.monotonic() >= until or asked.is_set():
             break
         await asyncio.sleep(_POLL_S)
@@ -116,10 +116,10 @@ def _is_replaying(run: RunState) -> bool:
 
 
 def _startup_banner(
-    life: Runtime, directory: Path, workflows: list[Workflow[Any, Any]]
+    runtime: Runtime, directory: Path, workflows: list[Workflow[Any, Any]]
 ) -> StartupBanner:
-    runs = life.core.table.open_runs()
-    device = life.assembly.device
+    runs = runtime.core.table.open_runs()
+    device = runtime.backend.device
     method = getattr(device, "method", None)
     return StartupBanner(
         version=fusee.__version__,
@@ -127,7 +127,7 @@ def _startup_banner(
         method=method.label if method is not None else "",
         flush_p50_us=round(device.flush_ns / 1000, 1) if device is not None else 0.0,
         workflows=[f"{w.name}@{w.version}" for w in workflows],
-        open_runs=life.core.table.open_count,
+        open_runs=runtime.core.table.open_count,
         held_runs=sum(run.held is not None for run in runs),
         pid=os.getpid(),
     )

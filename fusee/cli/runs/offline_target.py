@@ -157,6 +157,6 @@ def _with_temporary_engine(directory: Path, act: Callable[[Caller], Awaitable[A]
 
     async def carry() -> A:
         async with engine:
-            return await act(engine.life.client)
+            return await act(engine.runtime.client)
 
     return asyncio.run(carry())

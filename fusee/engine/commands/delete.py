@@ -15,7 +15,7 @@ import msgspec
 from fusee.base.checksum import shard_of
 from fusee.base.errors import StillRunning
 from fusee.base.ids import ShardId
-from fusee.engine.lookup import SignalRefusal, not_found, ticket_of
+from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
 from fusee.engine.run_state import RunState
 from fusee.record.group import encode_deletion
@@ -37,14 +37,14 @@ class Deleted(msgspec.Struct, frozen=True):
 def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, Ticket]:
     """Delete a run; without an ordinal, the newest run of the ID.
 
-    The deletion takes effect when the returned ticket commits. Raises `SignalRefusal`, and then
+    The deletion takes effect when the returned ticket commits. Raises `CommandRefusal`, and then
     appends nothing.
     """
     run = core.table.find(workflow_id, ordinal)
     if run is None:
         error = not_found(core.table, workflow_id, ordinal)
         if not error.gone:
-            raise SignalRefusal(error, core.log.appended)
+            raise CommandRefusal(error, core.log.appended)
         return Deleted(error.gone, was_there=False), core.log.appended
     _check_deletable(core, run)
     shard = ShardId(shard_of(workflow_id, core.table.shard_count))
@@ -64,7 +64,7 @@ def _check_deletable(core: Core, run: RunState | FinishedRun) -> None:
     key = f"{run.workflow_id}/{run.ordinal}"
     if run.closed_status is None:
         text = f"run {key} is open; delete it when it has ended"
-        raise SignalRefusal(StillRunning(text), ticket_of(core, run))
+        raise CommandRefusal(StillRunning(text), ticket_of(core, run))
     if run.closed_status is not Status.CONTINUED:
         return
     heir = core.table.find(run.workflow_id, run.ordinal + 1)
@@ -72,4 +72,4 @@ def _check_deletable(core: Core, run: RunState | FinishedRun) -> None:
         text = (
             f"run {key} has signals that the next one, which continues it, has not taken over yet"
         )
-        raise SignalRefusal(StillRunning(f"{text}; delete it later"), heir.last_ticket)
+        raise CommandRefusal(StillRunning(f"{text}; delete it later"), heir.last_ticket)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.lookup import SignalRefusal, find_open, ticket_of
+from fusee.engine.lookup import CommandRefusal, find_open, ticket_of
 from fusee.engine.ops.continue_as_new import signals_in, was_read_before
 from fusee.engine.ops.wait import next_signal, offer, signals_of
 from fusee.engine.run_state import FinishedRun, RunState
@@ -45,7 +45,7 @@ def signal(
     payload: bytes,
     since: int = 0,
 ) -> SignalAccepted:
-    """Record a signal. Raises `SignalRefusal`, and then appends nothing.
+    """Record a signal. Raises `CommandRefusal`, and then appends nothing.
 
     A repeated signal is acknowledged again, even if its run has finished since: the sender lost the
     first answer, and a refusal would suggest that the signal was lost. `since` is the ID's newest
@@ -58,7 +58,7 @@ def signal(
                 return SignalAccepted(ticket_of(core, earlier), input_differs=not past)
     try:
         run = find_open(core, workflow_id, ordinal)
-    except SignalRefusal:
+    except CommandRefusal:
         ended = core.table.follow(workflow_id, ordinal)
         past = None if ended is None else _was_received(ended, signal_id, payload)
         if ended is None or past is None:

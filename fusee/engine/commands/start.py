@@ -20,7 +20,7 @@ import msgspec
 
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
-from fusee.engine.lookup import SignalRefusal, ticket_of
+from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.run_state import FinishedRun, records_of
 from fusee.engine.turns import closed
 from fusee.journal.texts import operation_text
@@ -65,7 +65,7 @@ class StartAdmission(msgspec.Struct):
 
 
 def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -> StartAdmission:
-    """Start a run, or return the existing one that the policy selects. Raises `SignalRefusal`."""
+    """Start a run, or return the existing one that the policy selects. Raises `CommandRefusal`."""
     if not core.table.last_ordinal(workflow_id):
         return _begin(core, workflow_id, started)
     known = core.table.of_request(workflow_id, started.request_id)
@@ -93,7 +93,7 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
             admitted.warning = _repeat_warning(before, status, admitted.run.ordinal)
         return admitted
     how = f"run {workflow_id}/{before.ordinal} of this ID has {status.name.lower()}"
-    raise SignalRefusal(
+    raise CommandRefusal(
         AlreadyFinished(
             f"{how} and reuse={policy.reuse!r} forbids another; choose another ID, or start "
             "with engine.options(reuse='allow')",
@@ -144,7 +144,7 @@ def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) 
     facts = run.facts()
     if facts.workflow != started.workflow and policy.on_conflict == "use_existing":
         what = f"run {run.key} of this ID is open and runs {facts.workflow!r}"
-        raise SignalRefusal(
+        raise CommandRefusal(
             AlreadyRunning(f"{what}, not {started.workflow!r}", run), run.last_ticket
         )
     match policy.on_conflict:
@@ -160,7 +160,7 @@ def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) 
                 "engine.options(on_conflict='use_existing')",
                 run,
             )
-            raise SignalRefusal(error, run.last_ticket)
+            raise CommandRefusal(error, run.last_ticket)
 
 
 def _begin(core: Core, workflow_id: str, started: Started) -> StartAdmission:
@@ -183,9 +183,9 @@ def _replace(core: Core, run: RunState, started: Started) -> StartAdmission:
     return StartAdmission(fresh, ticket, True)
 
 
-def _storage_full(core: Core) -> SignalRefusal:
+def _storage_full(core: Core) -> CommandRefusal:
     error = StorageFull(
         "the disk is nearly full: runs in progress may finish, new ones are refused; keep "
         f"{STORAGE_RESERVE_BYTES // MIB} MiB free on the file system of the engine's directory"
     )
-    return SignalRefusal(error, core.gate.committed)
+    return CommandRefusal(error, core.gate.committed)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.lookup import SignalRefusal, find_open
+from fusee.engine.lookup import CommandRefusal, find_open
 from fusee.engine.ops.wait import next_signal, offer, signals_of
 
 if TYPE_CHECKING:
@@ -30,7 +30,7 @@ def stage(
         signals = signals_of(core, receiver)
         signal_id = f"{sender.key}/{position}"
         record = next_signal(core, receiver, signals, name, signal_id, payload, sender.key)
-    except SignalRefusal as refused:
+    except CommandRefusal as refused:
         raise refused.error from None
     signals.add(record)
     sender.outbox.append((position, receiver, record))

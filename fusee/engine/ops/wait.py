@@ -8,7 +8,7 @@ from fusee.base.errors import Backlogged, DecodeError
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX, UNREAD_SIGNALS_MAX
 from fusee.engine.core import WARNING
 from fusee.engine.inbox import drop_from_inbox
-from fusee.engine.lookup import SignalRefusal
+from fusee.engine.lookup import CommandRefusal
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in, withheld_text
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
@@ -137,16 +137,16 @@ def next_signal(
     payload: bytes,
     sender: str,
 ) -> SignalReceived:
-    """Return the record of a new signal. Raises `SignalRefusal` if too many are unread."""
+    """Return the record of a new signal. Raises `CommandRefusal` if too many are unread."""
     if signals.unread_count() >= UNREAD_SIGNALS_MAX:
         error = Backlogged(
             f"run {run.key} has {UNREAD_SIGNALS_MAX} unread signals; it must read some first"
         )
-        raise SignalRefusal(error, run.last_ticket)
+        raise CommandRefusal(error, run.last_ticket)
     if signals.unread_bytes + len(payload) > UNREAD_SIGNALS_BYTES_MAX:
         size = f"{UNREAD_SIGNALS_BYTES_MAX // MIB} MiB"
         text = f"run {run.key} has {size} of unread signals; it must read some first"
-        raise SignalRefusal(Backlogged(text), run.last_ticket)
+        raise CommandRefusal(Backlogged(text), run.last_ticket)
     return SignalReceived(signals.count + 1, name, signal_id, payload, core.log.now_us(), sender)
 
 

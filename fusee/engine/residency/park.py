@@ -16,7 +16,7 @@ from fusee.engine.lifecycle import hold_woken, is_loading, unload
 from fusee.engine.ops import HANDLERS
 from fusee.engine.run_index import Due
 from fusee.engine.run_state import RunState
-from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
+from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
 from fusee.record.group import PARKS
 from fusee.record.kinds import Parked
 
@@ -27,7 +27,7 @@ WINDOW_US = 60_000_000
 """Parked runs that are due within this time have a timer in memory."""
 WINDOW_RUNS_MAX = 10_000
 """How many of those timers are read at a time. This bounds the memory of a burst."""
-COMING_MAX = 500
+LOADING_MAX = 500
 """How many due runs are replayed at a time. The others stay parked."""
 SHORT_TURNS_MAX = 100
 REST_US_PER_TURN = 50_000
@@ -99,7 +99,7 @@ class RunParker:
         self.due.append(key)
 
     def wake_due(self, *, in_takeover: bool) -> None:
-        """Start to replay due runs, up to `COMING_MAX` at a time."""
+        """Start to replay due runs, up to `LOADING_MAX` at a time."""
         core, due = self._core, self.due
         if core.draining or not due:
             return
@@ -109,7 +109,7 @@ class RunParker:
             # Runs that are back wait in memory for the earlier ones (LD-5), so they still count.
             self.first_loading()
         coming = self._loading
-        while due and len(coming) < COMING_MAX:
+        while due and len(coming) < LOADING_MAX:
             key = due.popleft()
             run = core.table.waiting_for(key)
             if run is not None:
@@ -163,7 +163,7 @@ class RunParker:
             if before.due_us <= prefetch_us:
                 return
             timers.cancel(before)
-        self._prefetch_key = TimerKey(prefetch_us, 0, "", 0, LOOK_POSITION)
+        self._prefetch_key = TimerKey(prefetch_us, 0, "", 0, PREFETCH_POSITION)
         timers.add(self._prefetch_key)
 
     def _arm(self, run: RunState) -> None:

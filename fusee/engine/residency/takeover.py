@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.lifecycle import is_loading
 from fusee.engine.run_state import RunState
-from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
+from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from fusee.engine.residency.timer_index import TimerIndex
 
 REPLAYS_MAX = 8
-_BEFORE_ALL = TimerKey(0, 0, "", 0, LOOK_POSITION)
+_BEFORE_ALL = TimerKey(0, 0, "", 0, PREFETCH_POSITION)
 
 
 class TakeoverReplay:
@@ -129,7 +129,7 @@ class TakeoverReplay:
         """Whether no earlier timer can turn up any more. `first` is the result of `_first`."""
         if first is not None and key > first:
             return False
-        if key.position in (PARKED_POSITION, LOOK_POSITION):
+        if key.position in (PARKED_POSITION, PREFETCH_POSITION):
             return True  # These only begin replays, which may overlap.
         parked = self._parking.first_loading()
         return parked is None or key <= parked
@@ -151,5 +151,5 @@ class TakeoverReplay:
         while withheld and self._may_fire(withheld[0], first):
             key = heappop(withheld)
             # A parked run's timer is checked later, when there is room for the run (PK-6).
-            if key.position in (PARKED_POSITION, LOOK_POSITION) or core.table.waiting_for(key):
+            if key.position in (PARKED_POSITION, PREFETCH_POSITION) or core.table.waiting_for(key):
                 core.timers.add(key)

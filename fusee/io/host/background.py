@@ -30,14 +30,14 @@ class StillWorking(Exception):
 async def run_in_background(
     work: Callable[[], T],
     name: str,
-    run_aside: Callable[[Callable[[], None], str], BackgroundJob],
+    start_short_job: Callable[[Callable[[], None], str], BackgroundJob],
     wake: Callable[[Callable[[], None]], object],
     *,
-    break_off: Callable[[], object] | None = None,
+    interrupt: Callable[[], object] | None = None,
 ) -> T:
     """Run `work` in a background job. Return its result, or raise its exception.
 
-    On cancellation, this calls `break_off` to interrupt the work and blocks until the work ends, so
+    On cancellation, this calls `interrupt` to interrupt the work and blocks until the work ends, so
     that the caller can release its resources. Raises `StillWorking` if it does not end in time.
     """
     done: asyncio.Future[T] = asyncio.get_running_loop().create_future()
@@ -56,14 +56,14 @@ async def run_in_background(
         ended.append(True)
         wake(functools.partial(report, settle, outcome))
 
-    job = run_aside(run, name)
+    job = start_short_job(run, name)
     try:
         return await done
     except asyncio.CancelledError as cancelled:
         # Interrupt repeatedly: SQLite ignores an interrupt that arrives between two statements.
         for _ in range(BREAKS_MAX):
-            if break_off is not None:
-                break_off()
+            if interrupt is not None:
+                interrupt()
             job.join(END_S_MAX / BREAKS_MAX)
             if ended:
                 break
@@ -79,9 +79,12 @@ class SerialExecutor:
     """
 
     def __init__(
-        self, run_apart: Callable[[Callable[[], None], str], BackgroundJob], wake: Wake, name: str
+        self,
+        start_long_job: Callable[[Callable[[], None], str], BackgroundJob],
+        wake: Wake,
+        name: str,
     ) -> None:
-        self._run_apart = run_apart
+        self._start_long_job = start_long_job
         self._wake = wake
         self._name = name
         self._queue: deque[Callable[[], None]] = deque()
@@ -97,7 +100,7 @@ class SerialExecutor:
         if self._running is not None or not self._queue:
             return
         try:
-            self._running = self._run_apart(partial(self._do, self._queue[0]), self._name)
+            self._running = self._start_long_job(partial(self._do, self._queue[0]), self._name)
         except RuntimeError:
             # No thread is available. Retry later: an inline job could delay the heartbeats.
             if self._retry is None:

@@ -133,12 +133,12 @@ class Environment:
     random: Random = field(default_factory=Random)
     """The source of jitter for retries."""
     make_threads: Callable[[int, Wake], Threads] = StepThreads
-    run_aside: Callable[[Callable[[], None], str], BackgroundJob] = start_thread_or_run_inline
-    run_apart: Callable[[Callable[[], None], str], BackgroundJob] = start_thread
+    start_short_job: Callable[[Callable[[], None], str], BackgroundJob] = start_thread_or_run_inline
+    start_long_job: Callable[[Callable[[], None], str], BackgroundJob] = start_thread
     """Starts a job that may take minutes. It never runs inline: the caller retries instead."""
-    give_way: Callable[[], None] = field(default_factory=GilYielder)
+    yield_to_loop: Callable[[], None] = field(default_factory=GilYielder)
     """Called by long background jobs to let the owner's thread take the GIL."""
-    clock_look_s: float = 1.0
+    clock_check_s: float = 1.0
     """How often due times are compared with the wall clock, in case the clock was set."""
     park_after_s: float = 5.0
     """A run that has waited this long is parked, at the latest after twice this time."""
@@ -147,7 +147,9 @@ class Environment:
     function_of: Callable[[StepSpec], Callable[..., Any]] = attrgetter("fn")
     """Returns the function to call for a step. A test may return a substitute, which must be async
     if the step's own function is."""
-    look_aside: Callable[[Callable[[], None], float, str], PeriodicCheck] = ThreadPeriodicCheck
+    start_periodic_check: Callable[[Callable[[], None], float, str], PeriodicCheck] = (
+        ThreadPeriodicCheck
+    )
     """Starts calling a function periodically, even while the owner's loop is blocked."""
     python: str = field(default_factory=platform.python_version)
     """The Python version recorded with each start, so that a replay error can name a change."""

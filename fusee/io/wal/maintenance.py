@@ -44,7 +44,7 @@ class LogMaintenance:
         self._loop = loop
         self._wake = wake
         self._stop = stop
-        self._run_apart = environment.run_apart
+        self._start_long_job = environment.start_long_job
         self._monotonic_ns = environment.clock.monotonic_ns
         self._working = False
         self._job: BackgroundJob | None = None
@@ -72,7 +72,7 @@ class LogMaintenance:
         self._working = True
         # Use a new thread: it is needed only every 64 MiB, and must not queue behind steps.
         try:
-            self._job = self._run_apart(lambda: self._make(preparation), "fusee-segment")
+            self._job = self._start_long_job(lambda: self._make(preparation), "fusee-segment")
         except RuntimeError as error:
             # Retry later. Filling the segment inline would delay a replica's heartbeats.
             self._on_segment_made(preparation, NotBegun(errno.EAGAIN, str(error)))

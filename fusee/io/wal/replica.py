@@ -196,7 +196,7 @@ class ReplicaLog(QueuedLog):
             found.append(batch)
         return found
 
-    def look_through(self, from_op: int) -> tuple[int, BatchId | None]:
+    def scrub_from(self, from_op: int) -> tuple[int, BatchId | None]:
         """Scrub a part of the log after the local checkpoint. See `GroupStorage`."""
         held_op = max(self._content.log.base.op, self.superblock.checkpoint.op)
         return scrub_piece(self._lookup, self._content.log, max(from_op, held_op + 1))

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.clock import FOREVER_NS
 from fusee.base.errors import EngineStopped, NotPrimary
-from fusee.executor.attempt import tell_cut_off
+from fusee.executor.attempt import log_cut_off
 from fusee.wire.admin_messages import InterruptedStep
 
 if TYPE_CHECKING:
@@ -133,7 +133,7 @@ class Handover:
     async def _cut_off(self) -> tuple[InterruptedStep, ...]:
         """Ask the running functions to stop, and log them: they run again on the next primary."""
         how = "handing over the lead; it runs again on the next primary"
-        running = tell_cut_off(self._runner.running, how)
+        running = log_cut_off(self._runner.running, how)
         if running:
             self._runner.cut_off()
             await self._runner.idle(UNWIND_S)

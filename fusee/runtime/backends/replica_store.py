@@ -74,7 +74,7 @@ class ReplicaStore:
         supply one.
         """
         place: DatabaseLocation = self._stores.place(self._op)
-        is_intact = not place.is_condemned or self._base_op == 0 or self._is_alone
+        is_intact = not place.is_marked_damaged or self._base_op == 0 or self._is_alone
         try:
             database = open_database(place, self._group_id, base_op=self._base_op)
         except DirectoryRefused as refused:
@@ -89,7 +89,7 @@ class ReplicaStore:
             self._request_replacement(self._op)
         if checkpoint_at(database.state) == self._checkpoint:
             # A group that is initialized on a trimmed log starts from this checkpoint.
-            self.shelf.stand_at(self._checkpoint, self._op)
+            self.shelf.take_snapshot(self._checkpoint, self._op)
         return OpenedStore(
             database, place, TimerIndex(), partial(self._condemn_corrupt, self._op), self._op
         )
@@ -100,14 +100,14 @@ class ReplicaStore:
         A snapshot or a transaction may outlive its store, so reports about older ones are ignored.
         """
         if store_op == self._op:
-            self._stores.place(store_op).condemn()
+            self._stores.place(store_op).mark_damaged()
             if not (self._is_alone or self.has_new):
                 self._request_replacement(store_op)
 
     def _condemn_newest(self) -> None:
         """Condemn the node's newest store, which the engine may not have opened yet. Any thread."""
         store_op = self._installed_ops[-1] if self._installed_ops else self._op
-        self._stores.place(store_op).condemn()
+        self._stores.place(store_op).mark_damaged()
         self._request_replacement(store_op)
 
     def _request_replacement(self, store_op: int) -> None:
@@ -119,15 +119,15 @@ class ReplicaStore:
         """Return whether the engine's store is being replaced by another replica's."""
         return self._unusable_op == self._op or self.has_new
 
-    def condemn(self) -> None:
+    def mark_damaged(self) -> None:
         """Mark the current store as unusable, so that the next process replaces it."""
-        self._stores.place(self._op).condemn()
+        self._stores.place(self._op).mark_damaged()
 
-    def come_to_mark(self, store_op: int, state: StoreState) -> Checkpoint:
+    def reach_mark(self, store_op: int, state: StoreState) -> Checkpoint:
         """Return the checkpoint of a store that has reached a mark. Called on any thread."""
         checkpoint = checkpoint_at(state)
         if store_op == self._op:
-            self.shelf.come_to_mark(checkpoint, store_op)
+            self.shelf.reach_mark(checkpoint, store_op)
         return checkpoint
 
     # ------------------------------------------------------------ replacing the store

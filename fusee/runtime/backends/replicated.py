@@ -79,7 +79,7 @@ _NO_BACKUP = (
 async def open_replicated_backend(
     path: Path,
     cluster: Cluster,
-    surroundings: Environment,
+    environment: Environment,
     opening: OpenProgress,
     clock: Clock,
     wake: Wake,
@@ -90,7 +90,7 @@ async def open_replicated_backend(
     if the address cannot be bound. Everything is released in those cases.
     """
     opening.cluster = cluster
-    surroundings = replace(surroundings, timing=surroundings.timing or cluster.timing)
+    environment = replace(environment, timing=environment.timing or cluster.timing)
     tls = opening.tls = cluster.tls()
     directory = Directory.acquire(path)
     path = directory.path  # Absolute, in case the application changes its working directory.
@@ -100,18 +100,18 @@ async def open_replicated_backend(
     try:
         measure = partial(calibrate, path)
         calibration = await run_in_background(
-            measure, "fusee-calibration", surroundings.run_aside, wake
+            measure, "fusee-calibration", environment.start_short_job, wake
         )
         device = FileDevice(path, calibration.method, calibration.flush_ns)
         device.remove_unfinished()
         stores = StoreFiles(path)
-        superblock = await await_group(device, stores, cluster, surroundings, tls, opening)
+        superblock = await await_group(device, stores, cluster, environment, tls, opening)
         me, opening.group_id = check_identity(superblock, cluster), superblock.group_id
-        open_log = partial(ReplicaLogDriver, device, surroundings, on_space=space.tell)
+        open_log = partial(ReplicaLogDriver, device, environment, on_space=space.tell)
         store = ReplicaStore(stores, superblock, wake)
         history = HistoryFile(path, superblock.group_id)
         thread = NodeThread(
-            me, open_log, surroundings, wake, tls, checkpoints=store.shelf, history_file=history
+            me, open_log, environment, wake, tls, checkpoints=store.shelf, history_file=history
         )
         await open_node(thread, store, me, cluster)
         backend = create_backend(thread, space, clock, store, cluster.me)
@@ -136,7 +136,7 @@ async def open_node(
     own = split_address(me.own.address)  # The member table wins over the configuration.
     others = [one for one in (*me.members, *me.guests) if one.address != me.own.address]
     addresses = {one.slot: split_address(one.address) for one in others}
-    store.on_ruined = thread.lack_store
+    store.on_ruined = thread.report_store_lost
     await thread.open(*(cluster.listen or own))
     thread.call(addresses)
 
@@ -179,7 +179,7 @@ class ReplicatedBackend:
         name: str,
         mark_bytes: int,
     ) -> None:
-        self.node = self.seat = node
+        self.node = node
         self.thread = thread
         self.store = store
         self.stored = stored
@@ -215,7 +215,7 @@ class ReplicatedBackend:
         """Pass the node's events to the engine. Runs resume when this replica becomes primary."""
 
         def tick_soon() -> None:
-            runtime.housekeeping.make_due()
+            runtime.ticks.make_due()
             runtime.pump.wake()
 
         self._space.listen(runtime.note_space)
@@ -227,7 +227,7 @@ class ReplicatedBackend:
         """Return the callbacks that connect the feeder of a run store to the node."""
 
         def on_mark(state: StoreState) -> None:
-            self.thread.made(stored.store_op, self.store.come_to_mark(stored.store_op, state))
+            self.thread.made(stored.store_op, self.store.reach_mark(stored.store_op, state))
 
         return StoreLink(
             self._controller.roles.storable_op,
@@ -250,7 +250,7 @@ class ReplicatedBackend:
         """Also condemn a run store that contradicts the log, so that it is not reopened (RS-13)."""
         keep_locked_if_buffered(self.directory, self.device)
         if isinstance(cause, DamagedTable):
-            self.store.condemn()
+            self.store.mark_damaged()
 
     def status(self) -> NodeStatus:
         """See `Backend.status`."""
@@ -277,9 +277,9 @@ class ReplicaStoreService(RunStoreService):
         if self._backend.store.has_new and self._controller.step_down():
             self.feeder.close(is_replaced=True)
             stored = self._backend.store.exchange()
-            self._controller.roles.begin_anew(stored.index)
+            self._controller.roles.switch_store(stored.index)
             self.feed(stored, self._backend.link_to(stored))
-        self._controller.follow(is_slowed=self.feeder.slowing.is_slowed)
+        self._controller.follow(is_slowed=self.feeder.backpressure.is_slowed)
         self.feeder.tick()
 
 
@@ -328,7 +328,7 @@ async def await_group(
     device: Device,
     stores: Stores,
     cluster: Cluster,
-    surroundings: Environment,
+    environment: Environment,
     tls: Tls | None,
     opening: OpenProgress,
 ) -> Superblock:
@@ -344,7 +344,7 @@ async def await_group(
         return await wait_for_init(
             device,
             me,
-            surroundings,
+            environment,
             host,
             port,
             tls,

@@ -57,7 +57,7 @@ class RoleController:
         self._core = core
         self._loop = loop
         self._runner = runner
-        self._ticks = runtime.housekeeping
+        self._ticks = runtime.ticks
         self._wake = wake = runtime.pump.wake
         self._check_usable = runtime.check_usable
         self._is_store_going = membership.is_store_going
@@ -74,7 +74,7 @@ class RoleController:
         self.router = RequestRouter(
             self.local, self.roles, membership.calls, handler, loop, runtime.check_usable
         )
-        clock = runtime.surroundings.clock
+        clock = runtime.environment.clock
         self.handover = Handover(self.local, self.roles, membership.log, runner, loop, clock)
         self.forwarder = OutcomeForwarder(core, self.roles, self.router.forward_outcomes, loop)
         if membership.measure_lag is not None:

@@ -195,9 +195,9 @@ class LogMaintenanceService(Service):
         self._upkeep = LogMaintenance(
             log,
             runtime.loop,
-            runtime.surroundings,
+            runtime.environment,
             runtime.wake_loop,
-            runtime.assembly.node.stop,
+            runtime.backend.node.stop,
             runtime.note_space,
         )
 
@@ -222,7 +222,7 @@ def open_memory_backend(clock: Clock, wake: Wake) -> StandaloneBackend:
 
 
 async def open_directory_backend(
-    path: Path, clock: Clock, wake: Wake, *, run_aside: RunAside = start_thread_or_run_inline
+    path: Path, clock: Clock, wake: Wake, *, start_short_job: RunAside = start_thread_or_run_inline
 ) -> StandaloneBackend:
     """Lock a directory, recover its log and its runs, and return its backend.
 
@@ -236,7 +236,7 @@ async def open_directory_backend(
     backend: StandaloneBackend | None = None
     try:
         calibration = await run_in_background(
-            lambda: calibrate(path), "fusee-calibration", run_aside, wake
+            lambda: calibrate(path), "fusee-calibration", start_short_job, wake
         )
         device = FileDevice(path, calibration.method, calibration.flush_ns)
         for name in device.remove_unfinished():

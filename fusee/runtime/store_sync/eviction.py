@@ -30,19 +30,19 @@ class EvictionScanner:
         self,
         scheduler: RunScheduler,
         loop: asyncio.AbstractEventLoop,
-        surroundings: Environment,
+        environment: Environment,
         memory_bytes: int,
         feed_store: Callable[[], object],
     ) -> None:
         core = scheduler.core
         self._parking = scheduler.parking
         self.budget = MemoryBudget(core, scheduler.parking, memory_bytes)
-        self.park_after_s = surroundings.park_after_s
+        self.park_after_s = environment.park_after_s
         """The pause before the next parking scan. The simulator lengthens it as time passes."""
         self._core = core
         self._loop = loop
         self._feed_store = feed_store
-        self._evicted_max = min(RUNS_AT_ONCE, surroundings.turns_max)
+        self._evicted_max = min(RUNS_AT_ONCE, environment.turns_max)
         self._timer: asyncio.TimerHandle | None = None
         """Set while a parking scan is scheduled or in progress."""
         self._is_closed = False

@@ -72,8 +72,8 @@ class RunStoreService(Service):
     def feed(self, stored: OpenedStore, link: StoreLink) -> None:
         """Begin to feed a store, and answer lists and counts from it."""
         runtime = self._runtime
-        self.feeder = runtime.filing = StoreFeeder(runtime, stored, link)
-        runtime.here.finding = self.feeder.finding
+        self.feeder = runtime.feeder = StoreFeeder(runtime, stored, link)
+        runtime.local.search = self.feeder.search
 
     def tick(self) -> None:
         self.feeder.tick()
@@ -83,7 +83,7 @@ class RunStoreService(Service):
         try:
             self.feeder.close()
         finally:
-            directory = self._runtime.assembly.directory
+            directory = self._runtime.backend.directory
             if self.feeder.store.is_writing and directory is not None:
                 directory.withhold_release("a transaction of its run store has not returned")
 
@@ -94,40 +94,40 @@ class StoreFeeder:
     _is_closed = False
 
     def __init__(self, runtime: Runtime, stored: OpenedStore, link: StoreLink) -> None:
-        core, loop, node = runtime.core, runtime.loop, runtime.assembly.node
-        surroundings, wake = runtime.surroundings, runtime.wake_loop
+        core, loop, node = runtime.core, runtime.loop, runtime.backend.node
+        environment, wake = runtime.environment, runtime.wake_loop
         self._core, self._read, self._known_op = core, node.read, link.known_op
         self._parking = runtime.scheduler.parking
         self._is_ours = runtime.is_ours
         """False in a forked child, which must not write to the store (DR-7)."""
-        self.slowing = StoreBackpressure(loop, node.slow, link.on_stuck)
+        self.backpressure = StoreBackpressure(loop, node.slow, link.on_stuck)
         self._marks = MarkScheduler(node, stored.index, loop, link.mark_bytes, link.is_mark_wanted)
-        self._run_aside = run_inline if stored.is_in_memory else surroundings.run_aside
+        self._start_short_job = run_inline if stored.is_in_memory else environment.start_short_job
         self.store = store = BatchApplier(
             stored.database,
             stored.index,
             loop=loop,
             wake=wake,
-            clock=surroundings.clock,
-            run_aside=self._work,
+            clock=environment.clock,
+            start_short_job=self._work,
             read=node.read,
             on_savepoint=link.on_savepoint,
             on_applied=self._on_applied,
             at_mark=link.on_mark,
-            pause=no_pause if stored.is_in_memory else surroundings.give_way,
-            scrub=no_pause if stored.is_in_memory else _scrubber(stored, surroundings, wake).step,
+            pause=no_pause if stored.is_in_memory else environment.yield_to_loop,
+            scrub=no_pause if stored.is_in_memory else _scrubber(stored, environment, wake).step,
         )
-        self.finding = SearchService(
-            core, store, stored, self._feed_all, self._run_aside, wake, runtime.registry.code
+        self.search = SearchService(
+            core, store, stored, self._feed_all, self._start_short_job, wake, runtime.registry.code
         )
         store.feed(stored.pop_tail())
         self._fed_op = stored.recovery.op
         self.eviction = EvictionScanner(
-            runtime.scheduler, loop, surroundings, runtime.config.memory_bytes, self._feed_some
+            runtime.scheduler, loop, environment, runtime.config.memory_bytes, self._feed_some
         )
 
     def _work(self, work: Callable[[], None], name: str) -> BackgroundJob:
-        return self._run_aside(work, name) if self._is_ours() else FinishedJob()
+        return self._start_short_job(work, name) if self._is_ours() else FinishedJob()
 
     def tick(self) -> None:
         """Feed newly committed batches to the store. This is cheap if there are none."""
@@ -143,13 +143,13 @@ class StoreFeeder:
         self._core.table.release_finished()
         self._parking.release_stored()
         self._marks.on_store_changed(self.store.fed_bytes, self.store.marked_bytes)
-        self.slowing.clear_stuck()
+        self.backpressure.clear_stuck()
         self._check_lag()
 
     def _check_lag(self) -> None:
         if self._marks.is_wanted() and self.store.await_mark():
             self._marks.mark_now()
-        self.slowing.update(self.store.is_behind)
+        self.backpressure.update(self.store.is_behind)
 
     def _feed_some(self) -> bool:
         """Feed the next batches; return whether the store was behind the run table."""
@@ -181,23 +181,23 @@ class StoreFeeder:
         self._is_closed = True
         self.eviction.close()
         self._marks.close()
-        self.slowing.clear_stuck()
+        self.backpressure.clear_stuck()
         if not is_replaced:
             self._feed_all()
         else:
-            self.slowing.update(False)  # This store's lag no longer matters.
-        self.finding.break_off()
+            self.backpressure.update(False)  # This store's lag no longer matters.
+        self.search.interrupt()
         self.store.close(is_replaced=is_replaced)
         if self._is_ours():
-            self.finding.close()
+            self.search.close()
 
 
-def _scrubber(stored: OpenedStore, surroundings: Environment, wake: Wake) -> StoreScrubber:
+def _scrubber(stored: OpenedStore, environment: Environment, wake: Wake) -> StoreScrubber:
     """Return a scrubber that reports corruption as if the store's reader had found it (RS-13)."""
 
     def report(error: Exception) -> None:
         wake(lambda: stored.index.note(error))
 
     return StoreScrubber(
-        stored.database.connection, surroundings.clock, surroundings.give_way, report
+        stored.database.connection, environment.clock, environment.yield_to_loop, report
     )

@@ -86,7 +86,7 @@ class OpenedStore:
         on_damage: Callable[[], object] | None = None,
         store_op: int = 0,
     ) -> None:
-        """`on_damage` replaces `place.condemn`. Any thread may call it.
+        """`on_damage` replaces `place.mark_damaged`. Any thread may call it.
 
         Raises `DirectoryRefused`, after closing the database.
         """
@@ -98,7 +98,7 @@ class OpenedStore:
         self.database = database
         self.store_op = store_op
         """Identifies the store on a replica, where a transaction may outlast its replacement."""
-        self.on_damage = on_damage or place.condemn
+        self.on_damage = on_damage or place.mark_damaged
         self.index = Reader(connection, database.state, self.on_damage)
         self.recovery = Recovery(SHARD_COUNT, dues, self.index)
         self._tail: list[Batch] = []

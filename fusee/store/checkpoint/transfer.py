@@ -54,7 +54,7 @@ class _Snapshot(NamedTuple):
 class CheckpointTransfer:
     """The store's side of checkpoint transfer. Implements the node's `CheckpointStore`.
 
-    Calls may come from any thread, but one at a time. Only `come_to_mark`, `stand_at` and
+    Calls may come from any thread, but one at a time. Only `reach_mark`, `take_snapshot` and
     `close` may run concurrently with others. On a nearly full disk a transfer waits, because the
     log needs the remaining space.
     """
@@ -90,7 +90,7 @@ class CheckpointTransfer:
         self._closed = Event()
         stores.given.keep(())
 
-    def come_to_mark(self, checkpoint: Checkpoint, store_op: int) -> None:
+    def reach_mark(self, checkpoint: Checkpoint, store_op: int) -> None:
         """Handle a mark at which the store was flushed. This blocks the store's thread."""
         with self._lock:
             self._drop_snapshots()  # The requester is gone, and a snapshot makes the WAL grow.
@@ -100,9 +100,9 @@ class CheckpointTransfer:
                 self._offered, self._hashes = Checkpoint(), ()
                 self._stores.given.keep(())
         if is_wanted:
-            self.stand_at(checkpoint, store_op)
+            self.take_snapshot(checkpoint, store_op)
 
-    def stand_at(self, checkpoint: Checkpoint, store_op: int) -> None:
+    def take_snapshot(self, checkpoint: Checkpoint, store_op: int) -> None:
         """Take a snapshot of the current checkpoint, and keep it until the next mark."""
         try:
             self._snapshots.append(_Snapshot(checkpoint, store_op, self._stores.snapshot(store_op)))

@@ -190,7 +190,7 @@ class SearchExecutor:
             counts = {str(_WORDS[status]): count for status, count in counts.items()}
         return RunCount(total, counts)
 
-    def break_off(self) -> None:
+    def interrupt(self) -> None:
         """Interrupt the running query, which then raises. Any thread may call this."""
         self._connection.interrupt()
 

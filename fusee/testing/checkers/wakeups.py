@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.run_index import Due
 from fusee.engine.run_state import RunState
-from fusee.engine.timers import LOOK_POSITION, PARKED_POSITION, TimerKey
+from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
 from fusee.record.kinds import OpKind
 from fusee.testing.checkers.parked_runs import stored_dues
 
@@ -63,7 +63,7 @@ def _overslept(core: Core, due: Due) -> Iterator[str]:
     armed = core.timers.live
     if TimerKey(*due, PARKED_POSITION) in armed:
         return
-    if not any(key.position == LOOK_POSITION and key.due_us <= due.due_us for key in armed):
+    if not any(key.position == PREFETCH_POSITION and key.due_us <= due.due_us for key in armed):
         yield f"run {due.workflow_id}/{due.ordinal} is parked until {due.due_us}, and oversleeps"
 
 

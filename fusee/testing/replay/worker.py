@@ -80,9 +80,9 @@ class Replay:
         self._load = Loader(
             Registry(workflows), lambda: self._core, os.urandom, platform.python_version()
         ).load
-        assembly = open_memory_backend(SystemClock(), _ignore_wake)
+        backend = open_memory_backend(SystemClock(), _ignore_wake)
         self._core = Core(
-            assembly.node,
+            backend.node,
             table=table,
             steps=NoSteps(),
             load_program=self._loaded,

@@ -78,7 +78,7 @@ class _Timers:
 class HostLoop(WorkflowLoop):
     """The event loop of one process, or of the scenario and clients outside."""
 
-    turns_a_run = False
+    runs_workflow_code = False
 
     def __init__(
         self,

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.base.clock import Clock
-    from fusee.runtime.backends.standalone import Wake
+    from fusee.io.host.wakeup import Wake
     from fusee.sdk.registry import Registry
     from fusee.testing.world.host_loop import HostLoop
     from fusee.testing.world.scheduler import Timetable
@@ -104,7 +104,7 @@ class Process:
                 memory_bytes=world.settings.memory_bytes,
             ),
             has_admin=False,
-            surroundings=self._surroundings(),
+            environment=self._environment(),
         )
         self._is_asked = False
         self._closing = self.loop.create_future()
@@ -134,8 +134,8 @@ class Process:
         """Whether the engine is open and has no work that could proceed now."""
         if not self.is_open or self.loop.has_ready or self._closing.done():
             return False
-        life = self.engine.life
-        return not (life.core.ready or life.core.starting or life.assembly.node.busy)
+        runtime = self.engine.runtime
+        return not (runtime.core.ready or runtime.core.starting or runtime.backend.node.busy)
 
     @property
     def is_at_rest(self) -> bool:
@@ -168,7 +168,7 @@ class Process:
         """
         with self.world.unwinding(), modules_of(self.registry):
             if self.has_opened:
-                core = self.engine.life.core
+                core = self.engine.runtime.core
                 for run in [*core.table.in_memory(), *core.ready]:
                     if isinstance(run, RunState) and run.program is not None:
                         run.program.evict()
@@ -181,17 +181,17 @@ class Process:
 
     # ------------------------------------------------------------ lifecycle
 
-    def _surroundings(self) -> Environment:
+    def _environment(self) -> Environment:
         return Environment(
             clock=ProcessClock(self.world),
             entropy=self.random.randbytes,
             random=self.random,
             make_threads=self._make_threads,
-            run_aside=self._run_aside,
-            run_apart=self._run_aside,
-            give_way=lambda: None,
-            look_aside=NoPeriodicCheck,
-            clock_look_s=self.world.settings.clock_look_s,
+            start_short_job=self._start_short_job,
+            start_long_job=self._start_short_job,
+            yield_to_loop=lambda: None,
+            start_periodic_check=NoPeriodicCheck,
+            clock_check_s=self.world.settings.clock_check_s,
             park_after_s=self.world.settings.park_after_s,
             turns_max=self.world.settings.turns_max,
             function_of=partial(self.world.function_of, self),
@@ -208,7 +208,7 @@ class Process:
         )
         return self._threads
 
-    def _run_aside(self, work: Callable[[], None], name: str) -> SimBackgroundJob:
+    def _start_short_job(self, work: Callable[[], None], name: str) -> SimBackgroundJob:
         aside = SimBackgroundJob(self.timetable, self.random.randrange(10, 30_000), work)
         self._asides.append(aside)
         return aside
@@ -216,7 +216,7 @@ class Process:
     def _assemble(
         self, clock: Clock, wake: Wake
     ) -> StandaloneBackend | Awaitable[StandaloneBackend]:
-        assembly = open_device_backend(
+        backend = open_device_backend(
             self.device,
             None,
             clock,
@@ -226,8 +226,8 @@ class Process:
             make_submitter=self._make_submitter,
             entropy=self.random.randbytes,
         )
-        self._watch_appends(assembly.node)
-        return assembly
+        self._watch_appends(backend.node)
+        return backend
 
     def _make_submitter(self, device: Any, wake: Wake, clock: Clock) -> SimSubmitter:
         self._submitter = SimSubmitter(
@@ -272,12 +272,12 @@ class Process:
 
     def evict(self, chosen: Callable[[RunState], bool] = _every) -> int:
         """Evict the chosen runs so that they are replayed, and return their number."""
-        core = self.engine.life.core
+        core = self.engine.runtime.core
         runs = [run for run in core.table.open_runs() if run.program is not None and chosen(run)]
         for run in runs:
             reload(core, run)
         if runs:
-            self.engine.life.pump.wake()
+            self.engine.runtime.pump.wake()
         return len(runs)
 
     def close(self) -> None:
@@ -308,7 +308,7 @@ class Process:
             self.world.watcher.on_iterated(self)
             if self.is_idle:
                 self.world.watcher.on_idle(self)
-            elif self.is_open and not self._closing.done() and self.engine.life.core.ready:
+            elif self.is_open and not self._closing.done() and self.engine.runtime.core.ready:
                 self.world.watcher.on_turned(self)
         except PowerLost:
             return  # The world has already handled the crash.

@@ -41,7 +41,7 @@ class StoreDisk:
         self._images: list[Image] = []
         """The last savepoint, followed by the images of later commits."""
         self._connection: _ImageConnection | None = None
-        self.is_condemned = False
+        self.is_marked_damaged = False
 
     @property
     def is_empty(self) -> bool:
@@ -64,11 +64,11 @@ class StoreDisk:
         """Discard the database."""
         self._forget()
         self._images.clear()
-        self.is_condemned = False
+        self.is_marked_damaged = False
 
-    def condemn(self) -> None:
+    def mark_damaged(self) -> None:
         """Remember that the database is damaged."""
-        self.is_condemned = True
+        self.is_marked_damaged = True
 
     def renew_wal(self) -> None:
         """Do nothing, because there is no WAL."""
@@ -76,7 +76,7 @@ class StoreDisk:
     def set_back(self, earlier: StoreDisk) -> None:
         """Take over the last commit of another disk."""
         self._forget()
-        self._images, self.is_condemned = earlier._images[-1:], earlier.is_condemned
+        self._images, self.is_marked_damaged = earlier._images[-1:], earlier.is_marked_damaged
 
     def crash(self, choose: ChooseImage) -> None:
         """Simulate a crash. `choose` gets the images, oldest first, and picks the survivor."""

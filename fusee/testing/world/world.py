@@ -59,7 +59,7 @@ class Settings:
     drain_s: float = 1.0
     sync_threads: int = 4
     async_steps: int = 1000
-    clock_look_s: float = float("inf")
+    clock_check_s: float = float("inf")
     park_after_s: float = 5.0
     memory_bytes: int = MEMORY_BYTES
     turns_max: int = TURNS_PER_ITERATION_MAX

@@ -2,7 +2,7 @@ DESCRIPTION = "Closing forgets results that have arrived and wait for a turn."
 MODULE = "fusee.runtime.lifecycle"
 FRAGMENT = """\
         for run in self.core.table.open_runs():
-            keep_arrived(self.core, run)
+            record_inbox(self.core, run)
 """
 INSTEAD = ""
 LEVEL = "full"

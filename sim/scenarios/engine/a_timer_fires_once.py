@@ -31,10 +31,10 @@ class Unseen:
 
     async def drive(self, client: Client) -> None:
         await client.start(self.sleeper, "one")
-        core, loop = client.engine.life.core, asyncio.get_running_loop()
+        core, loop = client.engine.runtime.core, asyncio.get_running_loop()
         run = core.table.latest("one")
         client.block(20)
-        loop.call_soon(_unload_in_between, client.engine.life.scheduler, run)
+        loop.call_soon(_unload_in_between, client.engine.runtime.scheduler, run)
         client.expect(await client.result("one"), "awake", "the result")
 
 
@@ -53,11 +53,11 @@ class Overtaken:
 
     async def drive(self, client: Client) -> None:
         await client.start(self.waiter, "one")
-        core, loop = client.engine.life.core, asyncio.get_running_loop()
+        core, loop = client.engine.runtime.core, asyncio.get_running_loop()
         run = core.table.latest("one")
         client.block(20)
         signal = asyncio.ensure_future(client.signal("one", word, "word", "1"))
-        loop.call_soon(_unload_behind_the_signal, client.engine.life.scheduler, run)
+        loop.call_soon(_unload_behind_the_signal, client.engine.runtime.scheduler, run)
         await signal
         client.expect(await client.result("one"), "word", "the result")
 

@@ -36,7 +36,7 @@ class Interrupted:
             await asyncio.sleep(30)
             client.die()
         await asyncio.sleep(120)
-        client.expect(client.engine.life.core.table.open_count, 0, "runs that were not resumed")
+        client.expect(client.engine.runtime.core.table.open_count, 0, "runs that were not resumed")
         client.expect(await client.result("one"), 2, "the result")
 
 

@@ -126,8 +126,8 @@ class Jobs:
 
     async def ended(self, seat: Seat) -> None:
         """Wait until no function of an engine runs, and its runs have had their turns."""
-        life = seat.engine.life
-        await self.until(lambda: not (life.runner.running or life.core.ready))
+        runtime = seat.engine.runtime
+        await self.until(lambda: not (runtime.runner.running or runtime.core.ready))
 
     def elect(self, seat: Seat) -> None:
         """Let an engine lead. Nothing that was undecided survives."""
@@ -167,7 +167,7 @@ async def its_record_is_undecided(jobs: Jobs, one: Seat, two: Seat) -> None:
 
 
 async def it_waits_for_a_turn(jobs: Jobs, one: Seat, two: Seat) -> None:
-    run: Any = one.engine.life.core.table.find("run", 1)
+    run: Any = one.engine.runtime.core.table.find("run", 1)
     jobs.calls[0].give("first")
     while not run.inbox:  # noqa: ASYNC110 - the turn comes in the next iteration
         await asyncio.sleep(0)
@@ -198,7 +198,7 @@ async def the_same_engine_leads_again(jobs: Jobs, one: Seat, two: Seat) -> None:
     await jobs.ended(one)
     jobs.elect(one)
     await jobs.group.settle()
-    jobs.expect(one.engine.life.runner.running, [], "functions that run")
+    jobs.expect(one.engine.runtime.runner.running, [], "functions that run")
     await jobs.expect_result(one, "first")
     jobs.expect(len(jobs.calls), 1, "calls")
 
@@ -214,7 +214,7 @@ async def a_failure_is_an_attempt(jobs: Jobs, one: Seat, two: Seat) -> None:
     jobs.calls[0].fail()
     await jobs.delivered(one)
     jobs.expect_pending()
-    due_us = two.engine.life.core.timers.next_due_us()
+    due_us = two.engine.runtime.core.timers.next_due_us()
     jobs.expect(due_us, jobs.group.now_us + 3_600_000_000, "when the retry is due")
     jobs.group.skip()
     retry = await jobs.call(3)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 def offer_for(seat: Seat) -> StepOutcome:
     """Return an outcome that fits the first step as an engine knows it now."""
-    run: Any = seat.engine.life.core.table.find("run", 1)
+    run: Any = seat.engine.runtime.core.table.find("run", 1)
     return StepOutcome(pending_attempts(run, [1])[1], False, b'"offered"')
 
 
@@ -37,7 +37,7 @@ async def the_step_has_its_outcome(jobs: Jobs, one: Seat, two: Seat) -> None:
     offer = offer_for(one)
     jobs.calls[0].give("own")
     await jobs.call(2)
-    core = one.engine.life.core
+    core = one.engine.runtime.core
     reload(core, core.table.open_runs()[0])  # Only the journal knows of it now.
     appended = one.appended
     accept(core, [offer])
@@ -45,7 +45,7 @@ async def the_step_has_its_outcome(jobs: Jobs, one: Seat, two: Seat) -> None:
 
 
 async def an_outcome_waits_for_its_turn(jobs: Jobs, one: Seat, two: Seat) -> None:
-    offer, core = offer_for(one), one.engine.life.core
+    offer, core = offer_for(one), one.engine.runtime.core
     run = core.table.open_runs()[0]
     jobs.calls[0].give("own")
     while not run.inbox:  # noqa: ASYNC110 - the turn comes in the next iteration
@@ -56,13 +56,15 @@ async def an_outcome_waits_for_its_turn(jobs: Jobs, one: Seat, two: Seat) -> Non
 
 async def the_input_differs(jobs: Jobs, one: Seat, two: Seat) -> None:
     offer = offer_for(one)
-    accept(one.engine.life.core, [replace(offer, step=replace(offer.step, input_digest=bytes(16)))])
+    accept(
+        one.engine.runtime.core, [replace(offer, step=replace(offer.step, input_digest=bytes(16)))]
+    )
     await jobs.group.settle()
     jobs.expect_pending()
 
 
 async def it_comes_twice(jobs: Jobs, one: Seat, two: Seat) -> None:
-    offer, core = offer_for(one), one.engine.life.core
+    offer, core = offer_for(one), one.engine.runtime.core
     reload(core, core.table.open_runs()[0])
     accept(core, [offer, offer])
     await jobs.expect_result(one, "offered")
@@ -72,7 +74,7 @@ async def the_own_copy_waits_at_the_gate(jobs: Jobs, one: Seat, two: Seat) -> No
     jobs.calls[0].fail()
     await jobs.ended(one)
     await jobs.group.settle()
-    core = one.engine.life.core
+    core = one.engine.runtime.core
     offer = offer_for(one)
     jobs.stop_commits()
     signal_command.signal(core, "run", 1, "unread", "id", b"")  # The retry waits for this record.
@@ -80,7 +82,7 @@ async def the_own_copy_waits_at_the_gate(jobs: Jobs, one: Seat, two: Seat) -> No
     await jobs.until(lambda: len(core.gate))
     accept(core, [offer])
     core.gate.open(one.appended)  # The commit comes before the run's next turn.
-    jobs.expect(one.engine.life.runner.running, [], "functions that run")
+    jobs.expect(one.engine.runtime.runner.running, [], "functions that run")
     jobs.elect(two)
 
 

@@ -54,7 +54,7 @@ def play(play: RoleHarness) -> None:
             await old.engine.start(worker.worker, name, name)
             while name not in worker.calls:
                 await play.turn()
-            run = old.engine.life.core.table.find(name, 1)
+            run = old.engine.runtime.core.table.find(name, 1)
             if name == "has returned":
                 worker.may_end.set()
                 while not run.inbox:

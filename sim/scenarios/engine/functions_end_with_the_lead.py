@@ -64,7 +64,7 @@ def play(play: RoleHarness) -> None:
         group.elect(one)
         await group.settle()
         await one.engine.start(holder.holder, "run")
-        runner = one.engine.life.runner
+        runner = one.engine.runtime.runner
         while len(holder.begun) < 2:
             await play.turn()
         group.depose()

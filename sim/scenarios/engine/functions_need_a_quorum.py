@@ -49,11 +49,11 @@ def play(play: RoleHarness) -> None:
             await one.engine.start(caller.caller, f"run {kind}", kind) for kind in (False, True)
         ]
         await group.settle()
-        while one.engine.life.runner.running:
+        while one.engine.runtime.runner.running:
             await play.turn()
         play.expect(play.service.calls, [], "calls without a quorum")
         one.may_act_until_ns = FOREVER_NS - 1
-        one.engine.life.pump.wake()
+        one.engine.runtime.pump.wake()
         for run in runs:
             await group.finish(run.result())
         play.expect(len(play.service.calls), 2, "calls with a quorum")

@@ -38,7 +38,7 @@ class Saga:
             await client.signal("one", word, "on", "1")
             await client.result("one")
         else:
-            await client.until(lambda: client.engine.life.core.table.latest("one").program)
+            await client.until(lambda: client.engine.runtime.core.table.latest("one").program)
 
 
 def play(play: EngineHarness) -> None:

@@ -23,7 +23,7 @@ def play(play: Play) -> None:
         late.leave()
         for _ in range(4):
             await play.work(primary, 20)
-            primary.engine.life.assembly.node.mark()
+            primary.engine.runtime.backend.node.mark()
         late.begin()
         await play.lead()
         assert late.process is not None

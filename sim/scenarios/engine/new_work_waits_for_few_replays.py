@@ -55,7 +55,7 @@ def play(play: RoleHarness) -> None:
             await one.engine.start(waiters.waiter, f"waiter {number}", 10)
         await group.settle()
         group.elect(two)
-        core = two.engine.life.core
+        core = two.engine.runtime.core
         while core.draining:
             await play.turn()
         play.expect(await two.engine.run(waiters.quick, "new"), "done", "new work")

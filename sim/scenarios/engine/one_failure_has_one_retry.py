@@ -44,10 +44,10 @@ class Retried:
 
     async def drive(self, client: Client) -> None:
         await client.start(self.pays, "one")
-        core = client.engine.life.core
+        core = client.engine.runtime.core
         await client.until(lambda: self.has_slept)
         asyncio.get_running_loop().call_soon(
-            _fail_in_replay, client.engine.life.scheduler, core.table.latest("one")
+            _fail_in_replay, client.engine.runtime.scheduler, core.table.latest("one")
         )
         await client.result("one")
         client.expect(self.attempts, [1, 2], "the attempts")

@@ -45,12 +45,12 @@ class GivenUp:
 
     async def drive(self, client: Client) -> None:
         await client.start(self.gives_up, "one")
-        core, loop = client.engine.life.core, asyncio.get_running_loop()
+        core, loop = client.engine.runtime.core, asyncio.get_running_loop()
         run = core.table.latest("one")
         await client.until(lambda: self.is_cancelled)
         loop.call_soon(unload, core, run)
         await client.until(lambda: not run.in_flight)
-        loop.call_soon(_unload_in_between, client.engine.life.scheduler, run)
+        loop.call_soon(_unload_in_between, client.engine.runtime.scheduler, run)
         client.expect(await client.result("one"), "gave up", "the result")
 
 

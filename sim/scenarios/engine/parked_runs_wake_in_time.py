@@ -33,7 +33,7 @@ class Sleepers:
         return [sleeps]
 
     async def drive(self, client: Client) -> None:
-        table = client.engine.life.core.table
+        table = client.engine.runtime.core.table
         if client.life == 1:
             for name, time_s in zip(NAMES, (40, 300), strict=True):
                 await client.start(self.sleeps, name, time_s)

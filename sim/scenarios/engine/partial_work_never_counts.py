@@ -37,7 +37,7 @@ async def it_saw_the_deposition(jobs: Jobs, one: Seat, two: Seat) -> None:
 
 async def it_saw_the_handover(jobs: Jobs, one: Seat, two: Seat) -> None:
     one.member.roles.leave()
-    one.engine.life.runner.cut_off()
+    one.engine.runtime.runner.cut_off()
     jobs.calls[0].end(partial_if_cancelled)
     await jobs.ended(one)
     await jobs.group.settle()
@@ -60,7 +60,7 @@ async def it_saw_an_undecided_cancellation(jobs: Jobs, one: Seat, two: Seat) -> 
 
 async def it_ends_after_its_timeout(jobs: Jobs, one: Seat, two: Seat) -> None:
     jobs.elect(two)
-    runner: Any = one.engine.life.runner
+    runner: Any = one.engine.runtime.runner
     runner._timed_out(jobs.calls[0].step)  # Its hour has passed.
     jobs.calls[0].give("late")
     await jobs.delivered(one)

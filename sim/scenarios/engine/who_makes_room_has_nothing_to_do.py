@@ -41,14 +41,14 @@ class Crowded:
             signals = []
             for number in reversed(range(COUNT)):
                 # The runs must be weighed while the signals arrive, not 50 ms later (SP-3).
-                client.engine.life.housekeeping.make_due()
+                client.engine.runtime.ticks.make_due()
                 sending = client.signal(f"{number}", go, number, f"id {number}")
                 signals.append(asyncio.ensure_future(sending))
                 await asyncio.sleep(0)
             await asyncio.sleep(30)
             client.die()
         await asyncio.sleep(120)
-        client.expect(client.engine.life.core.table.open_count, 0, "runs that were not resumed")
+        client.expect(client.engine.runtime.core.table.open_count, 0, "runs that were not resumed")
 
 
 def play(play: EngineHarness) -> None:

@@ -28,6 +28,6 @@ def play(play: UnreadableBatchHarness) -> None:
             await play.sleep(0.0002)
         play.expect(taker.leads, "it does not lead when the store is there")
         await play.sleep(1)
-        play.expect(not taker.engine.life.assembly.has_new_store, "it keeps its old store")
+        play.expect(not taker.engine.runtime.backend.has_new_store, "it keeps its old store")
 
     play.tell(story())

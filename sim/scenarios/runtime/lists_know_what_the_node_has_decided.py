@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 def play(play: ClusterHarness) -> None:
     async def start_and_list(engine: Engine) -> list[str]:
-        log, workflow = engine.life.core.log, play.group.registry.newest("perform")
+        log, workflow = engine.runtime.core.log, play.group.registry.newest("perform")
         starting = asyncio.ensure_future(engine.start(workflow, "a", [["effect", 0]]))
         for _ in range(3):  # The call, its turn and the flush. No time passes.
             await asyncio.sleep(0)

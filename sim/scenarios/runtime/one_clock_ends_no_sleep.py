@@ -36,4 +36,4 @@ def play(play: ClusterHarness) -> None:
 
 
 def _sleeps(primary: ReplicaProcess) -> bool:
-    return any(run.workflow_id == "a" for run in primary.engine.life.core.table.open_runs())
+    return any(run.workflow_id == "a" for run in primary.engine.runtime.core.table.open_runs())

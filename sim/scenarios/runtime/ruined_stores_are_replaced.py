@@ -50,7 +50,7 @@ def _ruin(hurt: Machine, damage: str) -> int:
     if damage == "gone":
         hurt.stores.remove(store_op)
     elif damage == "known":
-        hurt.stores.place(store_op).condemn()
+        hurt.stores.place(store_op).mark_damaged()
     else:
         hurt.stores.place(store_op).connect().execute("UPDATE runs SET status = 3")
         hurt.stores.close()

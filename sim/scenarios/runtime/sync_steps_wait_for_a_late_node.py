@@ -22,7 +22,7 @@ def play(play: WithThreads) -> None:
 
     async def story() -> None:
         primary = await play.lead()
-        runner = primary.engine.life.runner
+        runner = primary.engine.runtime.runner
         group.service.starvation = Starvation(group.ledger.blame, 200_000, STEPS)
         await play.start(
             play.backup(), "storm", [["sleep", 50], ["gather", [[["sync", 0]]] * STEPS]]

@@ -12,7 +12,7 @@ def play(play: ClusterHarness) -> None:
         primary = await play.lead()
         slot = primary.world.slot
         await play.start(primary.world, "a", [["sleep", 50], ["effect", 0]])
-        reign = primary.engine.life.assembly.seat.reign
+        reign = primary.engine.runtime.backend.node.reign
         # Its heartbeats arrive, so that nobody leaves the view; the answers do not.
         play.group.network.change({(other, slot) for other in range(3) if other != slot})
         while not primary.node.snapshot.is_halted:
@@ -21,6 +21,6 @@ def play(play: ClusterHarness) -> None:
         async with asyncio.timeout(0.03):  # Less than the engine's own looks are apart.
             await play.result(primary.world, "a")
         play.expect(primary.leads, "the primary was deposed")
-        play.expect(primary.engine.life.assembly.seat.reign == reign, "it leads another view")
+        play.expect(primary.engine.runtime.backend.node.reign == reign, "it leads another view")
 
     play.tell(story())

@@ -144,12 +144,12 @@ def test_an_address_that_is_taken_is_named():
 FORKER = """
 import os
 from cluster.local.ports import free_ports
-from fusee.admin.health.checks import Stage, Vitals
+from fusee.admin.health.checks import EngineStage, Vitals
 from fusee.admin.health.server import HealthServer
 import socket
 
 (port,) = free_ports(1)
-server = HealthServer(lambda: Vitals(stage=Stage.OPEN))
+server = HealthServer(lambda: Vitals(stage=EngineStage.OPEN))
 server.open("127.0.0.1", port)
 begun, child_begins = os.pipe()
 over, parent_ends = os.pipe()

@@ -383,7 +383,7 @@ def test_an_id_that_names_nothing_is_refused_at_the_socket_and_nothing_is_append
     with live(tmp_path) as owner:
         owner.start(shop.checkout, "order-1", "tea")
         owner.until_waiting("order-1", 3)
-        node = owner.engine.life.assembly.node
+        node = owner.engine.runtime.backend.node
         appended = node.appended
 
         for request in (

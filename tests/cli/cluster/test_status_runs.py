@@ -57,8 +57,8 @@ async def test_a_deploy_that_drops_a_version_degrades_the_group_until_it_is_fixe
         await deploy(order_1)
         engine = group.engines[await group.primary()]
         await engine.start(order_1, "parked")
-        core = engine.life.core
-        engine.life.scheduler.parking.park(core.table.latest("parked"))
+        core = engine.runtime.core
+        engine.runtime.scheduler.parking.park(core.table.latest("parked"))
         await engine.start(order_1, "awake")
         assert await until_status([], {"open": 2, "held": {}}) == "healthy"
 

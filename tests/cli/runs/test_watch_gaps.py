@@ -22,7 +22,7 @@ def said(tmp_path):
     """How an engine shows, and how it lists, each run of a chain of four."""
     with live(tmp_path, [counts]) as owner:
         owner.call(owner.start(counts, "a", 3).result)
-        client = owner.engine.life.client
+        client = owner.engine.runtime.client
         shown = {
             n: owner.call(lambda n=n: client.call(ShowRequest("a", n, True))) for n in range(1, 5)
         }

@@ -23,11 +23,11 @@ from fusee.admin.status.poll import ask, poll_group
 from fusee.admin.status.replies import Reply
 from fusee.api.requests import ShowRequest
 from fusee.base.clock import Clock
+from fusee.io.host.wakeup import Wake
 from fusee.runtime.backends.bootstrap import PendingOpen
 from fusee.runtime.backends.standalone import (
     OpenProgress,
     StandaloneBackend,
-    Wake,
     open_directory_backend,
 )
 from fusee.sdk.registry import Registry
@@ -109,9 +109,9 @@ async def test_who_gives_up_at_the_moment_of_opening_leaves_nothing_open(tmp_pat
     """As a server does that is stopped while its application starts."""
 
     async def assemble(clock: Clock, wake: Wake) -> StandaloneBackend:
-        assembly = await open_directory_backend(tmp_path, clock, wake)
+        backend = await open_directory_backend(tmp_path, clock, wake)
         opening.cancel()  # Too late to end the opening, and too early for who awaits it.
-        return assembly
+        return backend
 
     engine = Engine(assemble, Registry([doubled]), joins_group=True)
     opening = asyncio.ensure_future(engine.__aenter__())
@@ -133,8 +133,8 @@ async def test_who_asks_for_it_gets_an_engine_that_answers(tmp_path):
         assert not opening.done()
     await found(list(addresses.values()))
     await opening
-    assert engine.life.member is not None
-    assert engine.life.member.roles.leads
+    assert engine.runtime.controller is not None
+    assert engine.runtime.controller.roles.leads
     await engine.close()
 
 

@@ -177,7 +177,7 @@ async def test_a_start_whose_primary_dies_is_one_start(surviving):
 
         run = await starting
         assert (run.ordinal, run.started_by_me) == (1, True)
-        table = second.engine.life.core.table
+        table = second.engine.runtime.core.table
         assert [row.ordinal for row in table.all()] == [1]
 
 
@@ -288,7 +288,7 @@ async def test_a_primary_of_another_release_says_what_it_lacks():
             await new.engine.start(renamed, "a")
         with pytest.raises(PayloadMismatch, match="replica-0"):
             await new.engine.start(before, "a", "ten")
-        assert old.engine.life.core.table.latest("a") is None
+        assert old.engine.runtime.core.table.latest("a") is None
 
 
 @in_loop

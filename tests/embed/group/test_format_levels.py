@@ -93,7 +93,7 @@ def group_at_level_1(directory: Path, names: str) -> Replicas:
 
 
 def engine_levels(group: Replicas) -> set[int]:
-    return {engine.life.assembly.node.format_level for engine in group.engines.values()}
+    return {engine.runtime.backend.node.format_level for engine in group.engines.values()}
 
 
 async def ask_to_raise(group: Replicas, level: int) -> object:
@@ -183,7 +183,7 @@ def test_a_copy_keeps_its_level_and_a_standalone_engine_takes_the_newest(tmp_pat
 
     async def use() -> None:
         async with Engine.open(source, workflows=[echo]) as engine:
-            assert engine.life.assembly.node.format_level == NEWEST_LEVEL
+            assert engine.runtime.backend.node.format_level == NEWEST_LEVEL
 
     copy(source, tmp_path / "before")
     asyncio.run(use())

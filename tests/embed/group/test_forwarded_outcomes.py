@@ -108,7 +108,7 @@ async def test_the_largest_values_arrive_as_they_were():
         await until(lambda: len(calls) == 2)
         group.pace = lambda: False
         ends.set()
-        await until(lambda: not one.engine.life.runner.running)
+        await until(lambda: not one.engine.runtime.runner.running)
         ends = asyncio.Event()  # The successor's copies never end.
         group.pace = lambda: True
 
@@ -152,7 +152,7 @@ async def test_a_last_failure_counts_only_if_no_later_call_is_under_way(has_succ
         else:
             group.pace = lambda: False
         answers[0].set()
-        await until(lambda: not one.engine.life.runner.running)
+        await until(lambda: not one.engine.runtime.runner.running)
         if not has_successor:
             group.pace = lambda: True
             group.elect(one)

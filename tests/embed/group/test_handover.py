@@ -93,7 +93,7 @@ async def test_a_result_that_waits_for_its_turn_is_kept():
     async with pair(two_steps) as (_, one, two):
         run = await one.engine.start(two_steps, "c", "c")
         await held.called("c 1")
-        arrived = one.engine.life.core.table.find("c", 1)
+        arrived = one.engine.runtime.core.table.find("c", 1)
         held.give("c 1", "kept")
         while not arrived.inbox:
             await asyncio.sleep(0)
@@ -162,7 +162,7 @@ async def test_a_primary_that_closes_alone_leaves_its_runs_as_they_are(has_quoru
         await one.engine.close(drain=0)
 
         assert group.primary is one
-        assert one.engine.life.core.table.find(f"f{has_quorum}", 1).is_open
+        assert one.engine.runtime.core.table.find(f"f{has_quorum}", 1).is_open
 
 
 @in_loop

@@ -96,7 +96,7 @@ async def test_a_call_is_forgotten_though_there_is_no_room_to_say_so():
     async with three() as (_, (first, _, third)):
         run = await third.engine.start(waiter, "a", "x")
         waiting = asyncio.ensure_future(run.result())
-        handler = first.engine.life.client._handler
+        handler = first.engine.runtime.client._handler
         await until(lambda: bool(handler._calls))
         send, third.line.send = third.line.send, lambda slot, data: False
         waiting.cancel()
@@ -112,7 +112,7 @@ async def test_who_waits_for_another_replica_hears_at_once_that_the_own_engine_h
         run = await third.engine.start(waiter, "a", "x")
         waiting = [asyncio.ensure_future(run.result()), asyncio.ensure_future(run.result())]
         given_up = asyncio.ensure_future(third.engine.get(waiter, "a").describe())
-        await until(lambda: bool(first.engine.life.client._handler._calls))
+        await until(lambda: bool(first.engine.runtime.client._handler._calls))
         given_up.cancel()
         third.stop(OSError(5, "Input/output error"))
 
@@ -151,7 +151,7 @@ async def test_a_primary_that_is_overloaded_cannot_say_what_became_of_a_call():
         second.pressure = Pressure.STOP_STEPS
         waiting = [
             asyncio.ensure_future(
-                second.engine.life.here.call(requests.SignalRequest("b", None, "go", b"", None))
+                second.engine.runtime.local.call(requests.SignalRequest("b", None, "go", b"", None))
             )
             for _ in range(WAITING_CALLS_MAX)
         ]
@@ -248,7 +248,7 @@ async def test_all_waits_that_a_primary_has_taken_outlast_its_lead():
         await spin()
 
         group.depose()
-        queue = first.engine.life.client._results
+        queue = first.engine.runtime.client._results
         await until(lambda: len(queue._waiting) >= WAITING_CALLS_MAX)
         await spin(50)
 

@@ -21,7 +21,7 @@ async def sleeps(ctx: Context) -> None:
 
 async def is_left(seat: Seat) -> None:
     """Return once there is an open run, and none in memory."""
-    table = seat.engine.life.core.table
+    table = seat.engine.runtime.core.table
     while not table.open_count or table.open_runs():
         await asyncio.sleep(0)
 
@@ -34,7 +34,7 @@ def count_kept(workflow_id: str) -> int:
 @in_loop
 async def test_a_primary_keeps_no_run_that_came_back_and_has_left_again() -> None:
     group = Group(has_stores=True)
-    async with group.joined(sleeps, surroundings=IMPATIENT) as primary:
+    async with group.joined(sleeps, environment=IMPATIENT) as primary:
         group.elect(primary)
         run = await primary.engine.start(sleeps, "asked-of-a-primary")
         await is_left(primary)
@@ -50,8 +50,8 @@ async def test_a_primary_keeps_no_run_that_came_back_and_has_left_again() -> Non
 async def test_a_backup_keeps_no_run_that_sleeps_in_its_store() -> None:
     group = Group(has_stores=True)
     async with (
-        group.joined(sleeps, surroundings=IMPATIENT) as primary,
-        group.joined(sleeps, surroundings=IMPATIENT) as backup,
+        group.joined(sleeps, environment=IMPATIENT) as primary,
+        group.joined(sleeps, environment=IMPATIENT) as backup,
     ):
         group.elect(primary)
         run = await primary.engine.start(sleeps, "folded-by-a-backup")

@@ -97,9 +97,9 @@ async def fail_over_twice(directories) -> tuple[list[str], set[Cause]]:
 
         engine = group.engines[await group.primary()]
         assert [await engine.get(worker, run_id).result() for run_id in ids] == [780] * 12
-        assembly = engine.life.assembly
-        assert isinstance(assembly, ReplicatedBackend)
-        causes = {one.cause for one in assembly.thread.history()[-2:]}
+        backend = engine.runtime.backend
+        assert isinstance(backend, ReplicatedBackend)
+        causes = {one.cause for one in backend.thread.history()[-2:]}
     return calls, causes if answer == OperationStarted() else {Cause.SILENCE}
 
 
@@ -179,7 +179,7 @@ async def test_old_runs_are_deleted_by_all_replicas_alike(tmp_path):
         await group.engines[primary].run(short_lived, "one")
 
         def are_gone() -> bool:
-            stores = [engine.life.assembly.stored for engine in group.engines.values()]
+            stores = [engine.runtime.backend.stored for engine in group.engines.values()]
             states = {store.index.state for store in stores if store is not None}
             (state, *others) = states
             return (

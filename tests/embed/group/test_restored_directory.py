@@ -52,9 +52,9 @@ async def test_a_replica_on_an_older_copy_of_its_directory_is_refused_and_named(
         shutil.copytree(tmp_path / "snapshot", tmp_path / name)
 
         engine = await group.open(name)
-        await until(lambda: engine.life.stopped is not None)
-        assert isinstance(engine.life.stopped, MemberBarred)
-        assert "fusee cluster replace" in str(engine.life.stopped)
+        await until(lambda: engine.runtime.stopped is not None)
+        assert isinstance(engine.runtime.stopped, MemberBarred)
+        assert "fusee cluster replace" in str(engine.runtime.stopped)
         await group.close(name)
 
         others = [await group.standing(one) for one in group.engines]
@@ -78,6 +78,6 @@ async def test_a_copy_that_is_started_beside_its_replica_ends_and_the_replica_go
 
         cluster = Cluster("a", group.addresses, listen=f"127.0.0.1:{free_ports(1)[0]}")
         async with Engine.open(tmp_path / "clone", workflows=[doubled], cluster=cluster) as clone:
-            await until(lambda: clone.life.stopped is not None)
-            assert isinstance(clone.life.stopped, MemberBarred)
+            await until(lambda: clone.runtime.stopped is not None)
+            assert isinstance(clone.runtime.stopped, MemberBarred)
         await work(group, await group.primary(), "later")

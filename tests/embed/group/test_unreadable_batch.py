@@ -25,10 +25,10 @@ pytestmark = pytest.mark.real
 
 async def until_stored(engine, op) -> None:
     """Wait until the run store of a replica has a batch."""
-    life, applied = engine.life, asyncio.get_running_loop().create_future()
-    await until(lambda: life.member.roles.storable_op() >= op)
-    life.filing.tick()
-    life.filing.store.when_applied(op, applied.set_result)
+    runtime, applied = engine.runtime, asyncio.get_running_loop().create_future()
+    await until(lambda: runtime.controller.roles.storable_op() >= op)
+    runtime.feeder.tick()
+    runtime.feeder.store.when_applied(op, applied.set_result)
     assert await applied is None
 
 

@@ -44,7 +44,7 @@ async def test_a_call_that_the_primary_does_not_know_ends_no_other():
         await spin()
 
         with pytest.raises(EngineError, match=r"replica-0 of release .* does not understand"):
-            await third.engine.life.client.call(ListRunsRequest(limit=PAGE_RUNS_MAX + 1))
+            await third.engine.runtime.client.call(ListRunsRequest(limit=PAGE_RUNS_MAX + 1))
 
         assert not first.line.refused
         await run.signal(go, "now")

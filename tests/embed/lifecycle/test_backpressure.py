@@ -138,9 +138,9 @@ async def test_no_turn_is_run_while_too_much_waits_for_the_disk() -> None:
 
         assert STOP_STEPS_BYTES < weight(world) <= STOP_STEPS_BYTES + 2 * MIB
         assert world.core.ready, "a turn waits"
-        iterations = world.engine.life.pump.iterations
+        iterations = world.engine.runtime.pump.iterations
         await spin(20)
-        assert world.engine.life.pump.iterations == iterations, "nobody turns meanwhile"
+        assert world.engine.runtime.pump.iterations == iterations, "nobody turns meanwhile"
 
         def all_ran() -> bool:
             return len(held.calls) == COUNT and weight(world) == 0
@@ -157,7 +157,7 @@ async def test_who_waits_for_room_is_left_alone_until_there_is_some() -> None:
         starting = Woken(world.engine.start(ends, "w"))
         started = asyncio.ensure_future(starting)
         for _ in range(20):
-            world.engine.life.pump.wake()
+            world.engine.runtime.pump.wake()
             await spin(2)
         assert not started.done()
         assert starting.count == 0
@@ -225,15 +225,15 @@ def test_a_gather_of_large_results_takes_little_more_than_they_and_their_journal
 @in_loop
 async def test_new_work_does_not_wait_for_a_store_that_was_replaced() -> None:
     clock = ManualClock()
-    surroundings = Environment(clock=clock)
-    async with Engine(open_memory_backend, Registry([ends]), surroundings=surroundings) as engine:
-        life: Any = engine.life
+    environment = Environment(clock=clock)
+    async with Engine(open_memory_backend, Registry([ends]), environment=environment) as engine:
+        runtime: Any = engine.runtime
         await engine.run(ends, "a")
-        life.filing.tick()
+        runtime.feeder.tick()
         clock.now_us += int((STORE_BEHIND_S_MAX + 1) * 1e6)
-        life.filing.tick()
-        assert life.core.log.pressure is Pressure.NO_NEW_WORK
+        runtime.feeder.tick()
+        assert runtime.core.log.pressure is Pressure.NO_NEW_WORK
 
-        life.filing.close(is_replaced=True)
+        runtime.feeder.close(is_replaced=True)
 
-        assert life.core.log.pressure is Pressure.NONE
+        assert runtime.core.log.pressure is Pressure.NONE

@@ -66,7 +66,7 @@ async def _open(path: Path) -> list[str]:
     async with Engine.open(path, workflows=[count_up]) as engine:
         found = [await engine.get(count_up, f"run-{n}").result() for n in range(RUNS)]
         assert found == [3] * RUNS
-        return list(engine.life.assembly.reports)
+        return list(engine.runtime.backend.reports)
 
 
 def _refused(path: Path, error: type[Exception]) -> Exception:

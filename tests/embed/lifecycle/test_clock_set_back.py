@@ -46,7 +46,7 @@ def opened_behind(path: Path, by_s: int) -> Engine:
 async def reports(path: Path, by_s: int) -> tuple[str, ...]:
     async with opened_behind(path, by_s) as engine:
         await engine.run(count_up, f"run-{by_s}", 1)
-        return engine.life.assembly.reports
+        return engine.runtime.backend.reports
 
 
 @pytest.mark.parametrize("by_s", [3600, 1])

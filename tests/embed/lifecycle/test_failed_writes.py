@@ -33,7 +33,7 @@ INLINE_NS, THREAD_NS = 100_000, 500_000
 
 
 def upkeep_of(engine):
-    services = engine.life.services
+    services = engine.runtime.services
     return next(one for one in services if isinstance(one, LogMaintenanceService))._upkeep
 
 
@@ -237,7 +237,7 @@ def test_a_quota_that_ends_before_the_disk_refuses_starts_and_stops_nothing():
             refused = None
             while refused is None:
                 try:
-                    await engine.run(shop.chain, f"chain-{engine.life.pump.iterations}", 1)
+                    await engine.run(shop.chain, f"chain-{engine.runtime.pump.iterations}", 1)
                 except StorageFull as error:
                     refused = error
             await run.signal("approve", "yes")
@@ -245,7 +245,7 @@ def test_a_quota_that_ends_before_the_disk_refuses_starts_and_stops_nothing():
             device.is_spent = False
             upkeep_of(engine)._plan_again()
             async with asyncio.timeout(300):
-                while engine.life.core.storage_full:
+                while engine.runtime.core.storage_full:
                     await asyncio.sleep(0)
             await engine.run(shop.chain, "chain", 1)
 

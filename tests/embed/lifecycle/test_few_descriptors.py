@@ -59,7 +59,7 @@ def test_a_segment_that_cannot_be_made_now_is_made_later_and_what_waits_for_it_g
             with no_descriptors_left():
                 # More than what is left of the first segment.
                 run = asyncio.ensure_future(engine.run(fetches, "w", 6, MIB))
-                log = engine.life.assembly.log
+                log = engine.runtime.backend.log
                 assert log is not None
                 await until(lambda: bool(told()) and log._held is not None)
                 assert engine.stopped is None

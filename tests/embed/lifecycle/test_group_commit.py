@@ -106,7 +106,7 @@ def test_under_load_an_iteration_of_the_loop_makes_one_write():
     async def main() -> None:
         device = formatted(CrashDevice())
         async with engine_of(device, [count_up]) as engine:
-            pump, node = engine.life.pump, engine.life.assembly.node
+            pump, node = engine.runtime.pump, engine.runtime.backend.node
             iterations, written = pump.iterations, node.batches_written
             device.told.append(lambda *write: frames.append(write[0].startswith("segment-")))
             await asyncio.gather(*(engine.run(count_up, f"run-{n}", 10) for n in range(100)))

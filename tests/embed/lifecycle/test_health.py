@@ -59,7 +59,7 @@ async def test_a_blocked_loop_is_told_while_it_is_blocked():
         open_memory_backend,
         Registry([doubled]),
         EngineConfig(health=f"127.0.0.1:{port}"),
-        surroundings=Environment(clock=clock),
+        environment=Environment(clock=clock),
     )
     async with engine:
         # From here on the loop stands still: `probe` blocks it, as code that computes does.
@@ -78,7 +78,7 @@ async def test_an_engine_whose_log_has_failed_is_to_be_restarted(tmp_path):
     (port,) = free_ports(1)
     address = f"127.0.0.1:{port}"
     async with Engine.open(tmp_path, workflows=[doubled], health=address) as engine:
-        engine.life.assembly.node.stop(OSError(5, "no such luck"))
+        engine.runtime.backend.node.stop(OSError(5, "no such luck"))
 
         code, text = await ask(address, "/livez")
         assert code == 503

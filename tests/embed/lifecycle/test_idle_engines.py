@@ -8,7 +8,7 @@ import gc
 from fusee import Context, Signal, workflow
 from fusee.embed.engine import Engine
 from fusee.engine.lifecycle import is_loading
-from fusee.engine.residency.park import COMING_MAX
+from fusee.engine.residency.park import LOADING_MAX
 from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import open_memory_backend
@@ -30,17 +30,17 @@ IMPATIENT = Environment(park_after_s=0.0)
 
 async def is_left(engine: Engine) -> None:
     """Return once no open run is in memory."""
-    while engine.life.core.table.open_runs():
+    while engine.runtime.core.table.open_runs():
         await asyncio.sleep(0)
 
 
 @in_loop
 async def test_a_run_that_was_only_described_leaves_memory_again() -> None:
-    async with Engine(open_memory_backend, Registry([listens]), surroundings=IMPATIENT) as engine:
+    async with Engine(open_memory_backend, Registry([listens]), environment=IMPATIENT) as engine:
         run = await engine.start(listens, "a")
         await is_left(engine)
         await run.describe()
-        assert engine.life.core.table.open_runs()
+        assert engine.runtime.core.table.open_runs()
         await is_left(engine)
 
 
@@ -51,10 +51,10 @@ def runs_in_memory() -> list[RunState]:
 @in_loop
 async def test_who_waits_for_the_end_of_a_run_does_not_keep_it_in_memory() -> None:
     others = runs_in_memory()  # Of tests whose code refuses to leave.
-    async with Engine(open_memory_backend, Registry([listens]), surroundings=IMPATIENT) as engine:
+    async with Engine(open_memory_backend, Registry([listens]), environment=IMPATIENT) as engine:
         waiting = asyncio.create_task(engine.run(listens, "a"))
         async with asyncio.timeout(300):
-            while not engine.life.core.table.open_count:
+            while not engine.runtime.core.table.open_count:
                 await asyncio.sleep(0)
             await is_left(engine)
             gc.collect()
@@ -63,15 +63,15 @@ async def test_who_waits_for_the_end_of_a_run_does_not_keep_it_in_memory() -> No
             await engine.get(listens, "a").signal(word, "go")
 
             assert await waiting == "go"
-            assert not engine.life.core.table.awaited
+            assert not engine.runtime.core.table.awaited
 
 
 @in_loop
 async def test_runs_leave_memory_though_the_last_write_ended_after_the_last_iteration() -> None:
     disk = SlowDisk()
-    async with disk.engine([listens], surroundings=IMPATIENT) as engine:
+    async with disk.engine([listens], environment=IMPATIENT) as engine:
         starting = asyncio.create_task(engine.start(listens, "a"))
-        while engine.life.core.table.open_runs() or not starting.done():
+        while engine.runtime.core.table.open_runs() or not starting.done():
             await disk.tick()
         await disk.drain()
 
@@ -89,26 +89,26 @@ async def sleeps_long(ctx: Context) -> None:
 
 @in_loop
 async def test_however_many_runs_are_due_at_once_few_are_replayed_at_a_time() -> None:
-    count = 3 * COMING_MAX
+    count = 3 * LOADING_MAX
     clock = ManualClock()
-    surroundings = Environment(clock=clock, park_after_s=0.0)
+    environment = Environment(clock=clock, park_after_s=0.0)
     async with Engine(
-        open_memory_backend, Registry([sleeps_long]), surroundings=surroundings
+        open_memory_backend, Registry([sleeps_long]), environment=environment
     ) as engine:
-        core = engine.life.core
+        core = engine.runtime.core
         for number in range(count):
             await engine.start(sleeps_long, f"{number}")
         await is_left(engine)
         most = 0
 
         clock.now_us += 31 * 86_400_000_000
-        engine.life.pump.wake()
+        engine.runtime.pump.wake()
         async with asyncio.timeout(60):
             while core.table.open_count:
                 await asyncio.sleep(0)
                 most = max(most, sum(map(is_loading, core.table.open_runs())))
 
-        assert 0 < most <= COMING_MAX
+        assert 0 < most <= LOADING_MAX
 
 
 @in_loop
@@ -140,10 +140,10 @@ async def test_few_of_the_runs_that_are_due_soon_cost_memory() -> None:
         ended.append(number)
 
     clock, ended = ManualClock(), list[int]()
-    surroundings = Environment(clock=clock, park_after_s=0.0)
-    async with Engine(open_memory_backend, Registry([naps]), surroundings=surroundings) as engine:
-        core = engine.life.core
-        engine.life.scheduler.parking.window_runs_max = 10
+    environment = Environment(clock=clock, park_after_s=0.0)
+    async with Engine(open_memory_backend, Registry([naps]), environment=environment) as engine:
+        core = engine.runtime.core
+        engine.runtime.scheduler.parking.window_runs_max = 10
         async with asyncio.timeout(300):
             for number in reversed(range(100)):
                 await engine.start(naps, f"{number}", number)
@@ -152,7 +152,7 @@ async def test_few_of_the_runs_that_are_due_soon_cost_memory() -> None:
 
             while core.table.open_count:
                 clock.now_us += 100_000
-                engine.life.pump.wake()
+                engine.runtime.pump.wake()
                 for _ in range(5):
                     await asyncio.sleep(0)
 

@@ -82,7 +82,7 @@ def test_nothing_of_a_finished_run_stays_alive():
             await _count_up(engine, "count", 10_000, 10)
             await stored(engine)
             after = await remains()
-            assert not engine.life.core.timers.live
+            assert not engine.runtime.core.timers.live
         assert piled_up(before, after, 10) == {}
 
     asyncio.run(main())
@@ -131,7 +131,7 @@ def test_a_finished_run_costs_no_memory():
                 await engine.run(count_up, "last", 1)
                 await remains()
                 # The newest batches are kept for readers, up to a bound: no run's own.
-                engine.life.assembly.node._decided._by_op.clear()
+                engine.runtime.backend.node._decided._by_op.clear()
                 return _grown() / runs
             finally:
                 tracemalloc.stop()

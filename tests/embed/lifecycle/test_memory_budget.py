@@ -36,7 +36,7 @@ class Crowd:
             open_memory_backend,
             Registry(workflows),
             EngineConfig(drain=0.0, memory_bytes=room_for * (WAITING_BYTES + 300)),
-            surroundings=Environment(
+            environment=Environment(
                 clock=self.clock,
                 park_after_s=1e9,
             ),
@@ -46,15 +46,15 @@ class Crowd:
         """Let everything happen that needs no time, and then let time pass."""
         await spin()
         # The housekeeping's timer follows the loop's clock, not the one that this test moves.
-        self.engine.life.housekeeping.make_due()
-        self.engine.life.pump.wake()
+        self.engine.runtime.ticks.make_due()
+        self.engine.runtime.pump.wake()
         await spin()
         assert [run async for run in self.engine.runs(limit=1)], "a list waits for the store"
         self.clock.now_us += round(then_s * 1e6)
 
     def loaded(self) -> list[str]:
         """Return the IDs of the runs whose code is in memory, in the order of their starts."""
-        runs = self.engine.life.core.table.open_runs()
+        runs = self.engine.runtime.core.table.open_runs()
         return sorted(run.workflow_id for run in runs if run.program is not None)
 
 
@@ -124,7 +124,7 @@ async def test_long_journals_count() -> None:
             await crowd.turn(then_s=2)
 
         assert crowd.loaded() == ["8", "9"]
-        assert len(engine.life.core.table.open_runs()) == 2, "the other journals left, too"
+        assert len(engine.runtime.core.table.open_runs()) == 2, "the other journals left, too"
 
 
 @in_loop
@@ -149,10 +149,10 @@ async def test_who_does_something_stays_however_little_room_there_is() -> None:
         await crowd.turn()
 
         assert len(crowd.loaded()) == 8
-        filing = engine.life.filing
-        assert filing is not None
-        budget = filing.eviction.budget
-        assert not budget.begin(filing.store.fed_bytes + 1), "nor is everybody weighed again"
+        feeder = engine.runtime.feeder
+        assert feeder is not None
+        budget = feeder.eviction.budget
+        assert not budget.begin(feeder.store.fed_bytes + 1), "nor is everybody weighed again"
 
 
 @in_loop
@@ -169,12 +169,12 @@ async def test_what_runs_weigh_is_what_they_take() -> None:
                 for number in range(count):
                     await engine.start(waits, f"{number}", "x" * text_bytes, tasks)
                 await crowd.turn()
-                core = engine.life.core
+                core = engine.runtime.core
                 weight = sum(map(weight_of, core.table.open_runs()))
                 gc.collect()
                 before = tracemalloc.get_traced_memory()[0]
                 for run in core.table.open_runs():
-                    engine.life.scheduler.parking.park(run)
+                    engine.runtime.scheduler.parking.park(run)
                 while core.table.open_runs():
                     await crowd.turn()
                 gc.collect()

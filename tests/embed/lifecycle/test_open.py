@@ -49,7 +49,7 @@ async def returns(ctx: Context) -> str:
 
 def engine_on(path: Path, later: Later) -> Engine:
     return Engine(
-        functools.partial(open_directory_backend, path, run_aside=later), Registry([returns])
+        functools.partial(open_directory_backend, path, start_short_job=later), Registry([returns])
     )
 
 
@@ -128,8 +128,8 @@ def test_a_transaction_of_the_store_that_outlasts_the_close_keeps_the_directory_
     @in_loop
     async def claim() -> None:
         assemble = functools.partial(open_directory_backend, tmp_path)
-        surroundings = Environment(run_aside=later)
-        async with Engine(assemble, Registry([returns]), surroundings=surroundings) as engine:
+        environment = Environment(start_short_job=later)
+        async with Engine(assemble, Registry([returns]), environment=environment) as engine:
             await engine.run(returns, "w")
 
         with pytest.raises(DirectoryLocked, match="until this process"):
@@ -145,7 +145,7 @@ def test_the_device_writes_in_the_way_that_was_measured(tmp_path: Path) -> None:
     @in_loop
     async def claim() -> None:
         async with Engine.open(tmp_path, workflows=[returns]) as engine:
-            device = engine.life.assembly.device
+            device = engine.runtime.backend.device
             assert isinstance(device, FileDevice)
             measured = recall(tmp_path, identify_disk(tmp_path))
             assert isinstance(measured, Calibration)

@@ -16,7 +16,7 @@ FAILING = """
 import asyncio, functools, sys
 from fusee import Engine, EngineStopped
 from fusee.runtime.config import EngineConfig
-from fusee.runtime.backends.standalone import assemble_on
+from fusee.runtime.backends.standalone import open_device_backend
 from fusee.sdk.registry import Registry
 from tests.support.counter_app import count_up
 from tests.support.crash_device import CrashDevice, Failure
@@ -25,7 +25,7 @@ async def main():
     device = CrashDevice()
     registry = Registry([count_up])
     config = EngineConfig(on_stop=sys.argv[1])
-    engine = Engine(functools.partial(assemble_on, device, None), registry, config)
+    engine = Engine(functools.partial(open_device_backend, device, None), registry, config)
     async with engine:
         await engine.run(count_up, "one", 3)
         device.failure = Failure(device.call_count + 1)

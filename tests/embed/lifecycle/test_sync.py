@@ -212,9 +212,9 @@ began, is_first = threading.Event(), True
 async def work(is_stuck: bool) -> str:
     began.set()
     print("began", flush=True)
-    while is_first and (is_stuck or not engine.life.core.draining):
+    while is_first and (is_stuck or not engine.runtime.core.draining):
         await asyncio.sleep(0.01)
-        if is_stuck and engine.life.core.draining:
+        if is_stuck and engine.runtime.core.draining:
             print("draining", flush=True)
             await asyncio.Event().wait()
     return await asyncio.to_thread(str, "done")
@@ -279,7 +279,7 @@ threading.Thread(target=late).start()
 @pytest.mark.real
 @pytest.mark.skipif(not STARTS_THREADS_AT_EXIT, reason="this Python starts no thread at exit")
 def test_a_thread_that_outlives_the_main_thread_can_still_use_the_engine(tmp_path: Path) -> None:
-    closed = "import atexit; atexit.register(lambda: print(engine.life.core.closing))"
+    closed = "import atexit; atexit.register(lambda: print(engine.runtime.core.closing))"
 
     output = script(tmp_path, LATE_THREAD + closed).communicate(timeout=200)
 

@@ -15,11 +15,13 @@ from tests.support.aio import in_loop, until
 @in_loop
 async def test_a_stop_right_behind_the_end_of_a_run_that_is_continued_reaches_who_waits() -> None:
     async with opened() as engine:
-        life = engine.life
+        runtime = engine.runtime
         run = await engine.start(relay, "a", 1)
         result = asyncio.ensure_future(run.result())
-        await until(lambda: bool(life.core.table.awaited))
-        life.core.table.awaited["a", 1].append(lambda _: life.assembly.node.stop(OSError("disk")))
+        await until(lambda: bool(runtime.core.table.awaited))
+        runtime.core.table.awaited["a", 1].append(
+            lambda _: runtime.backend.node.stop(OSError("disk"))
+        )
 
         await run.signal(go, "on")
 
@@ -31,7 +33,7 @@ async def test_a_stop_right_behind_the_end_of_a_run_that_is_continued_reaches_wh
 async def test_a_close_between_the_commit_and_the_word_of_a_quorum_reaches_who_waits() -> None:
     group = Group(pace=lambda: False)
     async with group.joined(relay) as seat:
-        engine, gate, committed = seat.engine, seat.engine.life.core.gate, asyncio.Event()
+        engine, gate, committed = seat.engine, seat.engine.runtime.core.gate, asyncio.Event()
         group.elect(seat)
         starting = asyncio.ensure_future(engine.start(relay, "a", 1))
         await until(lambda: len(gate) == 1 and seat.busy)

@@ -24,7 +24,7 @@ class Onlooker:
 
     def __init__(self) -> None:
         self.clock = ManualClock()
-        self.surroundings = Environment(clock=self.clock, look_aside=self)
+        self.environment = Environment(clock=self.clock, start_periodic_check=self)
         self.is_closed = False
 
     def __call__(self, look: Callable[[], None], period_s: float, name: str) -> Onlooker:
@@ -128,7 +128,7 @@ async def test_a_turn_is_told_of_once_however_often_somebody_looks(
         for _ in range(5):
             onlooker.look_on(3.0)
 
-    async with opened(blocks_long, surroundings=onlooker.surroundings) as world:
+    async with opened(blocks_long, environment=onlooker.environment) as world:
         await world.engine.run(blocks_long, "w")
 
         assert len(warnings_in(caplog)) == 1
@@ -140,7 +140,7 @@ async def test_a_turn_is_told_of_once_however_often_somebody_looks(
 async def test_turns_that_end_in_time_are_not_told_of_however_many_follow_each_other(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(blocks, surroundings=onlooker.surroundings) as world:
+    async with opened(blocks, environment=onlooker.environment) as world:
         await world.engine.start(blocks, "w", 10, 1.9)
         await go_on(world, "w", 10)
         onlooker.look_on(100.0)  # Nobody's turn.
@@ -154,7 +154,7 @@ async def test_turns_that_end_in_time_are_not_told_of_however_many_follow_each_o
 async def test_a_run_that_blocks_the_loop_in_five_turns_is_held_and_no_other_is(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(blocks, surroundings=onlooker.surroundings) as world:
+    async with opened(blocks, environment=onlooker.environment) as world:
         for workflow_id in ("w", "other"):
             await world.engine.start(blocks, workflow_id, 6, 2.1)
             await go_on(world, workflow_id, 4)
@@ -181,7 +181,7 @@ async def test_a_run_that_blocks_the_loop_in_five_turns_is_held_and_no_other_is(
 
 @in_loop
 async def test_a_run_held_for_blocking_goes_on_with_all_it_did_under_code_that_does_not() -> None:
-    async with opened(blocks, surroundings=onlooker.surroundings) as world:
+    async with opened(blocks, environment=onlooker.environment) as world:
         await world.engine.start(blocks, "w", 5, 2.1)
         await go_on(world, "w", 6)
         assert world.held("w") is not None
@@ -227,7 +227,7 @@ async def fetches(ctx: Context, times: int) -> None:
 async def test_a_step_that_blocks_the_loop_is_told_of_once_with_its_line_and_what_to_do(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(fetches, surroundings=onlooker.surroundings) as world:
+    async with opened(fetches, environment=onlooker.environment) as world:
         await world.engine.run(fetches, "w", 3)
 
         (line,) = [line for line in caplog.messages if "event loop has been blocked" in line]
@@ -241,7 +241,7 @@ async def test_a_step_that_blocks_the_loop_is_told_of_once_with_its_line_and_wha
 async def test_a_process_that_was_stopped_for_a_while_has_blocked_nothing(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    async with opened(fetches, surroundings=onlooker.surroundings):
+    async with opened(fetches, environment=onlooker.environment):
         onlooker.look_on(3600.0)
 
         assert caplog.messages == []

@@ -217,10 +217,10 @@ async def test_a_held_run_takes_no_turn_keeps_its_signals_and_goes_on_with_match
     log = await recorded()
     async with opened(checkout(calls_another_step), log=log) as world:
         await world.settle()
-        iterations = world.engine.life.pump.iterations
+        iterations = world.engine.runtime.pump.iterations
         for _ in range(20):
             await world.settle()
-        assert world.engine.life.pump.iterations == iterations, "no CPU while held"
+        assert world.engine.runtime.pump.iterations == iterations, "no CPU while held"
         assert not world.core.ready
         await world.engine.get("checkout", "order-123").signal(review, True)
         await world.settle()

@@ -44,9 +44,9 @@ async def sleeper(ctx: Context, rank: int, steps: int) -> None:
 
 
 def engine_on(directory: Path, clock: ManualClock) -> Engine:
-    surroundings = Environment(clock=clock, park_after_s=1e6)
+    environment = Environment(clock=clock, park_after_s=1e6)
     return Engine(
-        partial(open_directory_backend, directory), Registry([sleeper]), surroundings=surroundings
+        partial(open_directory_backend, directory), Registry([sleeper]), environment=environment
     )
 
 
@@ -62,10 +62,10 @@ async def fall_asleep(directory: Path, clock: ManualClock, parked: range) -> Non
             )
         )
         await until(lambda: len(asleep) == RUNS)
-        core = engine.life.core
+        core = engine.runtime.core
         for run in core.table.open_runs():
             if int(run.workflow_id[1:]) in parked and not run.is_parked:
-                engine.life.scheduler.parking.park(run)
+                engine.runtime.scheduler.parking.park(run)
     asleep.clear()
     clock.now_us += DAY_US
 
@@ -82,7 +82,7 @@ async def test_the_order_depends_neither_on_journals_nor_on_parking(
 
     async with engine_on(tmp_path, clock) as engine:
         await until(lambda: len(woken) == RUNS)
-        assert engine.life.scheduler.takeover is None
+        assert engine.runtime.scheduler.takeover is None
 
     assert woken == list(range(RUNS))
 
@@ -92,7 +92,7 @@ async def test_the_order_depends_neither_on_journals_nor_on_parking(
 async def test_few_parked_runs_wait_in_memory_for_a_long_replay(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(park, "COMING_MAX", 10)
+    monkeypatch.setattr(park, "LOADING_MAX", 10)
     clock = ManualClock()
     await fall_asleep(tmp_path, clock, range(RUNS))
 

@@ -79,7 +79,7 @@ async def test_a_recovered_run_that_executes_nothing_takes_no_slot_from_others()
 
     async with opened(parked, one, log=log, async_steps=1) as world:
         assert await world.engine.run(one, "other") == "other"
-        assert world.engine.life.runner._async_running == 0
+        assert world.engine.runtime.runner._async_running == 0
 
 
 # ---------------------------------------------------------------- timeouts over crashes
@@ -165,7 +165,7 @@ async def test_cancelled_sleeps_have_no_timer_after_a_crash_at_any_point_either(
         result = await (
             await engine.options(request_id="r").start(gives_up_sleeps, "w", 20)
         ).result()
-        core = engine.life.core
+        core = engine.runtime.core
         assert (len(core.timers.live), core.timers.next_due_us()) == (0, None)
         return result
 

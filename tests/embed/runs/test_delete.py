@@ -233,9 +233,9 @@ async def test_a_handle_does_not_ask_for_each_deleted_run_behind_its_own() -> No
         for _ in range(50):
             await engine.options(reuse="allow").run(greet, "a", "you")
             await engine.delete("a")
-        table, statements = engine.life.core.table, []
+        table, statements = engine.runtime.core.table, []
         await until(lambda: not table.is_gone("a", 50))
-        engine.life.assembly.stored.database.connection.set_trace_callback(statements.append)
+        engine.runtime.backend.stored.database.connection.set_trace_callback(statements.append)
 
         assert table.follow("a", 1) is None
         assert len(statements) < 10

@@ -207,8 +207,8 @@ async def test_a_list_whose_store_was_closed_since_another_replica_leads_is_aske
     loop: Any = asyncio.get_running_loop()
     async with Engine.open(":memory:", workflows=[sized]) as engine:
         client = LocalDispatcher(
-            engine.life.core, loop, check_leads, print, print, os.urandom, python="3"
+            engine.runtime.core, loop, check_leads, print, print, os.urandom, python="3"
         )
-        client.finding = cast("Any", Closed())
+        client.search = cast("Any", Closed())
         with pytest.raises(NotPrimary):
             await client.call(ListRunsRequest())

@@ -43,7 +43,7 @@ async def test_the_run_is_held_until_a_replica_with_its_code_leads():
         await group.settle()
         info = await run.describe()
         assert (info.version, info.held) == ("2", "no-code")
-        assert old.engine.life.core.table.latest("a").facts().retention_s == 90 * 86_400
+        assert old.engine.runtime.core.table.latest("a").facts().retention_s == 90 * 86_400
 
         group.elect(new)
 
@@ -68,4 +68,4 @@ async def test_otherwise_the_start_is_refused_and_names_the_setting(
         with pytest.raises(UnknownWorkflow, match=advice):
             await new.engine.options(on_conflict=on_conflict).start(order_2, "a")
 
-        assert old.engine.life.core.table.latest("a") is None
+        assert old.engine.runtime.core.table.latest("a") is None

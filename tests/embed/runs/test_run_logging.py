@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee import Context, WorkflowFailed, workflow
-from fusee.engine.lifecycle import HELD_TOLD_MAX
+from fusee.engine.lifecycle import HOLDS_LOGGED_MAX
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
 
@@ -78,7 +78,7 @@ def test_runs_that_are_held_are_told_of_and_the_first_of_many_by_name(
     @in_loop
     async def scenario() -> None:
         async with opened(checkout) as world:
-            for number in range(HELD_TOLD_MAX + 5):
+            for number in range(HOLDS_LOGGED_MAX + 5):
                 await world.engine.start(checkout, f"order-{number}", "tea")
             log = world.log
         async with opened(sold_out, log=log) as without_code:
@@ -86,7 +86,7 @@ def test_runs_that_are_held_are_told_of_and_the_first_of_many_by_name(
 
     scenario()
     lines = told(caplog)
-    assert len(lines) == HELD_TOLD_MAX
+    assert len(lines) == HOLDS_LOGGED_MAX
     assert lines[0].startswith("run order-0/1 is held (no-code): run order-0/1 is of checkout@1, ")
     assert "fusee runs list --status held" in lines[-1]
 
@@ -104,7 +104,7 @@ def test_a_run_that_is_held_hours_after_many_others_is_told_of(
     async def scenario() -> None:
         async with opened(ships) as world:
             await world.engine.start(ships, "late", "3h")
-            for number in range(HELD_TOLD_MAX + 5):
+            for number in range(HOLDS_LOGGED_MAX + 5):
                 await world.engine.start(ships, f"order-{number}", "10m")
             for _ in ("in ten minutes", "in three hours"):
                 await world.settle()
@@ -113,5 +113,5 @@ def test_a_run_that_is_held_hours_after_many_others_is_told_of(
 
     scenario()
     lines = told(caplog)
-    assert len(lines) == HELD_TOLD_MAX + 1
+    assert len(lines) == HOLDS_LOGGED_MAX + 1
     assert lines[-1].startswith("run late/1 is held (hold_on:LookupError)")

@@ -183,7 +183,7 @@ async def test_a_function_that_ignores_its_timeout_or_cancellation_is_killed(tmp
 
         assert isinstance(timed_out, StepTimeout)
         assert isinstance(await cause_of(cancelled.result()), StepCancelled)
-        await engine.life.runner.idle(300)
+        await engine.runtime.runner.idle(300)
         assert not any(map(is_running, await workers_in(tmp_path)))
         assert len(await engine.run(computes, "c", 1)) == 1
 
@@ -228,13 +228,13 @@ async def test_a_worker_of_a_deposed_primary_counts_unless_it_saw_the_stop(tmp_p
 
         group.depose()
         (tmp_path / "go").touch()
-        await one.engine.life.runner.idle(300)
+        await one.engine.runtime.runner.idle(300)
 
         assert one.member.forwarder.queued == counts
         if counts:
             group.elect(one)
             assert await run.result() == str(first)
-        assert not two.engine.life.runner.running
+        assert not two.engine.runtime.runner.running
 
 
 SCRIPT = """

@@ -83,7 +83,7 @@ async def test_a_crash_neither_resets_the_count_nor_the_delay() -> None:
             await world.settle()
             assert calls[-1] == ("w/1/1", attempt - 1), "not before it is due"
             clock.now_us = due_us
-            world.engine.life.pump.wake()
+            world.engine.runtime.pump.wake()
             await world.settle()
             assert calls[-1] == ("w/1/1", attempt)
             log = list(world.log)

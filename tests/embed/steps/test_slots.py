@@ -100,7 +100,7 @@ def test_when_all_is_over_every_slot_is_free_and_steps_that_wait_have_run(seed: 
         async with opened(
             takes_a_slot, async_steps=ASYNC_STEPS, sync_threads=SYNC_THREADS
         ) as world:
-            runner = world.engine.life.runner
+            runner = world.engine.runtime.runner
             for n in range(RUNS):
                 name = f"w{n}"
                 fate, timeout_ms = chance.choice(FATES), chance.choice((0, 0, 5))

@@ -36,7 +36,7 @@ ALL = [doubled, listens]
 
 def applied_op(engine: Engine) -> int:
     assert engine.stopped is None
-    return 0 if engine.life.filing is None else engine.life.filing.store.index.applied_op
+    return 0 if engine.runtime.feeder is None else engine.runtime.feeder.store.index.applied_op
 
 
 @asynccontextmanager
@@ -99,8 +99,8 @@ async def test_a_lost_store_is_made_up_for_though_the_log_rotted_before_its_chec
         await let_lead(group, "b")
         primary = group.engines["b"]
         await primary.start(listens, "open", "NEEDLE")
-        assert primary.life.assembly.node.mark()
-        checkpoints = group.engines["a"].life.assembly.thread.node.replica.state.checkpoints
+        assert primary.runtime.backend.node.mark()
+        checkpoints = group.engines["a"].runtime.backend.thread.node.replica.state.checkpoints
         await until(lambda: checkpoints.own.op > 0)
         await group.close("a")
         for store in (tmp_path / "a").glob("runs*.db*"):

@@ -69,9 +69,9 @@ async def test_a_primary_gets_over_one_failed_write_of_its_store(tmp_path):
         engine = group.engines[name]
         with failing_writes(tmp_path / name / "runs.db-wal"):
             await engine.run(doubled, "first", 1)
-            await soon(lambda: engine.life.filing.store.failure is not None)
+            await soon(lambda: engine.runtime.feeder.store.failure is not None)
 
-        await soon(lambda: (store := engine.life.filing.store).is_behind or not store.failure)
+        await soon(lambda: (store := engine.runtime.feeder.store).is_behind or not store.failure)
 
         assert await engine.run(doubled, "second", 2) == 4
         assert await engine.run(doubled, "third", 3) == 6
@@ -85,15 +85,15 @@ async def test_a_flipped_bit_in_the_store_of_a_backup_stops_no_other_replica(tmp
         # Scrubbing takes a while to get behind these.
         await asyncio.gather(*(b.start(listens, f"open {n}", "") for n in range(1500)))
         await b.run(brief, "brief")
-        await soon(lambda: applied_op(a) >= b.life.assembly.node.committed_op)
+        await soon(lambda: applied_op(a) >= b.runtime.backend.node.committed_op)
         await group.close("a")
         lose_only_entry(tmp_path / "a" / "runs.db", "runs_expiring")
 
         a = await group.open("a")
-        b.life.assembly.thread.mark(b.life.core.log.now_us() + 61_000_000)
+        b.runtime.backend.thread.mark(b.runtime.core.log.now_us() + 61_000_000)
         await soon(lambda: b.stopped or not (tmp_path / "a" / "runs.db").exists())
 
-        assert a.life.filing.store.index.open_count == 1500
+        assert a.runtime.feeder.store.index.open_count == 1500
         await a.start(listens, "late", "")
         assert (b.stopped, c.stopped) == (None, None)
 
@@ -108,7 +108,7 @@ async def test_a_primary_whose_store_stays_locked_lets_another_one_lead(tmp_path
             other.execute("BEGIN IMMEDIATE")
             await engine.run(doubled, "first", 1)
 
-            await soon(lambda: engine.life.filing.store.is_behind)
+            await soon(lambda: engine.runtime.feeder.store.is_behind)
 
             assert await engine.run(doubled, "second", 2) == 4
             assert await engine.run(doubled, "third", 3) == 6

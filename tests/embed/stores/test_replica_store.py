@@ -138,7 +138,7 @@ def test_damage_that_is_met_for_another_replica_ruins_that_store_and_no_later_on
     stored = store.open()
     stored.database.connection.execute("UPDATE runs SET status = 2")
     assert store.shelf.export_chunks(Checkpoint()) is None
-    checkpoint = store.come_to_mark(taken, stored.database.state)
+    checkpoint = store.reach_mark(taken, stored.database.state)
     stored.close()
     if is_replaced:
         store.shelf.install(checkpoint_at(open_state(files, built(files, log))))
@@ -158,7 +158,7 @@ def test_what_the_last_transaction_of_a_store_meets_is_no_news_of_the_next(tmp_p
     store.exchange().close()
     assert store.shelf.export_chunks(Checkpoint()) is None
 
-    store.come_to_mark(old.store_op, old.database.state)
+    store.reach_mark(old.store_op, old.database.state)
     old.index.note(RunStoreDamaged("a row is damaged"))
 
     assert store.shelf.is_wanted
@@ -184,13 +184,13 @@ async def test_damage_that_only_lists_meet_is_told_as_well(tmp_path: Path) -> No
     store, ruined = of_three(files, 0)
     stored = store.open()
     core = core_of(Seat(Group(), 0))
-    finding = SearchService(core, AllApplied(), stored, lambda: None, run_inline, now, code=())
+    search = SearchService(core, AllApplied(), stored, lambda: None, run_inline, now, code=())
 
     with pytest.raises(EngineError, match="malformed"):
-        await finding.count(ListRequest("workflow = 'w'"))
+        await search.count(ListRequest("workflow = 'w'"))
 
     assert ruined == [0]
-    finding.close()
+    search.close()
     stored.close()
 
 

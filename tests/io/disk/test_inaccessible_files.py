@@ -69,7 +69,7 @@ def failure_of(opened, device):
 def test_an_open_log_misses_nothing_while_no_file_can_be_opened():
     log = MemberLog(member_with_a_log())
     barred = Barred(log.device, errno.EMFILE, 0)
-    assert log.log.look_through(5) == (5, None)
+    assert log.log.scrub_from(5) == (5, None)
     assert log.batches == []
     barred.left = -1
     assert len(log.batches) == 12

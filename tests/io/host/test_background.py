@@ -23,7 +23,7 @@ async def test_work_of_several_parts_is_broken_off_in_each() -> None:
     wake = asyncio.get_running_loop().call_soon_threadsafe
     waiting = asyncio.ensure_future(
         run_in_background(
-            work, "work", start_thread_or_run_inline, wake, break_off=is_wanted.release
+            work, "work", start_thread_or_run_inline, wake, interrupt=is_wanted.release
         )
     )
     await asyncio.sleep(0)

@@ -12,7 +12,7 @@ class Neighbours:
         self.now_s = self.paused_s = 0.0
         self.pauses = 0
         self.loop_keeps_s = loop_keeps_s
-        self.give_way = GilYielder(self._sleep, lambda: self.now_s)
+        self.yield_to_loop = GilYielder(self._sleep, lambda: self.now_s)
 
     def _sleep(self, time_s: float) -> None:
         self.pauses += 1
@@ -22,7 +22,7 @@ class Neighbours:
     def work(self, pieces: int) -> None:
         for _ in range(pieces):
             self.now_s += 0.0003
-            self.give_way()
+            self.yield_to_loop()
 
 
 def test_a_loop_that_comes_back_from_its_disk_never_waits_long() -> None:

@@ -17,7 +17,7 @@ from tests.support.members import MemberLog, member_device
 @in_loop
 async def test_a_loop_with_heartbeats_does_no_errand_itself_for_want_of_a_thread() -> None:
     errands = SerialExecutor(
-        Environment().run_apart, wake_loop(asyncio.get_running_loop()), "errand"
+        Environment().start_long_job, wake_loop(asyncio.get_running_loop()), "errand"
     )
     done: list[int] = []
     with no_more_threads():

@@ -258,17 +258,17 @@ def test_a_damaged_batch_is_mended_behind_the_log_and_then_it_is_whole_for_good(
 def test_damage_in_an_open_log_is_found_and_named_from_behind():
     log = MemberLog(member_device())
     written = log.write(6)
-    assert log.log.look_through(0) == (0, None)
+    assert log.log.scrub_from(0) == (0, None)
     for op in (3, 4, 6):
         place = log.log._content.log.place_of(op)
         assert place is not None
         log.device.garble(f"segment-{place.segment:012d}", place.offset)
 
     for op, first_op in ((4, 3), (3, 3), (6, 6)):
-        assert log.log.look_through(first_op) == (first_op, id_of(written[op - 1]))
+        assert log.log.scrub_from(first_op) == (first_op, id_of(written[op - 1]))
         log.rewrite(written[op - 1])
 
-    assert log.log.look_through(0) == (0, None)
+    assert log.log.scrub_from(0) == (0, None)
     assert log.batches == log.again().batches == written
 
 
@@ -276,8 +276,8 @@ def test_one_look_for_damage_reads_128_kib_of_the_disk_however_small_the_batches
     log = MemberLog(member_device())
     log.write(40)
 
-    assert log.log.look_through(0) == (33, None)  # Each batch takes a block of 4 KiB.
-    assert log.log.look_through(33) == (0, None)
+    assert log.log.scrub_from(0) == (33, None)  # Each batch takes a block of 4 KiB.
+    assert log.log.scrub_from(33) == (0, None)
 
 
 def test_a_long_row_of_damaged_batches_is_mended_from_its_end():
@@ -289,7 +289,7 @@ def test_a_long_row_of_damaged_batches_is_mended_from_its_end():
         log.device.garble(f"segment-{place.segment:012d}", place.offset)
 
     mended = 0
-    while (lost := log.log.look_through(0)[1]) is not None:
+    while (lost := log.log.scrub_from(0)[1]) is not None:
         log.rewrite(written[lost.op - 1])
         mended += 1
 
@@ -311,7 +311,7 @@ def test_what_was_misread_once_is_no_damage():
     log.write(3)
     device.misreads = True
 
-    assert log.log.look_through(0) == (0, None)
+    assert log.log.scrub_from(0) == (0, None)
     assert not device.misreads
 
 
