@@ -97,12 +97,25 @@ class StartedOfFormat1(Record, frozen=True, tag=1):
     attributes: Attributes = msgspec.field(default_factory=dict)
 
 
+class ScheduledOfFormat1(Record, frozen=True, tag=2):
+    """The record of a call, with the fields that the first release wrote."""
+
+    position: int
+    op: int
+    name: str
+    at_us: int
+    input: bytes = b""
+    due_us: int = 0
+    flags: int = 0
+
+
 def test_the_content_id_is_the_same_on_every_machine(monkeypatch) -> None:
     """Another one here wants another `SCHEMA_VERSION`: replicas of two builds compare theirs.
 
     The ID follows from the bytes of the log, so the log is written as it was when it was pinned.
     """
     monkeypatch.setattr("sim.store.run_log.Started", StartedOfFormat1)
+    monkeypatch.setattr("sim.store.run_log.Scheduled", ScheduledOfFormat1)
     log = RunLog()
     for name in ("a", "é", "\U0001f375"):
         log.start(name, retention_s=3600)
