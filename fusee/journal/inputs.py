@@ -81,7 +81,11 @@ class InputCache:
             delta = delta_of(record)
             base = records.get(delta.base)
             if not isinstance(base, Scheduled) or delta.base >= record.position:
-                raise _damaged(record.position, f"its base, position {delta.base}, is not there")
+                raise _damaged(
+                    record.position,
+                    f"it is stored as a change to the input at position {delta.base}, but the"
+                    " journal has no earlier step there",
+                )
             chain.append((record.position, delta))
             record = base
         for position, delta in reversed(chain):

@@ -1,7 +1,8 @@
 """Open a replica's log on the node's thread, and own its submitter and its maintenance.
 
-A backup has nothing to do during its flush, so it writes inline on a fast disk. A primary must read
-acks meanwhile, so it writes in a separate thread (GN-7).
+The writes themselves are in `fusee.io.wal.replica`. A backup has nothing to do during its flush,
+so it writes inline on a fast disk. A primary must read acks meanwhile, so it writes in a separate
+thread (GN-7).
 """
 
 from __future__ import annotations

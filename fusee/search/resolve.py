@@ -136,7 +136,11 @@ class _Resolver:
             raise self._bad(field, text)
         if len(kinds) > 1 or LIST in kinds:
             what = " and ".join(f"{_WORDS[kind]}s" for kind in sorted(kinds))
-            raise self._bad(field, f"{field.name!r} cannot be sorted: its values are {what}")
+            raise self._bad(
+                field,
+                f"{field.name!r} cannot be sorted: its values are {what}; sort by an attribute"
+                " whose values have one type and are not lists",
+            )
         return Order(field, order.descending)
 
     def condition(self, condition: Condition) -> Condition:

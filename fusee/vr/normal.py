@@ -159,7 +159,10 @@ def count_ack(state: ReplicaState, slot: int, durable: BatchId) -> None:
     """
     mine = state.tail.hash_at(durable.op)
     if durable.op > state.head_op or (mine is not None and mine != durable.hash):
-        raise Diverged(durable.op, f"member {slot} acknowledged a different batch in this view")
+        raise Diverged(
+            durable.op,
+            f"the replica in slot {slot} acknowledged a batch that differs from the primary's",
+        )
     if slot < state.member_count and durable.op > state.durable.get(slot, 0):
         state.durable[slot] = OpNumber(durable.op)
         if durable.op > state.commit_op:

@@ -19,7 +19,7 @@ def quickstart() -> str:
 
 def run_quickstart(folder: Path, cool_off: str) -> subprocess.CompletedProcess[str]:
     """Run the program with another duration, and let it print a line for each charge."""
-    program = quickstart().replace('"10m"', repr(cool_off))
+    program = quickstart().replace('"20s"', repr(cool_off))
     (folder / "shop.py").write_text(program.replace('return f"ch_', 'print(key); return f"ch_'))
     return subprocess.run(
         [sys.executable, "shop.py"],

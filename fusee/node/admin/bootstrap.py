@@ -257,13 +257,13 @@ class _NoGroup:
     """A `fusee.io.net.peers.PeersOwner` for a blank replica, which accepts no peers."""
 
     def on_message(self, slot: int, message: AnyMessage) -> None:
-        raise AssertionError("a blank replica accepted a peer")
+        raise AssertionError("bug in Fusee: a replica without a group accepted a peer connection")
 
     def on_connected(self, slot: int) -> None:
-        raise AssertionError("a blank replica accepted a peer")
+        raise AssertionError("bug in Fusee: a replica without a group accepted a peer connection")
 
     def on_disconnected(self, slot: int) -> None:
-        raise AssertionError("a blank replica accepted a peer")
+        raise AssertionError("bug in Fusee: a replica without a group accepted a peer connection")
 
     def on_failure(self, error: BaseException) -> None:
         raise error

@@ -100,7 +100,10 @@ def from_numpy(value: Any) -> Any:
 def restore_safe_string(text: str, name: Any) -> Any:
     """Return text as the safe string class that `name` stands for. Raises `PlanError`."""
     if name not in SAFE_STRINGS:
-        raise PlanError(f"{name!r:.80} is not a known kind of text")
+        raise PlanError(
+            f"the stored string has the class {name!r:.80}, which Fusee cannot restore; the value"
+            " is damaged, or a newer release wrote it"
+        )
     module, _, qualname = name.partition(":")
     try:
         return getattr(import_module(module), qualname)(text)

@@ -107,7 +107,11 @@ class CheckpointTransfer:
         try:
             self._snapshots.append(_Snapshot(checkpoint, store_op, self._stores.snapshot(store_op)))
         except (OSError, sqlite3.Error) as error:
-            LOGGER.warning("cannot take a snapshot of the run store for other replicas: %s", error)
+            LOGGER.warning(
+                "cannot take a snapshot of the run store: %s. A replica that is far behind cannot"
+                " copy this store until a snapshot succeeds; if this repeats, check this disk",
+                error,
+            )
 
     def close(self) -> None:
         """Abort any transfer in progress."""
