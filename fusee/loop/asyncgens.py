@@ -10,10 +10,10 @@ and closes the others at fixed points:
     stream = pages()                     when the workflow function has ended
     any generator                        at eviction, without recording or logging anything
 
-Generators of the first kind are *loose*: the code has no name for them. `fusee.loop.anonymous`
-detects them, and `fusee.loop.loose` does so for older runs. For other generators the reference
-count cannot show when the code has dropped them, because a variable lives as long as any traceback
-through its function, and that time differs on replay.
+Generators of the first kind are *loose*: the code has no name for them.
+`fusee.loop.asyncgen_references` detects them, and `fusee.loop.asyncgen_bytecode` does so for older
+runs. For other generators the reference count cannot show when the code has dropped them, because a
+variable lives as long as any traceback through its function, and that time differs on replay.
 
 Python's async generator hooks are per thread, and the host's loop has already set its own.
 `AsyncgenHooks` wraps the `firstiter` hook and leaves the finalizer alone: a run's generators are
@@ -33,8 +33,13 @@ from sys import getrefcount
 from typing import TYPE_CHECKING, Any
 from weakref import ref
 
-from fusee.loop.anonymous import FRAME_OWNERS, check_anonymous, find_referrer, is_anonymous
-from fusee.loop.loose import check_loose, first_iteration, loose_iteration
+from fusee.loop.asyncgen_bytecode import check_loose, first_iteration, loose_iteration
+from fusee.loop.asyncgen_references import (
+    FRAME_OWNERS,
+    check_anonymous,
+    find_referrer,
+    is_anonymous,
+)
 from fusee.loop.tasks import WorkflowTask
 
 if TYPE_CHECKING:

@@ -12,8 +12,8 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from fusee.engine.commit_log import PrimaryRole
+from fusee.node.log_owner import ReplicaLogOwner
 from fusee.node.node_thread import NodeThread
-from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.runtime.backends.replica_store import ReplicaStore
 from fusee.runtime.backends.replicated import (
     DiskSpace,
@@ -205,7 +205,7 @@ class ReplicaProcess(StoreProcess):
         me = check_identity(superblock, cluster)
         space = DiskSpace(wake)
         open_log = partial(
-            ReplicaLogDriver,
+            ReplicaLogOwner,
             self.device,
             environment,
             on_space=space.tell,

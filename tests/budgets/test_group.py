@@ -20,8 +20,8 @@ from fusee import Cluster, Engine
 from fusee.io.disk.submitter import DeviceSubmitter
 from fusee.io.host.environment import Environment, run_inline
 from fusee.io.wal.files import read_superblock
+from fusee.node.log_owner import ReplicaLogOwner
 from fusee.node.node_thread import NodeThread
-from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.runtime.backends.replica_store import ReplicaStore
 from fusee.runtime.backends.replicated import DiskSpace, check_identity, create_backend, open_node
 from fusee.runtime.config import EngineConfig
@@ -115,7 +115,7 @@ def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopN
             ReplicaStore(StoreFiles(path), superblock, wake),
         )
         open_log = partial(
-            ReplicaLogDriver,
+            ReplicaLogOwner,
             device,
             around,
             on_space=space.tell,

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from fusee.loop import anonymous, loose
+from fusee.loop import asyncgen_bytecode, asyncgen_references
 from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.semantics import CURRENT, Semantics
 from tests.support.loop_host import Run, finish
@@ -248,7 +248,11 @@ def test_ordinary_loops_are_followed_without_scanning_the_heap() -> None:
 
 
 @pytest.mark.parametrize(
-    ("module", "check"), [(loose, loose.check_loose), (anonymous, anonymous.check_anonymous)]
+    ("module", "check"),
+    [
+        (asyncgen_bytecode, asyncgen_bytecode.check_loose),
+        (asyncgen_references, asyncgen_references.check_anonymous),
+    ],
 )
 def test_a_python_that_would_close_a_generator_at_another_point_is_refused(
     monkeypatch: pytest.MonkeyPatch, module: Any, check: Any

@@ -24,8 +24,8 @@ from fusee.io.wal.files import load_superblock
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import Superblock
 from fusee.node.admin.bootstrap import ReplicaIdentity, wait_for_init
+from fusee.node.log_owner import ReplicaLogOwner
 from fusee.node.node_thread import NodeThread
-from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.wire.hello import local_identity
 from tests.support.timings import PATIENT
@@ -58,7 +58,7 @@ async def serve(device: FileDevice, superblock: Superblock, port: int) -> None:
     around = Environment(timing=PATIENT)
     thread = NodeThread(
         me,
-        lambda wake: ReplicaLogDriver(device, around, wake, lambda is_low: None, sizes=SMALL),
+        lambda wake: ReplicaLogOwner(device, around, wake, lambda is_low: None, sizes=SMALL),
         around,
         wake_loop(loop),
     )

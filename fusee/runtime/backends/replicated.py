@@ -31,8 +31,8 @@ from fusee.io.wal.replica_open import NoPeerHasBatch
 from fusee.node.admin.bootstrap import ReplicaIdentity, wait_for_init
 from fusee.node.admin.initial_checkpoint import make_initial_checkpoint
 from fusee.node.history_file import HistoryFile
+from fusee.node.log_owner import ReplicaLogOwner
 from fusee.node.node_thread import NodeThread
-from fusee.node.replica_log_driver import ReplicaLogDriver
 from fusee.node.replicated_commit_log import ReplicatedCommitLog
 from fusee.runtime.admin_target import OwnerTarget
 from fusee.runtime.backends.replica_store import ReplicaStore
@@ -107,7 +107,7 @@ async def open_replicated_backend(
         stores = StoreFiles(path)
         superblock = await await_group(device, stores, cluster, environment, tls, opening)
         me, opening.group_id = check_identity(superblock, cluster), superblock.group_id
-        open_log = partial(ReplicaLogDriver, device, environment, on_space=space.tell)
+        open_log = partial(ReplicaLogOwner, device, environment, on_space=space.tell)
         store = ReplicaStore(stores, superblock, wake)
         history = HistoryFile(path, superblock.group_id)
         thread = NodeThread(

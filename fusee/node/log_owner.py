@@ -32,7 +32,7 @@ def _idle_owner_submitter(device: Device, wake: Wake, clock: Clock) -> DeviceSub
     return DeviceSubmitter(device, wake, clock, is_owner_busy=False)
 
 
-class ReplicaLogDriver:
+class ReplicaLogOwner:
     """Implements `fusee.node.node_thread.OpenedLog`. Create it in the node's running loop."""
 
     def __init__(

@@ -3,7 +3,7 @@
 Such a run closes a generator as soon as its loop is left only if it is written as the statement
 `async for x in pages()`, and any other when the run ends (fusee.loop.asyncgens). The choice moves
 the generator's `finally` within the journal, so these runs must keep it. Newer runs use
-fusee.loop.anonymous, and never come here.
+fusee.loop.asyncgen_references, and never come here.
 
 `async for x in pages()` and `[x async for x in pages()]` make the same calls and hold the same
 references, and source text is not always there, so only the caller's instructions can tell them

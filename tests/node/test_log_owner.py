@@ -16,7 +16,7 @@ from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.io.wal.files import format_directory
 from fusee.log.batch import sections
 from fusee.log.segment import SegmentSizes
-from fusee.node.replica_log_driver import ReplicaLogDriver
+from fusee.node.log_owner import ReplicaLogOwner
 from fusee.record.group import decode_section, encode_group
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
@@ -33,7 +33,7 @@ class Directories:
 
     def __init__(self, path) -> None:
         measured = calibrate(path)
-        self.logs: list[ReplicaLogDriver] = []
+        self.logs: list[ReplicaLogOwner] = []
         self._method, self._flush_ns = measured.method, measured.flush_ns
         self._paths = [path / str(slot) for slot in range(3)]
         for slot, directory in enumerate(self._paths):
@@ -45,9 +45,9 @@ class Directories:
     def _device(self, slot) -> FileDevice:
         return FileDevice(self._paths[slot], self._method, self._flush_ns)
 
-    def __call__(self, slot, wake) -> ReplicaLogDriver:
+    def __call__(self, slot, wake) -> ReplicaLogOwner:
         device, around = self._device(slot), Environment()
-        self.logs.append(ReplicaLogDriver(device, around, wake, lambda is_low: None, sizes=SMALL))
+        self.logs.append(ReplicaLogOwner(device, around, wake, lambda is_low: None, sizes=SMALL))
         return self.logs[-1]
 
 
@@ -69,9 +69,7 @@ async def test_a_failure_that_nobody_waits_for_is_raised_at_the_next_look():
     disk = Disk()
     format_directory(SimDevice(disk), new_member(BootstrapPoint(GROUP), members(), 0), now_us=0)
     device = SimDevice(disk)
-    log = ReplicaLogDriver(
-        device, Environment(), wake_loop(get_running_loop()), lambda is_low: None
-    )
+    log = ReplicaLogOwner(device, Environment(), wake_loop(get_running_loop()), lambda is_low: None)
     log.tick()
     device.fail_after(0, Random(1))
     log.storage.submit_seal(lambda error: None)
