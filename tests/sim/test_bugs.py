@@ -174,7 +174,7 @@ def sim_command(*arguments: str) -> subprocess.CompletedProcess[str]:
         (("sim.scenarios", "nothing"), "sim.scenarios: there is no 'nothing'"),
         (("sim.scenarios", "new_logs_are_empty", "--bug", "x"), "there is no bug 'x'"),
         (
-            ("sim.scenarios", "new_logs_are_empty", "--bug", "message_wakes_nobody"),
+            ("sim.scenarios", "new_logs_are_empty", "--bug", "message_does_not_wake_run"),
             "nothing imports fusee.engine.ops.message",
         ),
     ],

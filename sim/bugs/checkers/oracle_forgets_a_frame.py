@@ -8,5 +8,5 @@ INSTEAD = """\
                 self.frames.append(frame)
 """
 LEVEL = "byte"
-SCENARIO = "witnesses_are_heard"
+SCENARIO = "missing_durable_batches_are_detected"
 NOTICED = "violation"

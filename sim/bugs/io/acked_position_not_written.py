@@ -9,4 +9,4 @@ INSTEAD = """\
             op=op,
 """
 LEVEL = "byte"
-SCENARIO = "witnesses_are_heard"
+SCENARIO = "missing_durable_batches_are_detected"

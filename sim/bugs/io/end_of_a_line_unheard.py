@@ -8,4 +8,4 @@ INSTEAD = """\
         channel.has_ended = True
 """
 LEVEL = "cluster"
-SCENARIO = "waiters_hear_that_their_line_is_gone"
+SCENARIO = "waiters_survive_a_broken_connection"

@@ -10,7 +10,7 @@ INSTEAD = """\
             self._writer.offset = replaced.offset
 """
 LEVEL = "group"
-SCENARIO = "logs_are_replaced_beside_themselves"
+SCENARIO = "old_log_is_intact_until_replaced"
 FAILURE = (
     "The log of a new view is written over the old one. Power fails halfway, and both are lost."
 )

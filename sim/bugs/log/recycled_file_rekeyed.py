@@ -10,5 +10,5 @@ INSTEAD = """\
     )
 """
 LEVEL = "byte"
-SCENARIO = "recycled_files_are_told_apart"
+SCENARIO = "recycled_frames_are_ignored"
 FAILURE = "A file is recycled, and its old content is still readable."

@@ -7,5 +7,5 @@ FRAGMENT = """\
 """
 INSTEAD = "            vouch=vouch,\n"
 LEVEL = "full"
-SCENARIO = "every_life_leads_a_view_of_its_own"
+SCENARIO = "each_process_leads_its_own_view"
 FAILURE = "A standalone engine starts a view only in memory, so recovery cannot tell which process wrote its frames."

@@ -9,4 +9,4 @@ INSTEAD = """\
                 fold.add((mark,))
 """
 LEVEL = "cluster"
-SCENARIO = "old_runs_go_on_every_replica"
+SCENARIO = "all_replicas_delete_expired_runs"

@@ -7,4 +7,4 @@ FRAGMENT = """\
 """
 INSTEAD = ""
 LEVEL = "protocol"
-SCENARIO = "backups_let_go_of_their_logs"
+SCENARIO = "backups_trim_their_logs"

@@ -10,4 +10,4 @@ INSTEAD = """\
         and state.writing is None
 """
 LEVEL = "protocol"
-SCENARIO = "who_takes_a_checkpoint_still_votes"
+SCENARIO = "a_fetching_member_still_votes"

@@ -10,4 +10,4 @@ INSTEAD = """\
         pass
 """
 LEVEL = "protocol"
-SCENARIO = "staging_goes_on_behind_what_was_mended"
+SCENARIO = "staging_skips_repaired_batches"

@@ -6,5 +6,5 @@ FRAGMENT = """\
 """
 INSTEAD = ""
 LEVEL = "protocol"
-SCENARIO = "what_nobody_acknowledged_is_let_go"
+SCENARIO = "unacknowledged_batches_can_be_dropped"
 FAILURE = "A batch that only one member ever had is corrupted. Each new primary waits for it."

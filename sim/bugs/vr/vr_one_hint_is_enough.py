@@ -5,4 +5,4 @@ FRAGMENT = (
 )
 INSTEAD = "        if is_suspect and state.is_normal:\n"
 LEVEL = "protocol"
-SCENARIO = "one_broken_connection_deposes_nobody"
+SCENARIO = "one_broken_connection_ends_no_view"

@@ -7,5 +7,5 @@ INSTEAD = """\
     return True
 """
 LEVEL = "protocol"
-SCENARIO = "one_member_deposes_nobody"
+SCENARIO = "one_member_cannot_end_a_view"
 FAILURE = "A member that receives nothing keeps asking for the next view, and gets it."

@@ -6,5 +6,5 @@ INSTEAD = """\
         state.slot = table.place_of(state.incarnation, state.slot)
 """
 LEVEL = "protocol"
-SCENARIO = "who_was_replaced_has_no_vote"
+SCENARIO = "a_replaced_primary_has_no_vote"
 FAILURE = "The removal of a member is committed with that member's own vote."

@@ -5,4 +5,4 @@ FRAGMENT = (
 )
 INSTEAD = "    if False:\n"
 LEVEL = "protocol"
-SCENARIO = "wishes_end_with_who_waits"
+SCENARIO = "a_late_learner_does_not_join"

@@ -7,4 +7,4 @@ INSTEAD = """\
             if (not haves and nacks >= quorum) or given_up == UndecidedBatch(op, known):
 """
 LEVEL = "protocol"
-SCENARIO = "a_word_counts_where_nobody_can_decide"
+SCENARIO = "operators_drop_only_unreadable_batches"

@@ -9,4 +9,4 @@ INSTEAD = """\
             second = first
 """
 LEVEL = "byte"
-SCENARIO = "doubts_are_looked_at_twice"
+SCENARIO = "doubtful_ends_are_read_twice"

@@ -11,4 +11,4 @@ INSTEAD = """\
         return now_us
 """
 LEVEL = "cluster"
-SCENARIO = "time_goes_on_after_a_failover"
+SCENARIO = "time_is_monotonic_after_a_failover"

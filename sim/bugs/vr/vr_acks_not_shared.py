@@ -5,4 +5,4 @@ FRAGMENT = """\
 """
 INSTEAD = "        acked=(),\n"
 LEVEL = "protocol"
-SCENARIO = "who_was_set_back_elects_nobody"
+SCENARIO = "a_restored_disk_cannot_choose_the_log"
