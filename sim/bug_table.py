@@ -147,9 +147,9 @@ def measure(
     starts: int,
     jobs: int,
     level: str | None,
-    tell: Callable[[Row], None],
+    on_row: Callable[[Row], None],
 ) -> list[Row]:
-    """Measure every bug; `tell` hears of each as it is done."""
+    """Measure every bug; call `on_row` with each result as it arrives."""
     known = sim.levels.names()
     stops = Event()
 
@@ -171,7 +171,7 @@ def measure(
         try:
             for done in as_completed([pool.submit(one, bug) for bug in bugs]):
                 rows.append(done.result())
-                tell(rows[-1])
+                on_row(rows[-1])
         except BaseException:
             stops.set()
             pool.shutdown(wait=False, cancel_futures=True)

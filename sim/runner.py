@@ -79,7 +79,7 @@ class Worker:
             self.process.stdin.write(msgspec.json.encode(request) + b"\n")
             self.process.stdin.flush()
 
-    def hear(self) -> tuple[list[SeedOutcome], bool]:
+    def read_outcomes(self) -> tuple[list[SeedOutcome], bool]:
         """Return what it has told since the last time, and whether it is still there."""
         assert self.process.stdout is not None
         outcomes: list[SeedOutcome] = []
@@ -182,7 +182,7 @@ class Campaign:
                     everybody.append(self._checker)
                 readable, _, _ = select.select(everybody, [], [], tick_s)
                 for worker in readable:
-                    self._hear(worker)
+                    self._collect_outcomes(worker)
                 now_s = time.monotonic()
                 for worker in everybody:
                     if worker.hangs(now_s):
@@ -213,8 +213,8 @@ class Campaign:
 
     # ------------------------------------------------------------ hearing
 
-    def _hear(self, worker: Worker) -> None:
-        outcomes, is_there = worker.hear()
+    def _collect_outcomes(self, worker: Worker) -> None:
+        outcomes, is_there = worker.read_outcomes()
         for outcome in outcomes:
             if worker is self._checker:
                 self._compare(outcome)
@@ -278,7 +278,7 @@ def run_once(worker: Worker, seed: int, ask: SeedOptions) -> tuple[SeedOutcome, 
     worker.hand(range(seed, seed + 1), ask)
     while True:
         select.select([worker], [], [], 0.1)
-        outcomes, is_there = worker.hear()
+        outcomes, is_there = worker.read_outcomes()
         if outcomes:
             return outcomes[0], worker
         hangs = worker.hangs(time.monotonic())

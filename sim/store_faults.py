@@ -62,7 +62,7 @@ class StoreWorld(World):
         super().__init__(*args, **options)
         self.is_on_files = is_on_files
         self.file_random = stream(self.seed, "files")
-        self.is_looked_into = False
+        self.is_inspected = False
         """Whether it is a checker that reads: for that nothing fails."""
         self._on_files: list[VolumeStores] = []
         self.stores = self.blank_stores()
@@ -95,20 +95,20 @@ class StoreWorld(World):
             self.process.pass_store_point(is_saved=sql != "COMMIT")
 
     @contextmanager
-    def looked_into(self) -> Generator[None]:
+    def inspection(self) -> Generator[None]:
         """Let checkers read its store; they give up on one that nobody may read (RS-30)."""
-        outer, self.is_looked_into = self.is_looked_into, True
+        outer, self.is_inspected = self.is_inspected, True
         try:
             yield
         except RunStoreDamaged:
             if self.process is None or not self.process.has_flush_failed:
                 raise
         finally:
-            self.is_looked_into = outer
+            self.is_inspected = outer
 
     def on_open(self, process: Process) -> None:
         """A life serves."""
-        with self.looked_into():
+        with self.inspection():
             super().on_open(process)
 
     async def attempt(self, make: Any, seen: Any) -> Answer | None:
@@ -160,7 +160,7 @@ class StoreProcess(Process):
             stores.begin()
 
     def _iterated(self) -> None:
-        with self.world.looked_into():
+        with self.world.inspection():
             super()._iterated()
 
     @property

@@ -193,7 +193,7 @@ def run_campaign(given: argparse.Namespace, job: Job, seeds: range, living: Prog
     return tally
 
 
-def tell_failures(
+def report_failures(
     tally: Tally, job: Job, level: Any, living: ProgressLine, *, shrinks: bool
 ) -> None:
     """Print every failing seed, and the smallest way to see it again."""
@@ -281,7 +281,7 @@ def run(given: argparse.Namespace) -> int:
     if given.json is not None:
         write_json(given.json, tally, job, level, living.elapsed_s)
     shrinks = not (given.no_shrink or tally.was_interrupted)
-    tell_failures(tally, job, level, living, shrinks=shrinks)
+    report_failures(tally, job, level, living, shrinks=shrinks)
     if tally.was_interrupted:
         return INTERRUPTED
     shortcomings = faults_of(tally, job, level)

@@ -59,11 +59,11 @@ def serve(level: Any, asked: BinaryIO, told: BinaryIO) -> None:
     # Else Python prints what the product warns of, thousands of times.
     logging.getLogger("fusee").addHandler(logging.NullHandler())
 
-    def tell(message: object) -> None:
+    def send(message: object) -> None:
         told.write(msgspec.json.encode(message) + b"\n")
         told.flush()
 
-    tell({"ready": os.getpid()})
+    send({"ready": os.getpid()})
     is_warm = False
     for line in asked:
         request = msgspec.json.decode(line)
@@ -74,7 +74,7 @@ def serve(level: Any, asked: BinaryIO, told: BinaryIO) -> None:
                 outcome = run_seed(level, seed, options)
             finally:
                 gc.enable()
-            tell(outcome)
+            send(outcome)
             if not is_warm or seed % SEEDS_A_COLLECTION == 0:
                 gc.collect()
             if not is_warm:

@@ -83,11 +83,11 @@ class Transcript(Checkers):
         super().proposed(member, batch)
         self._ordered_in[batch.hash] = batch.view
 
-    def looked_at(self, member: Member) -> None:
+    def check_member(self, member: Member) -> None:
         """Record a replica's state after it has handled an input."""
         if member.is_up:
             self._look(member)
-        super().looked_at(member)
+        super().check_member(member)
 
     def _look(self, member: Member) -> None:
         last = self._last[member.slot]

@@ -104,7 +104,7 @@ class UnobservedFailures:
             self._timer = None
         failures, self._failures = self._failures, {}
         for key, how in failures.items():
-            text = f"run {key} failed, and nobody waits for its result: the code {how}"
+            text = f"run {key} failed, and no caller is waiting for its result: the code {how}"
             self._core.say([(WARNING, text)])
 
 

@@ -115,7 +115,7 @@ class BatchRange:
             self.covered = BatchId(covered, self.damaged[covered])
         self.damaged = {damaged: known for damaged, known in self.damaged.items() if damaged > op}
 
-    def let_go(self, base: BatchId) -> None:
+    def trim(self, base: BatchId) -> None:
         """Drop the batches up to `base`, which becomes the new base."""
         del self._places[: base.op - self.base.op]
         self.base = base
@@ -185,7 +185,7 @@ class LogContent:
         elif bracket is not None and base.log_gen == bracket.log_gen + 1:
             bracket.starts.append(base)
 
-    def let_go(self, op: int, segment_max: int) -> LogBase | None:
+    def trim(self, op: int, segment_max: int) -> LogBase | None:
         """Trim the log to the last possible start at or below `op` and `segment_max`.
 
         Return the new base, or None if the log cannot be trimmed.
@@ -194,7 +194,7 @@ class LogContent:
         if not found:
             return None
         del self.starts[: len(found)]
-        self.log.let_go(BatchId(found[-1].op, found[-1].hash))
+        self.log.trim(BatchId(found[-1].op, found[-1].hash))
         return found[-1]
 
     def begin_at_bracket(self) -> LogBase:

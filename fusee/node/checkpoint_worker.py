@@ -104,12 +104,12 @@ class CheckpointWorker:
         self._used_op: int | None = None
         """The op of the last store that was installed. Each new store has a higher op."""
 
-    def made(self, store_op: int, checkpoint: Checkpoint) -> None:
+    def report_checkpoint(self, store_op: int, checkpoint: Checkpoint) -> None:
         """Report that a store has reached a mark, unless that store has been replaced since."""
         if self._used_op in (None, store_op):
             self._on_outcome(Made(checkpoint))
 
-    def ruined(self, store_op: int) -> None:
+    def report_store_lost(self, store_op: int) -> None:
         """Report that a store is damaged or missing, unless it has been replaced since (C-17)."""
         if self._used_op in (None, store_op):
             self._on_outcome(Ruined(store_op))

@@ -335,7 +335,7 @@ class GroupNode:
         state = self.replica.state
         if self._known != (state.table, state.guests):
             self._known = state.table, state.guests
-            self._transport.meet(*self._known)
+            self._transport.set_members(*self._known)
         self._reconfigs.update()
 
     def _done(self, duty: Duty, error: BaseException | None) -> None:

@@ -281,17 +281,17 @@ class NodeThread:
         """Append a checkpoint mark with this time, once this node is the primary."""
         self._wake(lambda: self.node.mark(now_us))
 
-    def made(self, store_op: int, checkpoint: Checkpoint) -> None:
+    def report_checkpoint(self, store_op: int, checkpoint: Checkpoint) -> None:
         """Any thread: report that the run store reached a mark. See `CheckpointWorker`."""
         store = self.node.store
         assert store is not None, "there is a run store"
-        self._wake(lambda: store.made(store_op, checkpoint))
+        self._wake(lambda: store.report_checkpoint(store_op, checkpoint))
 
     def report_store_lost(self, store_op: int) -> None:
         """Report that the run store is damaged or missing, to fetch another replica's (C-17)."""
         store = self.node.store
         assert store is not None, "there is a run store"
-        self._wake(lambda: store.ruined(store_op))
+        self._wake(lambda: store.report_store_lost(store_op))
 
     def note_stuck(self, is_stuck: bool) -> None:
         """Report whether the run store is stuck and blocks new work (GN-10)."""

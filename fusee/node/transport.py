@@ -17,6 +17,6 @@ class Transport(Protocol):
         """Send a message now, or drop it."""
         ...
 
-    def meet(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
+    def set_members(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
         """Connect to the members of this table and to the guests from now on."""
         ...

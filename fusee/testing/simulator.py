@@ -347,7 +347,7 @@ class _IdleWatcher(WorldWatcher):
 
     def on_idle(self, process: Process) -> None:
         if process.is_at_rest:
-            self._tell(process, is_at_rest=True)
+            self._wake_waiters(process, is_at_rest=True)
         runtime = process.engine.runtime
         if runtime.feeder is not None:
             age_s = (process.world.now_us - START_US) / 1e6
@@ -364,12 +364,12 @@ class _IdleWatcher(WorldWatcher):
     def on_end(self, process: Process) -> None:
         self.held = self.held or report.held_runs(process)
         self._looked_at = -1
-        self._tell(process, is_at_rest=False)
+        self._wake_waiters(process, is_at_rest=False)
 
     def _chosen(self, run: RunState) -> bool:
         return self._random.random() * max(1.0, len(run.groups) / EVICTED_TURNS) < self._chance
 
-    def _tell(self, process: Process, *, is_at_rest: bool) -> None:
+    def _wake_waiters(self, process: Process, *, is_at_rest: bool) -> None:
         waiting, self._waiting = self._waiting, []
         for who, future in waiting:
             if who is not process:

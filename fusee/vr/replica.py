@@ -4,8 +4,8 @@ Every method takes one input and the current time, and returns a `Ready` with th
 The driver reports each completed duty to the method named in `fusee.vr.ready`. There is no method
 for a failed duty, because the driver then stops the replica (S-8).
 
-An input ends with `look`, which lets every sub-protocol do its pending work. While the replica is
-steady, the inputs of normal operation skip that step (`fusee.vr.steady_state`).
+An input ends with `full_check`, which lets every sub-protocol do its pending work. While the
+replica is steady, the inputs of normal operation skip that step (`fusee.vr.steady_state`).
 """
 
 from __future__ import annotations
@@ -91,7 +91,7 @@ class Replica:
         """Start the protocol after the log has been read from disk."""
         ready = Ready()
         on_member_recovered(self.state, now_ns, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     # ------------------------------------------------------------ completed duties
 
@@ -100,51 +100,51 @@ class Replica:
         ready = Ready()
         if on_saved(self.state, saved, ready):
             log_install.on_promised(self.state, now_ns, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_written(self, written: Write, now_ns: int) -> Ready:
         """Handle a completed `Write`: its batches are durable."""
         state = self.state
         ready = Ready(is_routine=state.is_steady)
         normal.after_write(state, ready, has_moved=log_write.on_completed(state, written))
-        return ready if state.is_steady else self.look(ready, now_ns)
+        return ready if state.is_steady else self.full_check(ready, now_ns)
 
     def on_rewritten(self, rewritten: Rewrite, now_ns: int) -> Ready:
         """Handle a completed `Rewrite`: a damaged batch is durable again."""
         ready = Ready()
         has_moved = log_write.on_rewritten(self.state, rewritten.batch, rewritten.log_gen)
         normal.after_write(self.state, ready, has_moved=has_moved)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_installed(self, installed: Install, now_ns: int) -> Ready:
         """Handle a completed `Install`: the new log is durable."""
         ready = Ready()
         log_install.on_installed(self.state, installed, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_staged(self, stage: Stage, now_ns: int) -> Ready:
         """Handle a completed `Stage`: its batches are in the open bracket."""
         ready = Ready()
         log_stage.on_staged(self.state, stage, now_ns)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_read(self, read: ReadLog, batches: Sequence[Batch], now_ns: int) -> Ready:
         """Handle a completed `ReadLog`: send the batches to the peer that requested them."""
         ready = Ready()
         catch_up.on_read(self.state, read, batches, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_kept(self, kept: Keep, now_ns: int) -> Ready:
         """Handle a completed `Keep`: the checkpoint is recorded and the log is trimmed."""
         ready = Ready()
         quorum_checkpoints.on_kept(self.state, kept, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_store(self, outcome: StoreOutcome, now_ns: int) -> Ready:
         """Handle a result or a notification from the run store."""
         ready = Ready()
         dispatch.on_store(self.state, outcome, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_lost(self, batch: BatchId, now_ns: int) -> Ready:
         """Repair a durable batch that has become unreadable.
@@ -154,7 +154,7 @@ class Replica:
         ready = Ready()
         if self.state.status not in _DEAF:
             repair.on_lost(self.state, batch, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_done(self, duty: Duty, now_ns: int) -> Ready:
         """Handle a completed duty of any type."""
@@ -204,7 +204,7 @@ class Replica:
     def forgo(self, members: tuple[Member, ...], now_ns: int) -> Ready:
         """Cancel the request for `members`, unless its batch has been proposed already."""
         learners.forgo(self.state, members)
-        return self.look(Ready(), now_ns)
+        return self.full_check(Ready(), now_ns)
 
     def give_up(self, batch: UndecidedBatch) -> bool:
         """On an operator's request, let the next view's log end before an unrecoverable batch
@@ -234,7 +234,7 @@ class Replica:
         if state.is_normal and state.is_primary and slot != state.slot:
             ahead = (slot - state.view) % state.member_count
             view_change.enter(state, state.view + ahead, now_ns, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def read(self, token: int, now_ns: int) -> Ready | None:
         """Ask a quorum to confirm that this replica is still the primary. Return None if it is not.
@@ -243,7 +243,9 @@ class Replica:
         first.
         """
         ready = Ready()
-        return self.look(ready, now_ns) if reads.ask(self.state, token, now_ns, ready) else None
+        return (
+            self.full_check(ready, now_ns) if reads.ask(self.state, token, now_ns, ready) else None
+        )
 
     # ------------------------------------------------------------ peers and timers
 
@@ -251,7 +253,7 @@ class Replica:
         """Handle a timer tick. `late_ns` is how much later than scheduled the call is."""
         ready = Ready()
         deadlines.on_tick(self.state, now_ns, late_ns, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_connected(self, slot: int, now_ns: int) -> Ready:
         """Handle a new connection. The peer may have restarted since the last one (RM-2)."""
@@ -261,7 +263,7 @@ class Replica:
             self.state.announced_op = -1
             resend_limit.on_connected(self.state, slot)
             rollback_detection.on_connected(self.state, slot, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def on_disconnected(self, slot: int, now_ns: int) -> Ready:
         """Handle a lost connection.
@@ -277,7 +279,7 @@ class Replica:
         is_suspect = slot == state.primary and not state.is_primary
         if is_suspect and state.is_normal and exit_view.ask_to_leave(state, now_ns, ready):
             view_change.enter(state, state.view + 1, now_ns, ready)
-        return self.look(ready, now_ns)
+        return self.full_check(ready, now_ns)
 
     def suspect(self, now_ns: int) -> Ready:
         """Ask to leave the view for an operator, and keep asking while they contact the others."""
@@ -291,7 +293,7 @@ class Replica:
             ready = Ready(is_routine=True)
             if type(message) is Prepare and slot == state.primary:
                 backup.accept(state, slot, message, now_ns, ready)
-                return ready if state.is_steady else self.look(ready, now_ns)
+                return ready if state.is_steady else self.full_check(ready, now_ns)
             if type(message) is PrepareOk and self._is_plain_ack(slot, message):
                 normal.count_ack(state, slot, message.durable)
                 return ready
@@ -315,7 +317,7 @@ class Replica:
             return ready
         if message.epoch != state.epoch and not isinstance(message, _OF_ANYBODY):
             epochs.on_other_epoch(state, slot, message, now_ns, ready)
-            return self.look(ready, now_ns)
+            return self.full_check(ready, now_ns)
         if slot >= state.member_count and not isinstance(message, _OF_GUESTS):
             return ready  # A guest has no vote (M-8).
         if slot in state.strangers and isinstance(message, PrepareOk | DoViewChange):
@@ -326,8 +328,8 @@ class Replica:
         try:
             self._dispatch(slot, message, now_ns, ready)
         except rollback_detection.RollbackDetected as fault:
-            return self.look(rollback_detection.bar_replica(state, fault), now_ns)
-        return self.look(ready, now_ns)
+            return self.full_check(rollback_detection.bar_replica(state, fault), now_ns)
+        return self.full_check(ready, now_ns)
 
     def _on_later_view(self, slot: int, message: AnyMessage, now_ns: int, ready: Ready) -> bool:
         """React to a message of a later view. Return whether to dispatch it as well (V-2).
@@ -391,7 +393,7 @@ class Replica:
         elif exit_view.on_exit_view(state, slot, message, now_ns):
             view_change.enter(state, state.view + 1, now_ns, ready)
 
-    def look(self, ready: Ready, now_ns: int) -> Ready:
+    def full_check(self, ready: Ready, now_ns: int) -> Ready:
         """Let every sub-protocol do what the last input has made possible, and check the state."""
         ready.is_routine = self.state.is_steady = False
         if self.state.status is ReplicaStatus.BARRED:

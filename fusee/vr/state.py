@@ -1,7 +1,7 @@
 """The state of one replica, and its invariants.
 
 The sub-protocols change `ReplicaState` and nothing else. `check` asserts the invariants. It runs in
-every `Replica.look`, and in the simulator after every input.
+every `Replica.full_check`, and in the simulator after every input.
 """
 
 from __future__ import annotations

@@ -1,12 +1,14 @@
 """Decide whether a replica is steady, so that normal operation may take the short path (N-16).
 
-After most inputs, `Replica.look` asks every sub-protocol whether it has work. But nearly all inputs
-of a busy replica are of four kinds: a proposal, a Prepare, a completed write, and a PrepareOk for a
-batch. These only move the head, the durable position and the commit position. While no sub-protocol
-waits for one of those to move, the replica is steady, and these inputs skip `look`.
+After most inputs, `Replica.full_check` asks every sub-protocol whether it has work. But nearly all
+inputs of a busy replica are of four kinds: a proposal, a Prepare, a completed write, and a
+PrepareOk for a batch. These only move the head, the durable position and the commit position. While
+no sub-protocol waits for one of those to move, the replica is steady, and these inputs skip
+`full_check`.
 
-`look` ends by setting `state.is_steady` from `is_steady`. Code that makes work pending anywhere
-else must clear the flag. The simulator checks that a skipped call would have found no work.
+`full_check` ends by setting `state.is_steady` from `is_steady`. Code that makes work pending
+anywhere else must clear the flag. The simulator checks that a skipped call would have found no
+work.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def is_steady(state: ReplicaState) -> bool:
-    """Return whether only normal operation is in progress. Valid at the end of `Replica.look`."""
+    """Return whether only normal operation is in progress. Valid at the end of a full check."""
     return (
         state.is_normal
         and is_log_view_saved(state)

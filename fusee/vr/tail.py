@@ -65,7 +65,7 @@ class LogTail:
         """The total size of the bodies in memory."""
         self.candidates: dict[BatchId, Batch] = {}
         """Intact batches on this disk that may turn out to fill a gap (H-11)."""
-        self._look_through()
+        self._recompute()
         self.check()
 
     @property
@@ -115,7 +115,7 @@ class LogTail:
         """Replace the entries after `op`, as an install bracket does on disk (I-1)."""
         del self._entries[op - self.base.op :]
         self._entries += entries
-        self._look_through()
+        self._recompute()
         self.check()
 
     def first_not_durable(self, above_op: int) -> int:
@@ -156,7 +156,7 @@ class LogTail:
         """Return the entries whose body is damaged."""
         return [entry for entry in self._damaged if entry.place is BodyState.DAMAGED]
 
-    def _look_through(self) -> None:
+    def _recompute(self) -> None:
         """Recompute the head, the damaged entries and the size. Every commit reads them."""
         last = self._entries[-1] if self._entries else self.base
         self.head = BatchId(last.op, last.hash)
@@ -205,7 +205,7 @@ class LogTail:
             assert self.holds(checkpoint), "a checkpoint of another log"
             del self._entries[: checkpoint.op - self.base.op]
             self.base = checkpoint
-            self._look_through()
+            self._recompute()
 
     def check(self) -> None:
         """Assert that ops are dense and every known link holds (J8)."""

@@ -158,7 +158,7 @@ class Session:
         if self._wants is None:
             self._answer(_decode_hello(body))
         else:
-            self._hear_answer(self._wants, _decode_answer(body))
+            self._on_answer(self._wants, _decode_answer(body))
 
     def _answer(self, hello: Hello | AdminHello) -> None:
         if isinstance(hello, AdminHello):
@@ -182,7 +182,7 @@ class Session:
         else:
             self.visitor = hello
 
-    def _hear_answer(self, wants: int, said: Welcome | HandshakeRefusal) -> None:
+    def _on_answer(self, wants: int, said: Welcome | HandshakeRefusal) -> None:
         if isinstance(said, HandshakeRefusal):
             self.ended = SessionEnd(said.reason, said.text, is_refused_by_peer=True)
             return

@@ -106,11 +106,11 @@ def run_bugs(bugs: list[Bug], given: argparse.Namespace) -> int:
     """Print the table."""
     from sim.bug_table import measure, table
 
-    def tell(row: Row) -> None:
+    def on_row(row: Row) -> None:
         print(" ".join(row.cells()[:5]), file=sys.stderr, flush=True)
 
     rows = measure(
-        bugs, seeds=given.seeds, starts=given.starts, jobs=given.jobs, level=None, tell=tell
+        bugs, seeds=given.seeds, starts=given.starts, jobs=given.jobs, level=None, on_row=on_row
     )
     print(table(rows))
     free = [row.bug.name for row in rows if not row.is_caught]

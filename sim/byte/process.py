@@ -160,7 +160,7 @@ class Worker:
             return
         world.note("append", batch.op, len(batch.data))
         world.counters["batches"] += 1
-        self._go_on(log, random)
+        self._complete_or_defer(log, random)
 
     def _batch(self, log: StandaloneLog, random: Random) -> Batch:
         self._counter += 1
@@ -205,7 +205,7 @@ class Worker:
 
         return done
 
-    def _go_on(self, log: StandaloneLog, random: Random) -> None:
+    def _complete_or_defer(self, log: StandaloneLog, random: Random) -> None:
         """Let the write end at once, or leave it in flight."""
         if not self._is_slow and random.random() < self._plan.inline_share:
             self._complete(log, random)
@@ -235,7 +235,7 @@ class Worker:
             return
         world.counters["seals"] += 1
         world.note("seal", log.durable_op)
-        self._go_on(log, random)
+        self._complete_or_defer(log, random)
 
     # ------------------------------------------------------------ segments
 

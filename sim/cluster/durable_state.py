@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 class DurableState:
     """A device watcher that also serves as a disk for `sim.protocol.checkers`.
 
-    It shows the state at the last call of `look`.
+    It shows the state at the last call of `refresh`.
     """
 
     def __init__(self, disk: Disk) -> None:
@@ -45,7 +45,7 @@ class DurableState:
         self._last_op = 0
 
     def clone(self) -> DurableState:
-        """Return what was so at the last `look`, for when the disk is set back to that."""
+        """Return what was so at the last `refresh`, for when the disk is set back to that."""
         other = DurableState(self._disk)
         other.superblock, other._last_op = self.superblock, self._last_op
         other._before = dict(self._before)
@@ -87,7 +87,7 @@ class DurableState:
         """Whether a batch of an op was ever in its log."""
         return any(batch.op == op for batch in self._before)
 
-    def look(self) -> None:
+    def refresh(self) -> None:
         """See what has landed; of a write that was cut off that may be some frames."""
         self._writes = [write for write in self._writes if not self._take(write)]
         if self._is_stale:

@@ -250,7 +250,7 @@ class ClusterObserver(WorldWatcher):
         """A member's own disk is never refused: one copy of anything is damaged at most."""
         machine: Machine = process.world  # type: ignore[assignment]
         machine.platters.cut_off()
-        self.promises.look_at(machine)
+        self.promises.check_disk(machine)
         refusal, process.refusal = process.refusal, None
         if isinstance(refusal, DirectoryRefused) and machine.reason_to_refuse:
             machine.on_refused(machine.reason_to_refuse)

@@ -58,7 +58,7 @@ class ObservedTransport:
     """A `fusee.node.transport.Transport` that shows every sent message to the observer."""
 
     def __init__(self, process: ReplicaProcess, transport: Transport) -> None:
-        self.meet = transport.meet
+        self.set_members = transport.set_members
         self._process = process
         self._transport = transport
 
@@ -105,10 +105,10 @@ class SimNode(NodeThread):
             self._loop.turn_now()
         raise AssertionError("the node does not end")
 
-    def made(self, store_op: int, checkpoint: Checkpoint) -> None:
+    def report_checkpoint(self, store_op: int, checkpoint: Checkpoint) -> None:
         """Show the witness a checkpoint before the group sees it."""
         self._process.world.witness.on_checkpoint(self._process, checkpoint)
-        super().made(store_op, checkpoint)
+        super().report_checkpoint(store_op, checkpoint)
 
     def report_store_lost(self, store_op: int) -> None:
         """Tell the witness, too, that a store is given up."""
@@ -208,7 +208,7 @@ class ReplicaProcess(StoreProcess):
             ReplicaLogOwner,
             self.device,
             environment,
-            on_space=space.tell,
+            on_space=space.report,
             sizes=world.settings.sizes,
             make_submitter=self._make_submitter,
             reads_ahead=False,
@@ -225,18 +225,18 @@ class ReplicaProcess(StoreProcess):
 
     def watch_roles(self) -> None:
         """Tell the world's witness of each role, once the engine has taken it up."""
-        seat = self.engine.runtime.backend.node
-        change = seat._on_role
+        commit_log = self.engine.runtime.backend.node
+        change = commit_log._on_role
 
         def changed(role: PrimaryRole | BackupRole) -> None:
             has_led = self.member.roles.leads
             change(role)
             if isinstance(role, PrimaryRole):
-                self._watch_appends(seat)
-            with self.world.looked_into():
+                self._watch_appends(commit_log)
+            with self.world.inspection():
                 self.world.witness.on_role(self, role, has_led=has_led)
 
-        seat._on_role = changed
+        commit_log._on_role = changed
 
     def pause(self, time_us: int, *, app: bool, node: bool) -> None:
         """Let one of the two threads stand still, or both."""
@@ -271,9 +271,9 @@ class ReplicaProcess(StoreProcess):
             self.world.leave_network()
             super().die()
 
-    def bury(self) -> None:
+    def tear_down(self) -> None:
         """Take apart what is left of both threads, and of their sockets."""
-        super().bury()
+        super().tear_down()
         self.world.network.die(self.world.slot, is_heard=True)
         if self.node_loop is not None:
             with self.world.unwinding():

@@ -59,11 +59,11 @@ class PromiseChecker:
         self._promised: dict[DurableState, tuple[int, int, int]] = {}
         self._decided_op: dict[ReplicaProcess, int] = {}
 
-    def look_at(self, machine: Machine) -> None:
+    def check_disk(self, machine: Machine) -> None:
         """See what the disk of a machine holds by now."""
         disk = machine.platters
         before = disk.superblock
-        disk.look()
+        disk.refresh()
         superblock = disk.superblock
         if superblock is None or superblock is before:
             return
@@ -95,7 +95,7 @@ class PromiseChecker:
 
     def _speaker(self, process: ReplicaProcess) -> MemberView:
         machine = process.world
-        self.look_at(machine)
+        self.check_disk(machine)
         return MemberView(machine.slot, machine.platters, process.node.node.replica.state)
 
     def knows(self, process: ReplicaProcess, decided_op: int) -> None:
@@ -107,7 +107,7 @@ class PromiseChecker:
     def decided(self, batch: Batch) -> None:
         """A replica is the first to call a batch decided."""
         for machine in self._machines:
-            self.look_at(machine)
+            self.check_disk(machine)
         members, identity = self.tables[batch.epoch], BatchId(batch.op, batch.hash)
         disks = (self._disks.get(member.incarnation) for member in members)
         count = sum(disk is not None and disk.holds(identity) for disk in disks)

@@ -50,17 +50,17 @@ class GroupLedger(Ledger):
         if process.world.is_alone:
             super().on_input(key, attempt, given)
             return
-        seat, now_us = process.engine.runtime.backend.node, process.world.now_us
-        if wrong := self.reigns.calls(key, attempt, seat.reign):
+        commit_log, now_us = process.engine.runtime.backend.node, process.world.now_us
+        if wrong := self.reigns.calls(key, attempt, commit_log.reign):
             self.blame(wrong)
-        deposed_us = self.reigns.deposed_us(seat.reign)
+        deposed_us = self.reigns.deposed_us(commit_log.reign)
         if deposed_us is not None:
             self.overlaps += 1
             late_us = now_us - deposed_us
             if late_us * 1_000 > process.node.node.replica.state.quorum_ns:
                 self.blame(
-                    f"step {key} was called by the primary of view {seat.reign}, {late_us} us after"
-                    " another one led (GN-4)"
+                    f"step {key} was called by the primary of view {commit_log.reign},"
+                    f" {late_us} us after another one led (GN-4)"
                 )
         super().on_input(key, attempt, given, is_deposed=deposed_us is not None)
 

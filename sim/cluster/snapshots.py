@@ -65,5 +65,5 @@ class Snapshot:
 
 
 def _superblock_of(machine: Machine) -> Superblock | None:
-    machine.witness.promises.look_at(machine)
+    machine.witness.promises.check_disk(machine)
     return machine.platters.superblock

@@ -195,7 +195,7 @@ class SimSocket:
         self.protocol = make()
         self.protocol.connection_made(self)
         if self.is_over:
-            self._loop.call_soon(self._tell)
+            self._loop.call_soon(self._report_closed)
 
     # ------------------------------------------------------------ asyncio
 
@@ -321,11 +321,11 @@ class SimSocket:
     def doubt(self) -> None:
         """Nothing passes any more; without a word for too long the connection breaks."""
 
-        def look() -> None:
+        def check_timeout() -> None:
             if (self.slot, self.to) in self._network.cut or self.other.is_over:
                 self._time_out()
 
-        self._network.after(SILENT_US, look)
+        self._network.after(SILENT_US, check_timeout)
 
     def _time_out(self) -> None:
         """Give up on this side. The other one asks by itself, and hears that nobody knows it."""
@@ -337,9 +337,9 @@ class SimSocket:
         if not self.is_over:
             self.is_over = True
             self._network.ends.pop(self, None)
-            self._loop.call_soon(self._tell)
+            self._loop.call_soon(self._report_closed)
 
-    def _tell(self) -> None:
+    def _report_closed(self) -> None:
         if self.protocol is not None and not self._is_told:
             self._is_told = True
             self.protocol.connection_lost(None)

@@ -115,7 +115,7 @@ class VolumeStores(CrashPointMixin, VfsStores):
 
     def _fails(self, operation: str, name: str) -> bool:
         machine, process = self._machine, self._machine.process
-        if process is None or machine.is_looked_into:
+        if process is None or machine.is_inspected:
             return False
         try:
             process.point(f"file-{operation}")

@@ -124,7 +124,7 @@ class Volume:
             with path.open("r+b") as cached:
                 cached.write(left.durable.ljust(path.stat().st_size, b"\0"))
         if not code and not file.is_named:
-            self._look()
+            self._scan_directory()
             self._files[path.name] = left._replace(is_named=True)
             self._removed.clear()
         return code
@@ -144,13 +144,13 @@ class Volume:
     def _file(self, path: Path) -> CachedFile:
         held = self._held.get(path.name)
         if held is not None and not os.path.samestat(os.fstat(held), path.stat()):
-            self._look()
+            self._scan_directory()
         if path.name not in self._held:
             self._held[path.name] = os.open(path, os.O_PATH)
             self._files[path.name] = CachedFile()
         return self._files[path.name]
 
-    def _look(self) -> None:
+    def _scan_directory(self) -> None:
         """Learn which files were renamed or removed."""
         names = {entry.inode(): entry.name for entry in os.scandir(self.directory)}
         for name, held in list(self._held.items()):
@@ -171,7 +171,7 @@ class Volume:
 
     def left_by(self, loss: Loss | None) -> SurvivingFiles:
         """Return what a power cut would leave now; without a `loss`, the end of the process."""
-        self._look()
+        self._scan_directory()
         seen = {
             str(path.relative_to(self.directory)): path.read_bytes()
             for path in sorted(self.directory.rglob("*"))

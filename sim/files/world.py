@@ -87,9 +87,9 @@ class FileWorld(StoreUnderTest):
             self.open()
         self.volume.heal()
 
-    def _let_go(self, op: OpNumber, batch_hash: bytes) -> None:
+    def _trim_log(self, op: OpNumber, batch_hash: bytes) -> None:
         if self.is_alive:
-            super()._let_go(op, batch_hash)
+            super()._trim_log(op, batch_hash)
 
     # ------------------------------------------------------------ checkpoints
 

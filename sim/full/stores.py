@@ -62,7 +62,7 @@ class StoreFaultInjector:
             world.store_fail = self._usual_fail
             self._restart_if_failed()
 
-    def look(self) -> None:
+    def on_second(self) -> None:
         """A second has passed: somebody may notice that files have failed."""
         if self._usual_fail and self._random.random() < NOTICED:
             self._restart_if_failed()

@@ -1,7 +1,7 @@
 """A harness in which run stores make checkpoints and logs are trimmed.
 
     play.mark(leader, 3)             three batches and a mark; every run store applies them
-    play.let_go(leader)              add marks until all running members have trimmed their logs
+    play.mark_until_trimmed(leader)  add marks until all running members have trimmed their logs
 
 Members keep no committed batches in memory, so a lagging member is served from the disks.
 """
@@ -31,7 +31,7 @@ class CheckpointHarness(ProtocolHarness):
         self.pass_time(30)
         return op
 
-    def let_go(self, slot: int) -> int:
+    def mark_until_trimmed(self, slot: int) -> int:
         """Let a primary order marks until its log begins later; return where."""
         base_op = self.base_op(slot)
         for _ in range(MARKS_MAX):
@@ -44,7 +44,7 @@ class CheckpointHarness(ProtocolHarness):
         """Let a member die, and lose a batch that the others have let go of; return who."""
         hurt, _ = self.others(leader)
         self.hold(hurt, Made)
-        self.let_go(leader)
+        self.mark_until_trimmed(leader)
         self.crash(hurt)
         self.members[hurt].disk.rot(1)
         return hurt

@@ -5,7 +5,7 @@
         await play.start(play.backup(), "a", [["effect", 0], ["sleep", 500]])
         primary.die()
         await play.ended("a")
-    play.tell(story())
+    play.run(story())
 
 The programs (`sim/workloads`) and checkers are those of the cluster level. `check` lets all work
 finish, and then compares the replicas.
@@ -47,7 +47,7 @@ class ClusterHarness:
             machine.timing = self.timing
         self.group.begin()
 
-    def tell(self, story: Coroutine[Any, Any, None]) -> None:
+    def run(self, story: Coroutine[Any, Any, None]) -> None:
         """Play a story to its end."""
         self.group.world.run(story)
 
@@ -101,7 +101,7 @@ class ClusterHarness:
         """Every run ends, all replicas know the same, and every promise was kept."""
         group = self.group
         try:
-            self.tell(self._come_to_the_end())
+            self.run(self._come_to_the_end())
             group.check()
         except Stuck as stuck:
             raise ScenarioFailed(f"{stuck}: {group.describe()}") from stuck

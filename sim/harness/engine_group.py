@@ -7,7 +7,7 @@
         group.elect(two, surviving=3)     the oldest three uncommitted groups of `one` survive
 
 Everything above the log is the real code: engine, pump, steps and role changes. Tickets and batches
-are real too, but there is no replica, so the test chooses what a view change keeps.
+are real too, but no protocol runs, so the test chooses what a view change keeps.
 """
 
 from __future__ import annotations
@@ -59,8 +59,8 @@ def at_once() -> bool:
     return True
 
 
-class Seat:
-    """One engine's commit log in the group, with the node methods that the pump calls."""
+class InMemoryReplica:
+    """One engine of the group and its commit log, with the node methods that the pump calls."""
 
     is_instant = False
     format_level = NEWEST_LEVEL
@@ -155,7 +155,7 @@ class Seat:
 
     def _hand_over(self, slot: int | None, then: Callable[[], object]) -> None:
         group = self._group
-        successor = group.successor if slot is None else group.seats[slot]
+        successor = group.successor if slot is None else group.replicas[slot]
         if group.primary is self and successor is not None:
             group.elect(successor)
         then()
@@ -206,7 +206,7 @@ class Seat:
                 self.undecided.popleft()
             self._on_commit(ticket)
             self._on_room()
-            self._group.tell()
+            self._group.notify_backups()
         self._tick()
 
     def seal_if_idle(self) -> bool:
@@ -232,9 +232,9 @@ class Group:
         self.pace, self.has_stores = pace, has_stores
         self.now_us = START_US
         self.batches: list[Batch] = []
-        self.seats: list[Seat] = []
-        self.primary: Seat | None = None
-        self.successor: Seat | None = None
+        self.replicas: list[InMemoryReplica] = []
+        self.primary: InMemoryReplica | None = None
+        self.successor: InMemoryReplica | None = None
         """Who leads when a primary closes; None where nobody else is there."""
         self.view = 0
         self.on_decided: Callable[[Batch], None] = lambda batch: None
@@ -245,13 +245,13 @@ class Group:
 
     def is_linked(self, one: int, other: int) -> bool:
         """Whether two members can talk."""
-        return max(one, other) < len(self.seats) and frozenset((one, other)) not in self._cut
+        return max(one, other) < len(self.replicas) and frozenset((one, other)) not in self._cut
 
     def cut(self, one: int, other: int) -> None:
         """The connection between two members breaks, and both hear of it."""
         self._cut.add(frozenset((one, other)))
-        self.seats[one].line.on_disconnected(other)
-        self.seats[other].line.on_disconnected(one)
+        self.replicas[one].line.on_disconnected(other)
+        self.replicas[other].line.on_disconnected(one)
 
     def mend(self) -> None:
         """Everybody can talk to everybody."""
@@ -282,11 +282,11 @@ class Group:
         self.on_decided(batch)
         return batch.op
 
-    def tell(self) -> None:
-        """There is more to read."""
-        for seat in self.seats:
-            if seat is not self.primary:
-                seat.on_decided(OpNumber(len(self.batches)))
+    def notify_backups(self) -> None:
+        """Notify the backups that more batches are committed."""
+        for replica in self.replicas:
+            if replica is not self.primary:
+                replica.on_decided(OpNumber(len(self.batches)))
 
     # ------------------------------------------------------------ views
 
@@ -298,7 +298,7 @@ class Group:
             return
         kept = [atomic for _, atomic in old.undecided][:surviving]
         self.view += 1
-        old.on_role(BackupRole(View(self.view), (old.slot + 1) % len(self.seats)))
+        old.on_role(BackupRole(View(self.view), (old.slot + 1) % len(self.replicas)))
         self.keep(kept)
         old.tickets = Tickets()
         old._answer()
@@ -312,52 +312,54 @@ class Group:
             self.propose(tickets)
             self.decide_next()
 
-    def elect(self, seat: Seat, surviving: int = 0) -> None:
+    def elect(self, replica: InMemoryReplica, surviving: int = 0) -> None:
         """Another view begins: this member leads it."""
         self.depose(surviving)
         self.view += 1
-        self.primary = seat
-        seat.reign = Reign(self.view)
-        seat.committed_op = OpNumber(len(self.batches))
-        for other in self.seats:
-            if other is not seat:
-                other.on_role(BackupRole(View(self.view), seat.slot))
-        seat.on_role(PrimaryRole(seat.reign, OpNumber(len(self.batches) + 1)))
+        self.primary = replica
+        replica.reign = Reign(self.view)
+        replica.committed_op = OpNumber(len(self.batches))
+        for other in self.replicas:
+            if other is not replica:
+                other.on_role(BackupRole(View(self.view), replica.slot))
+        replica.on_role(PrimaryRole(replica.reign, OpNumber(len(self.batches) + 1)))
 
     # ------------------------------------------------------------ members
 
     @asynccontextmanager
-    async def joined(self, *workflows: Workflow[Any, Any], **options: Any) -> AsyncIterator[Seat]:
+    async def joined(
+        self, *workflows: Workflow[Any, Any], **options: Any
+    ) -> AsyncIterator[InMemoryReplica]:
         """Open an engine that follows the group."""
-        seat = Seat(self, len(self.seats))
+        replica = InMemoryReplica(self, len(self.replicas))
 
         def assemble(clock: Clock, wake: Wake) -> StandaloneBackend:
             place = MemoryLocation()
             stored = OpenedStore(open_database(place, bytes(16), base_op=0), place, TimerIndex())
             fold = stored.recovery
-            node: Any = seat
+            node: Any = replica
             membership = Membership(
-                node, fold, seat.line, f"replica-{seat.slot}", seat.follow_operators
+                node, fold, replica.line, f"replica-{replica.slot}", replica.follow_operators
             )
             store = stored if self.has_stores else None
             return ScriptedBackend(node, fold.table, SEAL_SLOW_S, (), store, membership=membership)
 
         options.setdefault("config", EngineConfig(drain=0.0))
-        seat.engine = Engine(assemble, Registry(workflows), **options)
-        async with seat.engine:
-            self.seats.append(seat)
-            yield seat
+        replica.engine = Engine(assemble, Registry(workflows), **options)
+        async with replica.engine:
+            self.replicas.append(replica)
+            yield replica
 
     async def settle(self) -> None:
         """Let everything happen that needs no time to pass and no test to act."""
         quiet = 0
         while quiet < 5:
             await asyncio.sleep(0)
-            quiet = 0 if any(self._is_busy(seat) for seat in self.seats) else quiet + 1
+            quiet = 0 if any(self._is_busy(replica) for replica in self.replicas) else quiet + 1
 
-    def _is_busy(self, seat: Seat) -> bool:
-        runtime = seat.engine.runtime
-        return bool(runtime.core.ready or runtime.pump._scheduled or seat.busy)
+    def _is_busy(self, replica: InMemoryReplica) -> bool:
+        runtime = replica.engine.runtime
+        return bool(runtime.core.ready or runtime.pump._scheduled or replica.busy)
 
     async def finish(self, awaitable: Awaitable[T]) -> T:
         """Wait for something; while nothing can move, time jumps to the next due time."""
@@ -365,7 +367,9 @@ class Group:
         try:
             while not task.done():
                 await self.settle()
-                running = [seat for seat in self.seats if seat.engine.runtime.runner.running]
+                running = [
+                    replica for replica in self.replicas if replica.engine.runtime.runner.running
+                ]
                 if not task.done() and not running and not self.skip():
                     await asyncio.sleep(0.001)
             return task.result()

@@ -36,7 +36,7 @@ class InMemoryRpc:
 
     def _arrive(self, slot: int, data: bytes) -> None:
         if self._group.is_linked(self._slot, slot):
-            self._group.seats[slot].line.on_heard(self._slot, data)
+            self._group.replicas[slot].line.on_heard(self._slot, data)
 
     def hang_up(self, slot: int, reason: str) -> None:
         self.refused.append((slot, reason))

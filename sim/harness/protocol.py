@@ -172,7 +172,7 @@ class ProtocolHarness:
                 sender, to, message = self._mail.popleft()
                 number = number_for(self.members[to], self.members[sender], message)
                 if number is not None:
-                    self.members[to].hear(number, message)
+                    self.members[to].receive(number, message)
             elif not (writes and self._end_a_write()):
                 return
         raise ScenarioFailed("the group never becomes idle")

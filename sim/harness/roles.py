@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import AsyncIterator, Awaitable, Callable
 
     from sim.harness.engine import App
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 FINISH_S = 10.0
 """An application takes milliseconds; this tells one that hangs from a busy machine."""
@@ -74,19 +74,19 @@ class RoleHarness:
 
     async def _turmoil(self, seed: int) -> None:
         random = Random(seed)
-        async with self._joined(seed) as seats:
+        async with self._joined(seed) as replicas:
             group = self.group
-            group.elect(seats[0])
-            driving = asyncio.ensure_future(self._drive(seats[random.randrange(2)]))
+            group.elect(replicas[0])
+            driving = asyncio.ensure_future(self._drive(replicas[random.randrange(2)]))
             for _ in range(random.randrange(2, 12)):
                 for _ in range(random.choice((1, 5, 30, 100))):
                     await self.turn()
                 group.depose(random.randrange(6))
-                for seat in seats:
-                    self.compare(seat, "there is no primary")
-                group.elect(random.choice(seats))
+                for replica in replicas:
+                    self.compare(replica, "there is no primary")
+                group.elect(random.choice(replicas))
             await driving
-            await self._check_end(*seats)
+            await self._check_end(*replicas)
 
     def away(self, *, surviving: int = 0) -> int:
         """Let the clients call a backup, and cut it off from the primary at every message.
@@ -118,7 +118,9 @@ class RoleHarness:
                 raise ScenarioFailed("\n  ".join(dict.fromkeys(self.ledger.violations)))
             return is_due.is_set()
 
-    def scene(self, scene: Callable[[RoleHarness, Seat, Seat], Awaitable[None]]) -> None:
+    def scene(
+        self, scene: Callable[[RoleHarness, InMemoryReplica, InMemoryReplica], Awaitable[None]]
+    ) -> None:
         """Play something else in a group of two engines, of which none leads yet."""
 
         async def play() -> None:
@@ -143,7 +145,9 @@ class RoleHarness:
             raise ScenarioFailed("no run was compared with the log")
 
     @asynccontextmanager
-    async def _joined(self, seed: int = 0) -> AsyncIterator[tuple[Seat, Seat]]:
+    async def _joined(
+        self, seed: int = 0
+    ) -> AsyncIterator[tuple[InMemoryReplica, InMemoryReplica]]:
         """Open two engines of the application in a new group."""
         random, ledger = Random(seed), Ledger()
         group = self.group = Group((lambda: random.random() < 0.3) if seed else at_once)
@@ -171,10 +175,12 @@ class RoleHarness:
                 return False
             group.depose(surviving)
             self.compare(one, f"deposed at append {nth}")
-            await self._go_on(one if comes_back else two, two if comes_back else one, driving)
+            await self._run_to_end(one if comes_back else two, two if comes_back else one, driving)
         return True
 
-    async def _go_on(self, next_one: Seat, other: Seat, driving: asyncio.Task[None]) -> None:
+    async def _run_to_end(
+        self, next_one: InMemoryReplica, other: InMemoryReplica, driving: asyncio.Task[None]
+    ) -> None:
         """The next reign brings everything to its end. The clients notice nothing."""
         self.ledger.life += 1
         self.group.elect(next_one)
@@ -183,11 +189,11 @@ class RoleHarness:
         await driving
         await self._check_end(next_one, other)
 
-    async def _check_end(self, *seats: Seat) -> None:
+    async def _check_end(self, *replicas: InMemoryReplica) -> None:
         """All runs have ended, and every promise was kept."""
         await self.group.settle()
-        (next_one,) = [seat for seat in seats if seat is self.group.primary]
-        (other,) = [seat for seat in seats if seat is not next_one]
+        (next_one,) = [replica for replica in replicas if replica is self.group.primary]
+        (other,) = [replica for replica in replicas if replica is not next_one]
         self.compare(other, "following to the end")
         if other.engine.runtime.core.detached:
             raise ScenarioFailed("code of the lost reign is still there")
@@ -198,16 +204,16 @@ class RoleHarness:
         if self.ledger.violations:
             raise ScenarioFailed("\n  ".join(dict.fromkeys(self.ledger.violations)))
 
-    async def _drive(self, seat: Seat) -> None:
+    async def _drive(self, replica: InMemoryReplica) -> None:
         play: Any = self
-        client = Client(play, seat.engine, self.ledger)
+        client = Client(play, replica.engine, self.ledger)
         async with asyncio.timeout(FINISH_S):
             await self.group.finish(self._app.drive(client))
 
-    def compare(self, seat: Seat, when: str) -> None:
+    def compare(self, replica: InMemoryReplica, when: str) -> None:
         """Compare an engine that follows with what it has folded of the log."""
-        committed = self.group.batches[: seat.member.roles.folded_op]
-        compared = compare_with_rebuilt(seat.engine.runtime.core, committed)
+        committed = self.group.batches[: replica.member.roles.folded_op]
+        compared = compare_with_rebuilt(replica.engine.runtime.core, committed)
         self.compared += compared.count
         if compared.wrong:
             raise ScenarioFailed(f"{when}: " + "\n  ".join(compared.wrong))

@@ -140,7 +140,7 @@ class StandaloneLogHarness:
         )
         self._known.append(batch)
         with suppress(PowerLost):
-            self.log.submit(batch, self.log.durable_op - beside, self._told)
+            self.log.submit(batch, self.log.durable_op - beside, self._on_written)
             self._acknowledged = self.log.durable_op
             if self._written.done_op != self._acknowledged:
                 self.violations.append(
@@ -151,7 +151,9 @@ class StandaloneLogHarness:
     def seal(self) -> None:
         """Write a witness of everything that is durable."""
         with suppress(PowerLost):
-            assert self.log.submit_seal(self.log.durable_op, self._told), "no place for a seal"
+            assert self.log.submit_seal(self.log.durable_op, self._on_written), (
+                "no place for a seal"
+            )
 
     def fill(self, size: int = 3_000) -> None:
         """Append until the next segment is entered."""
@@ -194,7 +196,7 @@ class StandaloneLogHarness:
         self.device.power_off()
         raise PowerLost
 
-    def _told(self, error: BaseException | None) -> None:
+    def _on_written(self, error: BaseException | None) -> None:
         if error is not None:
             self.violations.append(f"a write failed: {error!r}")
 

@@ -139,7 +139,7 @@ class Seed:
             # A pause between two lives is not counted: it may be an hour.
             await self.world.serving()
             await self.world.sleep(1.0)
-            self.store_trouble.look()
+            self.store_trouble.on_second()
         await closing
         await hurting
         self.world.heal()

@@ -41,7 +41,7 @@ class BitRot:
             return
         self._again()
         member = random.choice(world.members)
-        if random.random() < RUINED and member.ruin():
+        if random.random() < RUINED and member.corrupt_store():
             world.counters["fault:ruined-store"] += 1
             world.marks.hit("store:ruined")
         op = 1 + int(random.random() * len(member.disk.frames))

@@ -69,6 +69,6 @@ def left_over(member: Member) -> list[str]:
         "staged batches": state.staged,
         "a checkpoint on its way": known.fetch,
         # C-16: it is kept longer for somebody who was late.
-        "old log": not (known.has_more or disk.has_let_go(disk.before_op)),
+        "old log": not (known.has_more or disk.has_trimmed(disk.before_op)),
     }
     return [what for what, is_kept in kept.items() if is_kept]

@@ -96,7 +96,7 @@ class Checkers:
         if member.slot not in self._anew:
             raise Violation(f"member {member.slot} is barred, and was never set back: {fault}")
 
-    def looked_at(self, member: Member) -> None:
+    def check_member(self, member: Member) -> None:
         """Look at a member after it has handled an input."""
         if member.replica is None:
             return
@@ -117,12 +117,12 @@ class Checkers:
         if seen != last:
             self._seen[member.slot] = seen
             self.views.add((state.epoch, state.view))
-            self._logs.meet(member)
+            self._logs.add_member(member)
             if last is not None and last[0] == member.life and last[1] != state.log_gen:
                 self._logs.installed(member)
             self._keeps_promises(member)
             self._leads_alone(member)
-            self.levels.looked_at(member)
+            self.levels.check_member(member)
         key = (member.slot, member.life)
         before = self._commit_op.get(key, 0)
         if state.commit_op < before:
@@ -179,7 +179,7 @@ class Checkers:
             for op in range(before + 1, state.commit_op + 1):
                 self.acked[op] = self.decided[op]
 
-    def made(self, member: Member, checkpoint: Checkpoint) -> None:
+    def check_checkpoint(self, member: Member, checkpoint: Checkpoint) -> None:
         """J9: run stores hold the same at the same mark, and it is decided."""
         if self.decided[checkpoint.op] != checkpoint.hash:
             raise Violation(

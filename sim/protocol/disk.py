@@ -118,7 +118,7 @@ class MemberDisk:
                 self.before_op = min(self.checkpoint.op, duty.checkpoint.op)
             self.checkpoint = duty.checkpoint
             if not duty.is_awaited:
-                self.let_go(duty.floor_op)
+                self.trim(duty.floor_op)
         else:
             self._rewrite(duty.batch)
 
@@ -127,12 +127,12 @@ class MemberDisk:
         for frame in self.frames[stored_op : self.checkpoint.op]:
             frame.is_late = frame.condition is Condition.DAMAGED
 
-    def let_go(self, op: int) -> None:
+    def trim(self, op: int) -> None:
         """Let the log begin behind an op."""
         for frame in self.frames[:op]:
             frame.condition = Condition.GONE
 
-    def has_let_go(self, op: int) -> bool:
+    def has_trimmed(self, op: int) -> bool:
         """Whether the log takes no room for what lies up to an op."""
         return self.base_op >= op
 
@@ -182,7 +182,7 @@ class MemberDisk:
         self.frames = [Frame(_unseen(op)) for op in range(1, checkpoint.op)]
         self.frames.append(Frame(_unseen(checkpoint.op, checkpoint.hash)))
         self.checkpoint = checkpoint
-        MemberDisk.let_go(self, checkpoint.op)
+        MemberDisk.trim(self, checkpoint.op)
 
     @property
     def _doubt_op(self) -> int:

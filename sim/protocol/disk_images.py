@@ -38,9 +38,9 @@ class DiskImageChecker:
 
     def start(self) -> None:
         """Look after a while."""
-        self._world.later(1 + int(self._random.expovariate(1 / EVERY_NS)), self._look)
+        self._world.later(1 + int(self._random.expovariate(1 / EVERY_NS)), self._tick)
 
-    def _look(self) -> None:
+    def _tick(self) -> None:
         world, random = self._world, self._random
         if world.is_peace:
             return

@@ -39,7 +39,7 @@ class FormatLevels:
                     f"format level {level} is ordered, and {older} cannot read it (K-4)"
                 )
 
-    def looked_at(self, member: Member) -> None:
+    def check_member(self, member: Member) -> None:
         """Check that a member is at the level of the batch that began its epoch."""
         state, table = member.state, member.state.table
         self._readable[state.incarnation] = state.readable_level

@@ -50,7 +50,7 @@ class Links:
         """Let everything through."""
         self.cut = set()
         for link in [*self.clogged]:
-            self._go_on(link)
+            self._unclog(link)
 
     def _again(self, mean_ns: int, call: Callable[..., None], *values: Any) -> None:
         self._world.later(1 + int(self._random.expovariate(1 / mean_ns)), call, *values)
@@ -110,14 +110,14 @@ class Links:
         slots = range(len(world.members))
         for link in [(a, b) for a in slots for b in slots if a != b and random.random() < 0.5]:
             world.later(int(random.random() * CLOG_NS), self._stop, link)
-            world.later(int((1 + random.random()) * CLOG_NS), self._go_on, link)
+            world.later(int((1 + random.random()) * CLOG_NS), self._unclog, link)
         self._again(CLOG_EVERY_NS, self._clog)
 
     def _stop(self, link: Link) -> None:
         if not self._world.is_peace:
             self.clogged.setdefault(link, [])
 
-    def _go_on(self, link: Link) -> None:
+    def _unclog(self, link: Link) -> None:
         waiting = self.clogged.pop(link, [])
         if waiting:
             self._note("clog")

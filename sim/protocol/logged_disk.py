@@ -118,7 +118,7 @@ class LoggedDisk(MemberDisk):
 
     def apply(self, duty: Duty) -> None:
         """Let both do it."""
-        self._meet_damage(duty)
+        self._detect_damage(duty)
         super().apply(duty)
         self._listen()
         self._do(duty)
@@ -130,10 +130,10 @@ class LoggedDisk(MemberDisk):
             log.carry_out(preparation)
             log.adopt(preparation)
 
-    def let_go(self, op: int) -> None:
+    def trim(self, op: int) -> None:
         """Only whole segments go: what is left tells the real log."""
 
-    def has_let_go(self, op: int) -> bool:
+    def has_trimmed(self, op: int) -> bool:
         """Whether the first file is the last with which the log can begin; few go at a time."""
         first = min(filter(None, map(segment_number, self.platters.names)))
         is_late = any(start.op < op for start in self._log._content.starts)
@@ -141,7 +141,7 @@ class LoggedDisk(MemberDisk):
             not is_late or first > GO_AT_ONCE_MAX
         )
 
-    def _meet_damage(self, duty: Duty) -> None:
+    def _detect_damage(self, duty: Duty) -> None:
         """Let the real log know if a batch that comes to be mended has rotted anew meanwhile.
 
         It writes again only what it knows to be damaged, and would find that with its next look.
@@ -153,7 +153,7 @@ class LoggedDisk(MemberDisk):
 
     def _follow(self) -> None:
         """Let the model's log begin where the real one does."""
-        super().let_go(self._log._content.log.base.op)
+        super().trim(self._log._content.log.base.op)
 
     def _listen(self) -> None:
         """Note up to where batches of the log in force have said that all is decided."""
@@ -199,7 +199,7 @@ class LoggedDisk(MemberDisk):
         device = self._device
         if device.is_off:
             return
-        self._meet_damage(duty)
+        self._detect_damage(duty)
         device.garbage = 1.0 if may_be_garbage and isinstance(duty, Write) else 0.0
         device.crash_after(calls, random)
         try:
@@ -392,7 +392,7 @@ class LoggedDisk(MemberDisk):
 class _Copy(MemberDisk):
     """One possible disk state after a crash, which keeps what the real log may have kept."""
 
-    def let_go(self, op: int) -> None:
+    def trim(self, op: int) -> None:
         """Only whole segments go."""
 
 

@@ -31,7 +31,7 @@ class LogChecker:
         self._decided: dict[tuple[int, int], BatchId] = {}
         """Epoch and view -> the last batch that was first known to be decided there."""
 
-    def meet(self, member: Member) -> None:
+    def add_member(self, member: Member) -> None:
         """Know a member and its table from now on. J3: an epoch has one table."""
         self._members[member.slot] = member
         table = member.state.table

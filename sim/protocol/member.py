@@ -138,12 +138,12 @@ class Member:
             replace(state, readable_level=self.readable_level, timing=self.timing, silence_ns=0)
         )
         self._scrubbing = LogScrubber(self.disk, self.replica)
-        self.meet()
+        self.update_members()
         self._do(self.replica.on_recovered(self.now_ns))
-        self._tell_ruined()
+        self._report_corrupt_store()
         self.world.later(self.world.tick_ns(), self._tick, self.life)
 
-    def meet(self) -> None:
+    def update_members(self) -> None:
         """Go by the replica's table of members from now on."""
         state = self.state
         rows = state.guests + state.table.members
@@ -192,24 +192,24 @@ class Member:
         if self.is_up and not self.is_paused:
             self._do(self._scrubbing.check_batch(op, self.now_ns))
 
-    def ruin(self) -> bool:
+    def corrupt_store(self) -> bool:
         """Let the run store prove to be damaged, if there is another one to be had."""
         is_one = self.replica is not None and not self.is_paused and self.disk.checkpoint.op > 0
         if is_one:
             self.disk.store.is_ruined = True
-            self._tell_ruined()
+            self._report_corrupt_store()
         return is_one
 
-    def _tell_ruined(self) -> None:
+    def _report_corrupt_store(self) -> None:
         if self.replica is not None and self.disk.store.is_ruined:
             self._do(self.replica.on_store(Ruined(0), self.now_ns))
 
-    def hear(self, slot: int, message: AnyMessage) -> None:
+    def receive(self, slot: int, message: AnyMessage) -> None:
         """A message has arrived."""
         if self.replica is None:
             return
         if self.paused_until_ns > self.world.now_ns:
-            self._put_off(self.hear, slot, message)
+            self._put_off(self.receive, slot, message)
             return
         self._do(self.replica.on_message(slot, message, self.now_ns))
 
@@ -262,7 +262,7 @@ class Member:
         if self.replica is None or self.paused_until_ns > self.world.now_ns:
             return False
         is_taken = self.replica.wish(members, level)
-        self.meet()
+        self.update_members()
         return is_taken
 
     def forgo(self, members: tuple[Row, ...]) -> None:
@@ -304,7 +304,7 @@ class Member:
         world = self.world
         assert self.replica is not None
         check_replica(self.replica, ready, self.now_ns)
-        world.checkers.looked_at(self)
+        world.checkers.check_member(self)
         life = self.life
         for token in ready.confirmed:
             world.checkers.answered(self, token)
@@ -318,7 +318,7 @@ class Member:
             world.checkers.barred(self, ready.fault)
             self.end(lands=True)
             return
-        self.meet()
+        self.update_members()
         for duty in ready.duties:
             world.checkers.owed.add(_kind_of(duty))
             self.under_way.append(duty)
@@ -358,7 +358,7 @@ class Member:
         if outcome is None:
             return
         if isinstance(outcome, Made):
-            self.world.checkers.made(self, outcome.checkpoint)
+            self.world.checkers.check_checkpoint(self, outcome.checkpoint)
         self._do(self.replica.on_store(outcome, self.now_ns))
 
     def disk_ns(self) -> int:

@@ -74,9 +74,9 @@ class _ProcessIo:
             member.world.checkers.proposed(member, batch)
         member.world.send(member.slot, slot, message)
 
-    def meet(self, table: MemberTable, guests: tuple[Row, ...]) -> None:
+    def set_members(self, table: MemberTable, guests: tuple[Row, ...]) -> None:
         """Go by another table of members."""
-        self._member.meet()
+        self._member.update_members()
 
     def submit(self, duty: Duty, on_done: OnDone) -> None:
         """Begin a write."""
@@ -119,7 +119,7 @@ class NodeMember(Member):
     """A slot of the group, driven by `GroupNode`."""
 
     node: CheckedNode
-    seat: ReplicatedCommitLog
+    commit_log: ReplicatedCommitLog
 
     def __init__(self, world: MemberWorld, slot: int, disk: MemberDisk | None = None) -> None:
         super().__init__(world, slot, disk)
@@ -151,12 +151,12 @@ class NodeMember(Member):
         state = self.disk.replica_state(self.slot, plan.members, plan.limits)
         self.node = CheckedNode(state, life, life, self._publish)
         self.replica = self.node.replica
-        self.meet()
-        self.seat = ReplicatedCommitLog(self.node, self.node.snapshot, life)
-        self.seat.listen(self._commit, lambda: None, lambda stopped: None)
-        self.seat.follow(self._change, lambda op: self._pull())
+        self.update_members()
+        self.commit_log = ReplicatedCommitLog(self.node, self.node.snapshot, life)
+        self.commit_log.listen(self._commit, lambda: None, lambda stopped: None)
+        self.commit_log.follow(self._change, lambda op: self._pull())
         self.node.start(life)
-        self._look()
+        self._after_input()
         self.world.later(self.world.tick_ns(), self._tick, self.life)
         self._pull()
 
@@ -178,7 +178,7 @@ class NodeMember(Member):
         if self.is_awake:
             late_ns, self.missed_ns = now_ns - (self.missed_ns or now_ns), 0
             self.node.on_tick(late_ns)
-            self._look()
+            self._after_input()
         elif self.is_up:
             self.missed_ns = self.missed_ns or now_ns
 
@@ -186,21 +186,21 @@ class NodeMember(Member):
         """The engine asks for a batch that only the disk has, or had."""
         if self.is_awake:
             self.node.load(OpNumber(op))
-            self._look()
+            self._after_input()
 
-    def hear(self, slot: int, message: AnyMessage) -> None:
+    def receive(self, slot: int, message: AnyMessage) -> None:
         """A message has arrived."""
         if self.is_awake:
             self.node.on_message(slot, message)
-            self._look()
+            self._after_input()
         elif self.is_up:
-            self._put_off(self.hear, slot, message)
+            self._put_off(self.receive, slot, message)
 
     def connected(self, slot: int) -> None:
         """Somebody can be spoken to."""
         if self.is_awake:
             self.node.on_connected(slot)
-            self._look()
+            self._after_input()
         elif self.is_up:
             self._put_off(self.connected, slot)
 
@@ -208,19 +208,19 @@ class NodeMember(Member):
         """The connection to a member has ended."""
         if self.is_awake:
             self.node.on_disconnected(slot)
-            self._look()
+            self._after_input()
 
     def hand_over(self, slot: int) -> None:
         """Ask a primary to let another member lead."""
         if self.is_awake:
             self.node.hand_over(slot)
-            self._look()
+            self._after_input()
 
     def wish(self, members: tuple[Row, ...]) -> bool:
         """Let an operator ask for other members; what comes of it is seen in the tables."""
         if self.is_awake:
             self.node.change(members, lambda is_done: None)
-            self._look()
+            self._after_input()
         return self.is_awake and self.state.wish is not None
 
     def finish(self, life: int, duty: Duty) -> None:
@@ -237,13 +237,13 @@ class NodeMember(Member):
         if failure is None:
             self.disk.apply(duty)
         on_done(failure)
-        self._look()
+        self._after_input()
 
-    def _look(self) -> None:
+    def _after_input(self) -> None:
         """After each input."""
         if not self.is_up:
             return
-        self.world.checkers.looked_at(self)
+        self.world.checkers.check_member(self)
         (reign, until_ns), state = self.node.may_act, self.state
         leads = state.is_normal and state.is_primary and state.view == reign
         if until_ns > self.now_ns and not leads:
@@ -257,9 +257,9 @@ class NodeMember(Member):
             return False
         name = payload.hex()
         self.contents.append(name)
-        self.seat.append(ShardId(0), encode_group(name, 1, 0, NO_RECORDS))
-        self.seat.flush()
-        self._look()
+        self.commit_log.append(ShardId(0), encode_group(name, 1, 0, NO_RECORDS))
+        self.commit_log.flush()
+        self._after_input()
         return True
 
     def read(self, token: int) -> bool:
@@ -268,7 +268,7 @@ class NodeMember(Member):
             return False
         checkers = self.world.checkers
         checkers.asked(token)
-        self.seat.confirm(lambda is_so: checkers.answered(self, token) if is_so else None)
+        self.commit_log.confirm(lambda is_so: checkers.answered(self, token) if is_so else None)
         return True
 
     # ------------------------------------------------------------ the engine
@@ -281,35 +281,35 @@ class NodeMember(Member):
             return
         if not self._is_told:
             self._is_told = True
-            self.world.later(self.world.disk_ns(), self.tell, self.life, None)
+            self.world.later(self.world.disk_ns(), self.notify_application, self.life, None)
 
-    def tell(self, life: int, _: None) -> None:
+    def notify_application(self, life: int, _: None) -> None:
         """The application has got round to the newest news."""
         if life != self.life or not self.is_up:
             return
         if not self.is_awake:
-            self.world.at(self.paused_until_ns, self.tell, life, None)
+            self.world.at(self.paused_until_ns, self.notify_application, life, None)
             return
         self._is_told = False
-        self.seat.on_snapshot(self.node.snapshot)
+        self.commit_log.on_snapshot(self.node.snapshot)
 
     def _commit(self, ticket: Ticket) -> None:
         if not self._leads:
             raise Violation(f"member {self.slot} hears of ticket {ticket} and does not lead (GN-3)")
-        undecided = self.seat.appended - ticket
-        self._check(len(self.contents) - undecided, self.seat.committed_op)
+        undecided = self.commit_log.appended - ticket
+        self._check(len(self.contents) - undecided, self.commit_log.committed_op)
 
     def _change(self, role: Role) -> None:
         assert not isinstance(role, Stopped), "a process that has stopped is not told"
         if self._leads:
-            undecided = self.seat.take_undecided()
+            undecided = self.commit_log.take_undecided()
             names = [decode_section(b"\x91" + group)[0].workflow_id for ((_, group),) in undecided]
             self.taken_back += len(names)
             kept = len(self.contents) - len(names)
             if self.contents[kept:] != names:
                 raise Violation(f"member {self.slot} takes back {names}, and not what is undecided")
             del self.contents[kept:]
-            self.folded_op = self.seat.committed_op
+            self.folded_op = self.commit_log.committed_op
             self._check(kept, self.folded_op)
         self._leads = False
         self._awaited = None if isinstance(role, BackupRole) else role
@@ -336,12 +336,14 @@ class NodeMember(Member):
     def _read(self) -> Sequence[Batch]:
         """What memory lacks is loaded within the call here, and there for the second one."""
         from_op = OpNumber(self.folded_op + 1)
-        return self.seat.read(from_op, READ_BYTES) or self.seat.read(from_op, READ_BYTES)
+        return self.commit_log.read(from_op, READ_BYTES) or self.commit_log.read(
+            from_op, READ_BYTES
+        )
 
     def _check(self, count: int, op: int) -> None:
         """The first groups that the engine knows are those of the log, up to an op."""
         checkers = self.world.checkers
-        checkers.looked_at(self)
+        checkers.check_member(self)
         if op >= len(checkers.decided):
             raise Violation(f"member {self.slot} counts on op {op}, which is not decided (GN-1)")
         frames = self.disk.frames[:op]
@@ -355,7 +357,7 @@ class NodeMember(Member):
     def knows(self, op: int) -> bool:
         """Whether the engine has got so far, and wants no more."""
         if self._leads:
-            return self.seat.committed_op == op and not self.seat.uncommitted
+            return self.commit_log.committed_op == op and not self.commit_log.uncommitted
         return self.folded_op == op
 
     def check_engine(self) -> None:

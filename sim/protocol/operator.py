@@ -38,7 +38,7 @@ class Operator:
 
     def start(self) -> None:
         """Begin after a while."""
-        self._world.later(1 + int(self._random.random() * 400 * MS), self._look)
+        self._world.later(1 + int(self._random.random() * 400 * MS), self._tick)
 
     @property
     def is_done(self) -> bool:
@@ -56,12 +56,12 @@ class Operator:
         there = {member.incarnation for member in self.table.members}
         return [one for one in self._world.members if one.disk.incarnation in there]
 
-    def _look(self) -> None:
+    def _tick(self) -> None:
         if not self.is_done:
             self._ask()
         elif self._changes < CHANGES_MAX and not self._world.is_peace and self._is_whole():
             self._change()
-        self._world.later(AGAIN_NS, self._look)
+        self._world.later(AGAIN_NS, self._tick)
 
     def _is_whole(self) -> bool:
         view = max(one.disk.table.view for one in self.current())

@@ -39,7 +39,7 @@ class SnapshotRestore:
     def _take(self) -> None:
         self._copy = copy_of(self._world.members[self._slot].disk)
 
-    def look(self, member: Member) -> None:
+    def before_start(self, member: Member) -> None:
         """A member is about to start: perhaps on its old copy."""
         copy = self._copy
         if copy is None or self._is_back or member.slot != self._slot or member.disk.is_barred:

@@ -37,7 +37,7 @@ def check_replica(replica: Replica, ready: Ready, now_ns: int) -> None:
         raise Violation(f"member {state.slot} shows a view that is not durable (G-1)")
     if state.is_steady:
         before = _summary(state)
-        found = replica.look(Ready(), now_ns)
+        found = replica.full_check(Ready(), now_ns)
         if found != Ready() or _summary(state) != before:
             raise Violation(
                 f"member {state.slot} has skipped a look that finds work: {found} (N-16)"
@@ -63,9 +63,9 @@ class CheckedNode(GroupNode):
     def _drain(self) -> None:
         super()._drain()
         if self._has_skipped and self.snapshot.stopped is None and self.replica.state.is_steady:
-            self._check_skipped_look()
+            self._check_skipped_full_check()
 
-    def _check_skipped_look(self) -> None:
+    def _check_skipped_full_check(self) -> None:
         """Take the full look on a copy, so that what the node defers by design stays deferred."""
         state, news, twin = self.replica.state, self._next, copy(self)
         twin.decided = CommittedBatchCache()

@@ -275,7 +275,7 @@ class World:
             return
         number = number_for(receiver, member, message)
         if number is not None:
-            receiver.hear(number, message)
+            receiver.receive(number, message)
 
     def _delay_ns(self) -> int:
         mean_ns = min(self.plan.delay_ns, 2 * MS) if self.is_peace else self.plan.delay_ns
@@ -325,7 +325,7 @@ class World:
             if not self.is_peace:
                 self._decay.at_rest(member, self._fate)
             if self._restored is not None:
-                self._restored.look(member)
+                self._restored.before_start(member)
             member.start()
             self._connections.begin(member)
             self.counters["recoveries"] += 1

@@ -45,7 +45,7 @@ def change(log: RunLog, random: Random, marks: Marks) -> None:
     elif chance < 0.5:
         log.close(name)
     elif chance < 0.6:
-        log.go_on(name, unread=random.randrange(2), retention_s=random.choice((1, 7200)))
+        log.continue_run(name, unread=random.randrange(2), retention_s=random.choice((1, 7200)))
         marks.hit("run:continued")
     elif chance < 0.7:
         log.inherit(name)

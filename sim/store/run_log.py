@@ -106,7 +106,9 @@ class RunLog:
             marks = STARTS if continues.unread else STARTS | INHERITED
             self.add(workflow_id, record, continues, marks=marks)
 
-    def go_on(self, workflow_id: str, *, unread: int = 0, retention_s: int = 7 * 86_400) -> None:
+    def continue_run(
+        self, workflow_id: str, *, unread: int = 0, retention_s: int = 7 * 86_400
+    ) -> None:
         """End a run, and begin the one that continues it and inherits its unread signals."""
         self.close(workflow_id, Status.CONTINUED)
         before = self.runs[workflow_id, self.ordinals[workflow_id]]

@@ -84,7 +84,7 @@ class StoreUnderTest:
             clock=self,
             start_short_job=lambda work, name: SimBackgroundJob(self.scheduler, APPLY_US, work),
             read=self._read,
-            on_savepoint=self._let_go,
+            on_savepoint=self._trim_log,
             at_mark=self._at_mark,
         )
         self.keeper.queue_bytes_max = self._queue_bytes_max
@@ -107,7 +107,7 @@ class StoreUnderTest:
         """From here on nothing goes wrong."""
         raise NotImplementedError
 
-    def _let_go(self, op: OpNumber, batch_hash: bytes) -> None:
+    def _trim_log(self, op: OpNumber, batch_hash: bytes) -> None:
         """RS-5: the store has made this durable, so the log need not keep it."""
         self.base_op = op
 

@@ -73,7 +73,7 @@ class Client:
         """Make so many calls, with pauses, and wait for every result that was asked for."""
         random = self._random
         doings = (self.start,) * 6 + (self.signal,) * 4 + (self.ask,) * 2
-        doings += (self.repeat, self.delete, self.look)
+        doings += (self.repeat, self.delete, self.list_runs)
         for _ in range(calls):
             await random.choice(doings)(random.choice(self._ids))
             pause = random.choice([0, 0.001, 0.02, 0.3])
@@ -267,7 +267,7 @@ class Client:
 
         await self._call(workflow_id, make, seen)
 
-    async def look(self, workflow_id: str) -> None:
+    async def list_runs(self, workflow_id: str) -> None:
         """List the runs of an ID."""
         ledger = self._ledger
         gone = set(ledger.deleted)

@@ -118,7 +118,7 @@ def replica(path: Path, cluster: Cluster, clock: VirtualClock, nodes: list[LoopN
             ReplicaLogOwner,
             device,
             around,
-            on_space=space.tell,
+            on_space=space.report,
             sizes=SIZES,
             make_submitter=LoopSubmitter,
         )

@@ -10,7 +10,7 @@ from fusee.record.kinds import OpKind, Scheduled, Started
 from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
-from sim.harness.engine_group import Group, Seat
+from sim.harness.engine_group import Group, InMemoryReplica
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.engine.test_roles import core_of
 
@@ -27,7 +27,7 @@ def test_a_run_that_has_ended_gets_no_timer_though_only_a_deleted_one_came_after
     log.delete("ends", 2)
     log.seal()
     stored.take(log.batches[1:])
-    core = core_of(Seat(Group(), 0), stored.recovery.table)
+    core = core_of(InMemoryReplica(Group(), 0), stored.recovery.table)
 
     RunScheduler(core).parking.begin()
 
@@ -45,8 +45,8 @@ def stored_with(log: RunLog) -> OpenedStore:
 
 def test_a_run_that_parks_before_its_turn_to_be_woken_is_left_asleep():
     group = Group()
-    seat = group.primary = Seat(group, 0)
-    core = core_of(seat)
+    replica = group.primary = InMemoryReplica(group, 0)
+    core = core_of(replica)
     run = core.table.add("late", Started("w", "1", b"", bytes(16), 1))
     core.append(run, [run.facts()])
     scheduler = RunScheduler(core)
@@ -65,7 +65,7 @@ def test_parked_runs_that_wait_for_an_earlier_timer_of_a_new_reign_stay_in_the_s
     for number in range(30):
         log.start(f"parked {number}")
         log.park(f"parked {number}", due_us=2 + number)
-    core = core_of(Seat(Group(), 0), stored_with(log).recovery.table)
+    core = core_of(InMemoryReplica(Group(), 0), stored_with(log).recovery.table)
     scheduler = RunScheduler(core)
     scheduler.parking.window_runs_max = 10
     awake, dues = core.table.open_run("awake", 1), TimerIndex()

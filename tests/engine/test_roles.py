@@ -37,7 +37,7 @@ from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
 from fusee.testing.checkers.rebuilt_state import compare
 from fusee.testing.replay.worker import NoSteps
-from sim.harness.engine_group import Group, Seat
+from sim.harness.engine_group import Group, InMemoryReplica
 from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.a_deposed_engine_is_as_rebuilt import Orders
 from sim.scenarios.engine.runs_continue_without_a_gap import Relay
@@ -90,10 +90,10 @@ def test_a_lead_that_goes_to_and_fro_loses_nothing(seed):
     play.turmoil(seed)
 
 
-def core_of(seat: Seat, table: RunTable | None = None) -> Core:
+def core_of(replica: InMemoryReplica, table: RunTable | None = None) -> Core:
     """Return an engine that takes calls and runs no turn."""
     return Core(
-        seat,  # type: ignore[arg-type]
+        replica,  # type: ignore[arg-type]
         table=table or RunTable(SHARD_COUNT),
         steps=NoSteps(),
         load_program=lambda run, machine: pytest.fail("no turn runs"),
@@ -124,8 +124,8 @@ def continue_run(core: Core, workflow_id: str) -> None:
 @given(st.lists(st.one_of(starts, signals, continuations), max_size=30), st.integers(0, 30))
 def test_what_is_taken_back_has_never_been(calls, kept):
     group = Group()
-    seat = group.primary = Seat(group, 0)
-    core = core_of(seat)
+    replica = group.primary = InMemoryReplica(group, 0)
+    core = core_of(replica)
     for number, call in enumerate(calls):
         with suppress(CommandRefusal):
             if len(call) == 3:
@@ -137,7 +137,7 @@ def test_what_is_taken_back_has_never_been(calls, kept):
                 continue_run(core, call[0])
             else:
                 signal_command.signal(core, call[0], None, "s", f"signal {call[1]}", b"")
-    log = seat.take_undecided()
+    log = replica.take_undecided()
 
     undo_groups(core.table, log[kept:])
 
@@ -158,15 +158,15 @@ def finished(core: Core, workflow_id: str) -> None:
 
 def test_a_deletion_that_is_not_decided_leaves_the_run():
     group = Group()
-    seat = group.primary = Seat(group, 0)
-    core = core_of(seat)
+    replica = group.primary = InMemoryReplica(group, 0)
+    core = core_of(replica)
     started = Started("w", "1", b"", bytes(16), 1)
     start.start(core, "a", started, StartPolicy())
     finished(core, "a")
-    kept = len(seat.undecided)
+    kept = len(replica.undecided)
     deleted, _ = delete.delete(core, "a", None)
     assert (deleted.ordinal, deleted.was_there) == (1, True)
-    log = seat.take_undecided()
+    log = replica.take_undecided()
     assert len(log) == kept + 1
 
     undo_groups(core.table, log[kept:])
@@ -178,8 +178,8 @@ def test_a_deletion_that_is_not_decided_leaves_the_run():
 
 def test_a_run_whose_signals_the_next_one_still_lacks_is_not_deleted():
     group = Group()
-    seat = group.primary = Seat(group, 0)
-    core = core_of(seat)
+    replica = group.primary = InMemoryReplica(group, 0)
+    core = core_of(replica)
     start.start(core, "a", Started("w", "1", b"", bytes(16), 1), StartPolicy())
     for number in range(3):
         signal_command.signal(core, "a", None, "s", f"{number}", b"x" * 700_000)
@@ -224,8 +224,8 @@ def test_nobody_leads_whose_store_has_what_the_group_gave_up(start_op):
     database = open_database(place, GROUP_ID, base_op=0)
     database.apply([given_up.seal()])
     fold = OpenedStore(database, place, TimerIndex()).recovery
-    seat = Seat(group, 0)
-    roles = Roles(RunScheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
+    replica = InMemoryReplica(group, 0)
+    roles = Roles(RunScheduler(core_of(replica, fold.table)), replica, fold)  # type: ignore[arg-type]
     roles.change(PrimaryRole(Reign(1), OpNumber(start_op)))
 
     with pytest.raises(DamagedTable, match="has applied a batch 1 that is not in the group's log"):
@@ -237,8 +237,8 @@ def test_who_is_to_lead_may_take_a_store_that_stands_at_a_mark_of_its_own_reign(
     log, group, place = RunLog(), Group(), MemoryLocation()
     database = open_database(place, GROUP_ID, base_op=0)
     database.apply([log.mark()])
-    seat, fold = Seat(group, 0), Recovery(SHARD_COUNT, TimerIndex())
-    roles = Roles(RunScheduler(core_of(seat, fold.table)), seat, fold)  # type: ignore[arg-type]
+    replica, fold = InMemoryReplica(group, 0), Recovery(SHARD_COUNT, TimerIndex())
+    roles = Roles(RunScheduler(core_of(replica, fold.table)), replica, fold)  # type: ignore[arg-type]
     roles.change(PrimaryRole(Reign(1), OpNumber(1)))
 
     roles.switch_store(OpenedStore(database, place).index)
@@ -252,8 +252,8 @@ def test_due_times_are_read_again_after_a_deposition():
     recovery = Recovery(SHARD_COUNT, TimerIndex())
     run = recovery.table.add("a", Started("w", "1", b"", bytes(16), 1))
     group = Group()
-    seat = group.primary = Seat(group, 0)
-    core = core_of(seat)
+    replica = group.primary = InMemoryReplica(group, 0)
+    core = core_of(replica)
     core.append(run, [run.facts()])
     for position in count(1):
         core.append(run, [Scheduled(position, 2, "sleep", 1, due_us=100 - position)])

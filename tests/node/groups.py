@@ -64,7 +64,7 @@ class NotedStorage(DiskStorage):
 
 
 class Desk:
-    """One member: a node, the seat above it, and what the engine was told."""
+    """One member: a node, the commit log above it, and what the engine received."""
 
     def __init__(
         self, group: Group, slot: int, *, is_instant: bool, disk: MemberDisk | None = None
@@ -85,15 +85,15 @@ class Desk:
         self.alarms = 0
         """How often the alarm has rung."""
         self.node = CheckedNode(state, self.storage, times, self._hear, self._set_alarm)
-        self.seat = ReplicatedCommitLog(self.node, self.node.snapshot, times)
-        self.seat.listen(self.told.append, lambda: None, self.told.append)
-        self.seat.follow(self.told.append, lambda op: None)
+        self.commit_log = ReplicatedCommitLog(self.node, self.node.snapshot, times)
+        self.commit_log.listen(self.told.append, lambda: None, self.told.append)
+        self.commit_log.follow(self.told.append, lambda op: None)
         self.is_up = True
         self.asleep_until_ns = 0
 
     def _hear(self, news: NodeSnapshot) -> None:
         if not self.is_deaf:
-            self.seat.on_snapshot(news)
+            self.commit_log.on_snapshot(news)
 
     def start(self) -> None:
         self.node.start(self)
@@ -126,9 +126,9 @@ class Desk:
 
     def append(self, payload: bytes) -> int:
         """Let the engine append a group and end its iteration."""
-        self.seat.now_us()
-        ticket = self.seat.append(SHARD, payload)
-        self.seat.flush()
+        self.commit_log.now_us()
+        ticket = self.commit_log.append(SHARD, payload)
+        self.commit_log.flush()
         return ticket
 
 
@@ -181,7 +181,11 @@ class Group:
         """Let time pass until a member leads; the one given does not count."""
         for _ in range(1_000):
             for desk in self.desks:
-                if desk.slot != but and desk.is_up and isinstance(desk.seat.role, PrimaryRole):
+                if (
+                    desk.slot != but
+                    and desk.is_up
+                    and isinstance(desk.commit_log.role, PrimaryRole)
+                ):
                     return desk
             self.times.run(1)
         raise AssertionError("nobody leads")

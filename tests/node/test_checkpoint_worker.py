@@ -107,7 +107,7 @@ def test_who_is_behind_every_log_takes_a_checkpoint_while_the_others_go_on(group
     primary.append(b"y")
     group.times.run(300)
 
-    assert primary.seat.committed == primary.seat.appended
+    assert primary.commit_log.committed == primary.commit_log.appended
     assert behind.node.replica.state.head_op == primary.node.replica.state.head_op
     assert shelves[behind.slot].used == [behind.storage.disk.checkpoint]
 
@@ -134,7 +134,7 @@ def test_a_mark_is_ordered_once_and_carries_nothing(group):
 
     kinds = [frame.batch.kind for frame in primary.storage.disk.frames]
     assert kinds.count(BatchKind.CHECKPOINT_MARK) == 1
-    assert primary.seat.committed == 2
+    assert primary.commit_log.committed == 2
 
 
 def test_what_befalls_a_store_that_has_been_replaced_is_not_said_of_the_next_one():
@@ -144,9 +144,9 @@ def test_what_befalls_a_store_that_has_been_replaced_is_not_said_of_the_next_one
     )
     line.carry_out([Use(Checkpoint(7))])
 
-    line.ruined(0)
-    line.made(0, Checkpoint(8))
-    line.ruined(7)
-    line.made(7, Checkpoint(9))
+    line.report_store_lost(0)
+    line.report_checkpoint(0, Checkpoint(8))
+    line.report_store_lost(7)
+    line.report_checkpoint(7, Checkpoint(9))
 
     assert heard == [Ruined(7), Made(Checkpoint(9))]

@@ -45,7 +45,7 @@ async def test_a_group_commits_while_strangers_say_anything_at_all_of_its_ports(
     random = Random(4)
     async with group() as members:
         leader = await primary(members)
-        reign = leader.seat.reign
+        reign = leader.commit_log.reign
         for _ in range(100):
             for member in members:
                 reader, writer = await asyncio.open_connection("127.0.0.1", member.port)

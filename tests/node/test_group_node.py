@@ -25,9 +25,9 @@ def test_what_the_primary_appends_is_committed_and_can_be_read_by_the_others(gro
     group.times.run(20)
 
     assert tickets == [1, 2, 3]
-    assert primary.seat.committed == 3
+    assert primary.commit_log.committed == 3
     for desk in group.desks:
-        assert [batch.op for batch in desk.seat.read(1, 1 << 20)] == desk.storage.writes
+        assert [batch.op for batch in desk.commit_log.read(1, 1 << 20)] == desk.storage.writes
 
 
 def test_a_batch_is_sent_to_the_others_before_its_own_write_begins(group):
@@ -45,7 +45,7 @@ def test_groups_that_come_while_two_batches_are_on_their_way_share_the_next(grou
         primary.append(b"%d" % number)
     group.times.run(20)
 
-    assert primary.seat.committed == 20
+    assert primary.commit_log.committed == 20
     assert len(primary.storage.writes) == 3
 
 
@@ -58,7 +58,7 @@ def test_nobody_leads_before_what_was_inherited_is_committed(group):
     old.append(b"inherited")
     group.times.run(5)
     assert new.storage.writes == [1]
-    assert old.seat.committed == 0
+    assert old.commit_log.committed == 0
     old.is_up = False
     # It becomes primary, but its log reaches nobody.
     group.times.run(1)
@@ -83,11 +83,11 @@ def test_commits_come_before_the_role_that_ends_their_reign(group):
     group.cut.clear()
     group.times.run(300)
 
-    told = old.told[old.told.index(PrimaryRole(old.seat.reign, 1)) :]
+    told = old.told[old.told.index(PrimaryRole(old.commit_log.reign, 1)) :]
     assert told[1] == 1
     assert isinstance(told[2], BackupRole)
-    assert old.seat.take_undecided() == [[(0, b"undecided")]]
-    assert old.seat.take_undecided() == []
+    assert old.commit_log.take_undecided() == [[(0, b"undecided")]]
+    assert old.commit_log.take_undecided() == []
 
 
 def test_a_lost_reign_commits_nothing_though_its_batch_survives(group):
@@ -105,10 +105,10 @@ def test_a_lost_reign_commits_nothing_though_its_batch_survives(group):
     group.times.run(500)
 
     assert new.node.snapshot.decided_op == 1
-    assert [batch.op for batch in old.seat.read(1, 1 << 20)] == [1]
+    assert [batch.op for batch in old.commit_log.read(1, 1 << 20)] == [1]
     assert not [item for item in old.told if isinstance(item, int)]
-    assert old.seat.take_undecided() == [[(0, b"survives")]]
-    assert old.seat.committed_op == 0
+    assert old.commit_log.take_undecided() == [[(0, b"survives")]]
+    assert old.commit_log.committed_op == 0
 
 
 def test_a_primary_without_a_quorum_loses_its_right_before_another_leads(group):
@@ -117,9 +117,9 @@ def test_a_primary_without_a_quorum_loses_its_right_before_another_leads(group):
     cut_ns = group.times.now_ns
     new = group.primary(but=old.slot)
 
-    assert old.seat.may_act_until_ns <= cut_ns + 100 * MS
-    assert old.seat.may_act_until_ns < group.times.now_ns < new.seat.may_act_until_ns
-    assert old.seat.pressure is Pressure.STOP_STEPS
+    assert old.commit_log.may_act_until_ns <= cut_ns + 100 * MS
+    assert old.commit_log.may_act_until_ns < group.times.now_ns < new.commit_log.may_act_until_ns
+    assert old.commit_log.pressure is Pressure.STOP_STEPS
 
 
 def test_a_primary_that_slept_may_not_act_until_its_quorum_has_answered_again(group):
@@ -127,12 +127,14 @@ def test_a_primary_that_slept_may_not_act_until_its_quorum_has_answered_again(gr
     group.times.run(20)
     primary.sleep(110)
     group.times.run(110)
-    assert primary.seat.may_act_until_ns < group.times.now_ns
+    assert primary.commit_log.may_act_until_ns < group.times.now_ns
     group.times.run(20)
 
-    assert primary.seat.may_act_until_ns > group.times.now_ns
-    assert primary.seat.pressure is Pressure.NONE
-    assert [role for role in primary.told if isinstance(role, PrimaryRole)] == [primary.seat.role]
+    assert primary.commit_log.may_act_until_ns > group.times.now_ns
+    assert primary.commit_log.pressure is Pressure.NONE
+    assert [role for role in primary.told if isinstance(role, PrimaryRole)] == [
+        primary.commit_log.role
+    ]
 
 
 def test_a_backup_that_slept_does_not_take_that_for_the_silence_of_its_primary(group):
@@ -153,12 +155,12 @@ def test_a_handover_waits_for_the_commits_and_reaches_its_target(group):
     target = group.desks[(old.slot + 2) % 3]
     old.append(b"ordered before")
     old.node.hand_over(target.slot)
-    assert old.seat.pressure is Pressure.STOP_STEPS
+    assert old.commit_log.pressure is Pressure.STOP_STEPS
     group.times.run(10)
 
-    assert isinstance(target.seat.role, PrimaryRole)
-    assert old.seat.take_undecided() == []
-    assert old.told[old.told.index(old.seat.role) - 1] == 1
+    assert isinstance(target.commit_log.role, PrimaryRole)
+    assert old.commit_log.take_undecided() == []
+    assert old.told[old.told.index(old.commit_log.role) - 1] == 1
     assert old.node.tracker.history[-1].cause is Cause.HANDOVER
 
 
@@ -168,7 +170,7 @@ def test_what_a_function_brings_after_the_end_is_taken_and_never_commits(group):
     ticket = old.append(b"late")
     group.times.run(50)
 
-    assert old.seat.committed < ticket
+    assert old.commit_log.committed < ticket
 
 
 def test_who_follows_hears_of_a_new_primary_and_again_when_that_can_be_asked(group):
@@ -176,7 +178,7 @@ def test_who_follows_hears_of_a_new_primary_and_again_when_that_can_be_asked(gro
     group.times.run(20)
     target, third = (group.desks[(old.slot + step) % 3] for step in (1, 2))
     old.node.hand_over(target.slot)
-    role = BackupRole(old.seat.reign + 1, target.slot)
+    role = BackupRole(old.commit_log.reign + 1, target.slot)
     while role not in third.told:
         group.times.run(0.05)
     assert third.told.count(role) == 1
@@ -194,11 +196,11 @@ def test_a_primary_that_ends_hands_over_to_whoever_misses_the_least(group):
     group.times.run(2)
     group.cut.clear()
     begun = []
-    old.seat.hand_over(None, lambda: begun.append(old.seat.role))
+    old.commit_log.hand_over(None, lambda: begun.append(old.commit_log.role))
     group.times.run(10)
 
-    assert isinstance(group.desks[ahead].seat.role, PrimaryRole)
-    assert begun == [BackupRole(group.desks[ahead].seat.reign, ahead)]
+    assert isinstance(group.desks[ahead].commit_log.role, PrimaryRole)
+    assert begun == [BackupRole(group.desks[ahead].commit_log.reign, ahead)]
 
 
 def test_a_drained_member_gives_the_lead_to_another_one_and_never_takes_it(group):
@@ -214,7 +216,7 @@ def test_a_drained_member_gives_the_lead_to_another_one_and_never_takes_it(group
     drained.node.tracker.is_drained = False
     group.primary().node.hand_over(drained.slot)
     group.times.run(40)
-    assert isinstance(drained.seat.role, PrimaryRole)
+    assert isinstance(drained.commit_log.role, PrimaryRole)
 
 
 def test_a_lead_that_comes_back_to_a_drained_member_stays_there(group):
@@ -226,11 +228,11 @@ def test_a_lead_that_comes_back_to_a_drained_member_stays_there(group):
     old.node.hand_over(left[0].slot)
     group.times.run(3_000)
 
-    leads = [desk for desk in left if isinstance(desk.seat.role, PrimaryRole)]
+    leads = [desk for desk in left if isinstance(desk.commit_log.role, PrimaryRole)]
     assert len(leads) == 1
     leads[0].append(b"goes on")
     group.times.run(5)
-    assert leads[0].seat.committed == 1
+    assert leads[0].commit_log.committed == 1
 
 
 def test_a_lead_that_went_round_while_nothing_was_written_makes_nobody_wait_longer(group):
@@ -251,13 +253,13 @@ def test_operators_can_have_a_quorum_leave_a_view_and_one_backup_alone_changes_n
     old = group.primary()
     group.times.run(20)
     first, second = (desk for desk in group.desks if desk is not old)
-    first.node.leave_view(old.seat.reign)
+    first.node.leave_view(old.commit_log.reign)
     group.times.run(1_000)  # So long a replica may take to hear an operator.
-    assert isinstance(old.seat.role, PrimaryRole)
-    second.node.leave_view(old.seat.reign)
+    assert isinstance(old.commit_log.role, PrimaryRole)
+    second.node.leave_view(old.commit_log.reign)
     group.times.run(20)
 
-    assert isinstance(old.seat.role, BackupRole)
+    assert isinstance(old.commit_log.role, BackupRole)
     assert second.node.tracker.history[-1].cause is Cause.OPERATOR
 
 
@@ -277,9 +279,9 @@ def test_a_view_does_not_end_because_of_what_has_changed_nothing_an_hour_before(
     first.node.on_disconnected(old.slot)
     group.times.run(1_000)
     second.node.tracker.asked_by = "anna"
-    second.node.leave_view(old.seat.reign)
+    second.node.leave_view(old.commit_log.reign)
     group.times.run(3_000)
-    assert isinstance(old.seat.role, PrimaryRole)
+    assert isinstance(old.commit_log.role, PrimaryRole)
     old.node.hand_over(first.slot)
     group.times.run(20)
 
@@ -324,10 +326,10 @@ def test_an_engine_that_is_late_gets_a_batch_that_has_rotted_since_its_log_was_o
     late = group.desks[(primary.slot + 1) % 3]
     late.storage.disk.rot_late(1)
 
-    assert late.seat.read(1, 1) == []
+    assert late.commit_log.read(1, 1) == []
     group.times.run(100)
 
-    assert [batch.op for batch in late.seat.read(1, 1)] == [1]
+    assert [batch.op for batch in late.commit_log.read(1, 1)] == [1]
 
 
 @pytest.mark.parametrize("is_instant", [False, True])
@@ -342,26 +344,26 @@ def test_a_disk_that_fails_stops_the_node_once_and_for_good(is_instant):
 
     stopped = [item for item in primary.told if isinstance(item, Stopped)]
     assert [one.reason for one in stopped] == [primary.storage.fails]
-    assert primary.seat.role is stopped[0]
+    assert primary.commit_log.role is stopped[0]
     assert len(primary.sent) == sent
-    assert primary.seat.may_act_until_ns == 0
+    assert primary.commit_log.may_act_until_ns == 0
 
 
 def test_a_log_that_failed_while_nobody_waited_stops_the_node_with_its_own_reason(group):
     primary, cause = group.primary(), OSError(5, "Input/output error")
     primary.node.stop(EngineStopped("the log has stopped", cause))
 
-    assert primary.seat.stopped.reason is cause
+    assert primary.commit_log.stopped.reason is cause
 
 
 def test_a_broken_belief_stops_the_node(group):
     primary = group.primary()
     primary.node.on_message(0, Prepare(epoch=1, view=99, batch=b"", commit=None))
-    assert primary.seat.stopped is None
+    assert primary.commit_log.stopped is None
     primary.node.replica.state.saved_view += 99
     primary.node.on_tick()
 
-    assert isinstance(primary.seat.stopped.reason, AssertionError)
+    assert isinstance(primary.commit_log.stopped.reason, AssertionError)
 
 
 def test_duties_may_end_while_they_are_submitted():
@@ -371,6 +373,6 @@ def test_duties_may_end_while_they_are_submitted():
         primary.append(b"%d" % number)
     group.times.run(50)
 
-    assert primary.seat.committed == 200
+    assert primary.commit_log.committed == 200
     assert [type(duty) for duty in primary.storage.submitted[:2]] == [Save, Save]
     assert isinstance(primary.storage.submitted[-1], Write)

@@ -15,7 +15,7 @@ def ahead_of_its_disk(group: Group) -> tuple[Desk, list]:
     for _ in range(primary.node.replica.state.limits.lag_batches + 2):
         primary.append(b"work")
         group.times.run(1)
-    assert primary.seat.uncommitted
+    assert primary.commit_log.uncommitted
     assert fitter_after(group, primary, 0) is None
     return primary, owed
 
@@ -38,7 +38,7 @@ def test_the_others_go_on_without_a_primary_whose_disk_hangs():
     ticket = new.append(b"more")
     group.times.run(20)
 
-    assert new.seat.committed == ticket
+    assert new.commit_log.committed == ticket
 
 
 def test_a_disk_that_gets_on_keeps_the_lead_however_far_behind_it_is():

@@ -97,7 +97,7 @@ def test_the_last_commit_reaches_the_engines_of_the_backups_within_5_ms(desks, b
 def test_while_batches_flow_a_backup_wakes_its_engine_about_every_10_ms(desks):
     primary, backup, _ = desks
     told: list[int] = []
-    backup.seat.follow(backup.told.append, told.append)
+    backup.commit_log.follow(backup.told.append, told.append)
     primary.sent.clear()
 
     flow(primary, 200)
@@ -115,7 +115,7 @@ def test_a_chain_on_slow_disks_brings_no_additional_heartbeats(desks):
     for _ in range(20):
         ticket = primary.append(b"x")
         primary.group.times.run(21)
-        assert primary.seat.committed == ticket
+        assert primary.commit_log.committed == ticket
 
     assert sum(type(one) is Commit and to == backup.slot for to, one in primary.sent) <= 5
 
@@ -131,7 +131,7 @@ def test_a_batch_that_waits_for_a_backup_commits_soon_after_that_has_reconnected
     primary.node.on_connected(backup.slot)
     group.times.run(7)
 
-    assert primary.seat.committed == ticket
+    assert primary.commit_log.committed == ticket
 
 
 def test_a_failover_waits_for_no_tick_and_the_successor_knows_every_commit(desks):
@@ -169,7 +169,7 @@ def test_a_read_takes_one_round_trip(desks):
     primary, *_ = desks
     answers: list[bool] = []
 
-    primary.seat.confirm(answers.append)
+    primary.commit_log.confirm(answers.append)
     primary.group.times.run(0.3)
 
     assert answers == [True]
@@ -191,10 +191,10 @@ def test_a_backup_that_has_missed_the_last_batch_has_it_within_15_ms(desks):
 def test_the_engine_hears_of_a_right_to_act_that_ran_out_between_two_ticks(desks):
     primary, *backups = desks
     times, woken = primary.group.times, []
-    primary.seat.listen(
+    primary.commit_log.listen(
         primary.told.append, lambda: woken.append(times.now_ns), primary.told.append
     )
-    until_ns = primary.seat.may_act_until_ns
+    until_ns = primary.commit_log.may_act_until_ns
     for desk in backups:
         desk.sleep((until_ns - times.now_ns) / MS + 1)
 
@@ -202,4 +202,4 @@ def test_the_engine_hears_of_a_right_to_act_that_ran_out_between_two_ticks(desks
 
     assert not primary.node.replica.state.has_lost_right
     assert woken == [until_ns + MS + MS // 10]
-    assert primary.seat.may_act_until_ns > times.now_ns
+    assert primary.commit_log.may_act_until_ns > times.now_ns

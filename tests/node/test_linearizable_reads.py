@@ -17,7 +17,7 @@ def group():
 def test_a_question_is_answered_by_a_quorum(group):
     primary = group.primary()
     answers: list[bool] = []
-    primary.seat.confirm(answers.append)
+    primary.commit_log.confirm(answers.append)
     assert answers == []
     group.times.run(1)
     assert answers == [True]
@@ -27,9 +27,9 @@ def test_a_question_to_a_deposed_primary_is_never_answered_with_yes(group):
     old = group.primary()
     group.isolate(old.slot)
     answers: list[bool] = []
-    old.seat.confirm(answers.append)
+    old.commit_log.confirm(answers.append)
     group.times.run(110)
-    old.seat.confirm(answers.append)  # There is no quorum to ask by now.
+    old.commit_log.confirm(answers.append)  # There is no quorum to ask by now.
     group.primary(but=old.slot)
     assert answers == []
     group.cut.clear()
@@ -40,15 +40,15 @@ def test_a_question_to_a_deposed_primary_is_never_answered_with_yes(group):
 
 def test_a_question_is_not_confirmed_by_a_later_reign_of_the_same_member(group):
     old = group.primary()
-    seat, answers = old.seat, []
+    commit_log, answers = old.commit_log, []
     old.is_deaf = True
     for giver, taker in permutations((old, group.desks[(old.slot + 1) % 3])):
         giver.node.hand_over(taker.slot)
         group.times.run(100)
-    assert old.node.snapshot.leading not in (None, seat.role)
+    assert old.node.snapshot.leading not in (None, commit_log.role)
 
-    seat.confirm(answers.append)
+    commit_log.confirm(answers.append)
     group.times.run(10)
-    seat.on_snapshot(old.node.snapshot)
+    commit_log.on_snapshot(old.node.snapshot)
 
     assert answers == [False]

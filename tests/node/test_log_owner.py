@@ -97,8 +97,8 @@ async def test_what_was_committed_survives_the_end_of_all_members(tmp_path):
 
             async def read(member=member):
                 nonlocal op
-                await member.until(lambda: bool(member.seat.read(op, 100_000)))
-                batches = member.seat.read(op, 100_000)
+                await member.until(lambda: bool(member.commit_log.read(op, 100_000)))
+                batches = member.commit_log.read(op, 100_000)
                 op = batches[-1].op + 1
                 return batches
 

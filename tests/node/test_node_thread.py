@@ -25,10 +25,10 @@ async def test_what_the_primary_appends_is_committed_and_read_by_the_others():
         for number in range(20):
             await leader.commit(b"%d" % number)
         for member in members:
-            await member.until(lambda m=member: len(m.seat.read(1, 1 << 20)) == 20)
+            await member.until(lambda m=member: len(m.commit_log.read(1, 1 << 20)) == 20)
 
         roles = [item for item in leader.told if not isinstance(item, int)]
-        assert roles[-1] == PrimaryRole(leader.seat.reign, 1)
+        assert roles[-1] == PrimaryRole(leader.commit_log.reign, 1)
         assert [item for item in leader.told if isinstance(item, int)] == list(range(1, 21))
 
 
@@ -41,7 +41,7 @@ async def test_another_leads_when_the_primary_dies_and_what_was_committed_is_the
         new = await primary(members, but=old)
         assert await new.commit(b"after") == 1
 
-        assert [batch.op for batch in new.seat.read(1, 1 << 20)] == [1, 2]
+        assert [batch.op for batch in new.commit_log.read(1, 1 << 20)] == [1, 2]
 
 
 @in_loop
@@ -49,14 +49,14 @@ async def test_a_disk_that_fails_ends_its_node_and_the_others_go_on():
     async with group() as members:
         old = await primary(members)
         old.storage.fails = OSError(5, "Input/output error")
-        old.seat.append(SHARD, b"never")
-        old.seat.flush()
-        await old.until(lambda: old.seat.stopped is not None)
+        old.commit_log.append(SHARD, b"never")
+        old.commit_log.flush()
+        await old.until(lambda: old.commit_log.stopped is not None)
         new = await primary(members, but=old)
         await new.commit(b"after")
 
-        assert [item for item in old.told if isinstance(item, Stopped)] == [old.seat.stopped]
-        assert old.seat.stopped.reason is old.storage.fails
+        assert [item for item in old.told if isinstance(item, Stopped)] == [old.commit_log.stopped]
+        assert old.commit_log.stopped.reason is old.storage.fails
         assert old.thread.close()
         assert old.log.is_closed
         assert old.thread.status().stopped == repr(old.storage.fails)
@@ -78,8 +78,8 @@ async def test_a_tick_that_raises_ends_the_node_and_is_told():
     await member.open()
     clock.fails = ArithmeticError("what nobody has foreseen")
     async with asyncio.timeout(300):
-        await member.until(lambda: member.seat.stopped is not None)
-    assert member.seat.stopped.reason is clock.fails
+        await member.until(lambda: member.commit_log.stopped is not None)
+    assert member.commit_log.stopped.reason is clock.fails
     assert member.thread.close()
 
 
@@ -93,13 +93,13 @@ async def test_a_handover_is_a_matter_of_milliseconds_and_loses_nothing():
         old.thread.hand_over(target.slot)
         await target.until(lambda: target.leads)
         await target.commit(b"after")
-        await old.until(lambda: isinstance(old.seat.role, BackupRole))
+        await old.until(lambda: isinstance(old.commit_log.role, BackupRole))
         while old.thread.history()[-1] == before:
             await asyncio.sleep(0)  # It may be the last for whom the next view begins.
 
         assert old.log.leads == [True, False]
         assert old.thread.history()[-1].cause == "handover"
-        assert old.seat.take_undecided() == []
+        assert old.commit_log.take_undecided() == []
 
 
 @in_loop
@@ -107,7 +107,7 @@ async def test_a_question_is_answered_by_a_quorum_across_the_threads():
     async with group() as members:
         leader = await primary(members)
         answered: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
-        leader.seat.confirm(answered.set_result)
+        leader.commit_log.confirm(answered.set_result)
         assert await answered
 
 

@@ -47,7 +47,7 @@ def test_a_run_that_has_yet_to_take_over_signals_is_left_out(tmp_path: Path) -> 
     log = RunLog()
     log.start("a")
     log.add("a", SignalReceived(1, "go", "s", b"", log.now_us))
-    log.go_on("a", unread=1)
+    log.continue_run("a", unread=1)
     store = open_database(MemoryLocation(), GROUP_ID, base_op=0)
     store.apply([log.seal()])
     copy_store(tmp_path / "data", store, Origin("copied", 5, GROUP_ID), SHARD_COUNT)

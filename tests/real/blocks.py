@@ -237,11 +237,11 @@ class Replayer:
         """Crash at one place and judge the disk; also open an engine on it if asked to."""
         image = self._images.at(cut, kind, seed)
         judge = Judge()
-        judge.hear(self._trace.said_by(cut))
+        judge.record(self._trace.said_by(cut))
         with mounted_image(self._janitor, image, self._base / "replayed") as place:
             path = place / "log"
             try:
-                judge.look(facts_on_disk(path))
+                judge.check_disk(facts_on_disk(path))
                 if lives:
                     self._live(path, judge)
             except (AcknowledgedDataLost, DirectoryRefused) as refusal:
@@ -257,10 +257,10 @@ class Replayer:
         numbers = [int(run.removeprefix("order-").removesuffix("/1")) for run in known]
         details = {"first": 0, "at_once": 3, "total": max(numbers, default=-1) + 1}
         life = self._bench.live(path, sizes=TINY, workload="load", details=details)
-        judge.hear(life.lines)
+        judge.record(life.lines)
         if life.status != FINISHED:
             judge.blame(f"the next life ended with {life.status}: {life.lines[-1:]} {life.errors}")
-        judge.look_at_the_end(facts_on_disk(path))
+        judge.check_final_disk(facts_on_disk(path))
 
 
 @contextmanager

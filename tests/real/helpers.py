@@ -46,7 +46,7 @@ class Helper:
     def pid(self) -> int:
         return self._process.pid
 
-    def tell(self, **what: Any) -> None:
+    def send(self, **what: Any) -> None:
         """Send one line and expect nothing."""
         assert self._process.stdin is not None
         try:
@@ -55,7 +55,7 @@ class Helper:
         except BrokenPipeError:
             raise HelperDied(self._module) from None
 
-    def hear(self, patience_s: float = PATIENCE_S) -> dict[str, Any]:
+    def receive(self, patience_s: float = PATIENCE_S) -> dict[str, Any]:
         """Wait for one line."""
         assert self._process.stdout is not None
         fd = self._process.stdout.fileno()
@@ -75,8 +75,8 @@ class Helper:
 
     def ask(self, **what: Any) -> dict[str, Any]:
         """Send one line and wait for the answer."""
-        self.tell(**what)
-        answer = self.hear()
+        self.send(**what)
+        answer = self.receive()
         if "error" in answer:
             raise AssertionError(f"{self._module}: {answer['error']}")
         return answer

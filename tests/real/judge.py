@@ -69,7 +69,7 @@ class Judge:
 
     # ---------------------------------------------------------------- hearing
 
-    def hear(self, lines: list[Line]) -> None:
+    def record(self, lines: list[Line]) -> None:
         """Hear one life."""
         self.life += 1
         has_stopped = ""
@@ -82,7 +82,7 @@ class Judge:
                     if (key, attempt) in called:
                         self.blame(f"{key} ran twice as attempt {attempt} in one life")
                     called.add((key, attempt))
-                    self._hear_call(key, line)
+                    self._record_call(key, line)
                 case {"started": str(run)}:
                     self.started.add(run)
                 case {"signalled": str(run), "id": str(signal_id), "payload": str(payload)}:
@@ -90,7 +90,7 @@ class Judge:
                 case {"result": str(run)}:
                     self._same(self.results, run, line["value"], "result")
                 case {"answered": str(run), "seen": list(seen)}:
-                    self._hear_answer(run, seen)
+                    self._record_answer(run, seen)
                 case {"stopped": _}:
                     has_stopped = "stopped"
                 case {"refused": _}:
@@ -99,7 +99,7 @@ class Judge:
                 case _:
                     pass
 
-    def _hear_call(self, key: str, line: Line) -> None:
+    def _record_call(self, key: str, line: Line) -> None:
         before = self.calls[key]
         if not line["read_only"]:
             if before and before[0]["input"] != line["input"]:
@@ -108,7 +108,7 @@ class Judge:
                 self.blame(f"{key}: attempt {line['attempt']} after {before[-1]['attempt']}")
         before.append(line)
 
-    def _hear_answer(self, run: str, seen: list[str]) -> None:
+    def _record_answer(self, run: str, seen: list[str]) -> None:
         before = self.answers.get(run, [])
         if seen[: len(before)] != before[: len(seen)]:
             self.blame(f"query of {run} answered {before}, then {seen}")
@@ -121,7 +121,7 @@ class Judge:
 
     # ---------------------------------------------------------------- looking
 
-    def look(self, facts: Facts) -> None:
+    def check_disk(self, facts: Facts) -> None:
         """Check a disk against everything that ever left."""
         for text in facts.contradictions:
             self.blame(f"the log contradicts itself: {text}")
@@ -135,10 +135,10 @@ class Judge:
             missing = [value for value in seen if json.dumps(value).encode() not in durable]
             if missing:
                 self.blame(f"{run}: a query answered {missing}, which is lost")
-        self._look_at_results(facts)
-        self._look_at_calls(facts)
+        self._check_results(facts)
+        self._check_calls(facts)
 
-    def _look_at_results(self, facts: Facts) -> None:
+    def _check_results(self, facts: Facts) -> None:
         for run, outcome in self.results.items():
             closed = facts.closed.get(run)
             if closed is None:
@@ -146,7 +146,7 @@ class Judge:
             elif closed.status == Status.COMPLETED and json.loads(closed.payload) != outcome:
                 self.blame(f"result of {run} was {outcome!r}, is now {closed.payload!r}")
 
-    def _look_at_calls(self, facts: Facts) -> None:
+    def _check_calls(self, facts: Facts) -> None:
         for key, calls in self.calls.items():
             completed = facts.completed.get(key)
             if completed is not None and completed.payload[:1] == b'"':
@@ -164,9 +164,9 @@ class Judge:
             if calls[-1]["attempt"] > failed + 1:
                 self.blame(f"step {key}: attempt {calls[-1]['attempt']} after {failed} failures")
 
-    def look_at_the_end(self, facts: Facts) -> None:
+    def check_final_disk(self, facts: Facts) -> None:
         """Check the disk after a life without faults: every run has ended, and was heard of."""
-        self.look(facts)
+        self.check_disk(facts)
         for run in sorted(set(facts.started) - set(facts.closed)):
             self.blame(f"{run} has not finished")
         for run in sorted(self.started - set(self.results)):

@@ -96,12 +96,12 @@ class Bench:
                 on_birth(pid)
             with tracer(pid) if tracer is not None else nullcontext():
                 self._nursery.go()
-                event = self._outside.hear(END_S)
+                event = self._outside.receive(END_S)
                 if "reached" in event:
                     os.kill(pid, signal.SIGKILL)
                     if on_kill is not None:
                         on_kill()
-                    event = self._outside.hear(END_S)
+                    event = self._outside.receive(END_S)
                 assert "ended" in event, event
                 status = self._nursery.status(END_S)
         except Hangs as hangs:

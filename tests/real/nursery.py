@@ -37,11 +37,11 @@ class Nursery(Helper):
 
     def go(self) -> None:
         """Let it live."""
-        self.tell(go=True)
+        self.send(go=True)
 
     def status(self, patience_s: float) -> int:
         """Wait for its end; return its exit code, or minus the signal that killed it."""
-        return int(self.hear(patience_s)["status"])
+        return int(self.receive(patience_s)["status"])
 
 
 def _live(options: dict[str, Any], errors: str, ready: int, gate: int) -> NoReturn:

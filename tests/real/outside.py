@@ -104,19 +104,19 @@ class _Book:
         os.fsync(self._fd)
         before, self.count = self.count, self.count + len(lines)
         if before < self._tell_at <= self.count:
-            _tell(reached=self.count)
+            _send(reached=self.count)
         return answers
 
     def close(self) -> None:
         os.close(self._fd)
 
 
-def _tell(**what: Any) -> None:
+def _send(**what: Any) -> None:
     print(json.dumps(what), flush=True)
 
 
 def _serve(listener: socket.socket, book: _Book) -> None:
-    _tell(listening=True)
+    _send(listening=True)
     ready, _, _ = select.select([listener, sys.stdin], [], [])
     if listener not in ready:
         return  # The parent is gone, and no victim will come.
@@ -139,7 +139,7 @@ def _serve(listener: socket.socket, book: _Book) -> None:
             except (BrokenPipeError, ConnectionResetError):
                 continue  # It died, but what it said before may still be unread.
     book.close()
-    _tell(ended=book.count)
+    _send(ended=book.count)
 
 
 def main(address: str, recorder_address: str | None = None) -> None:

@@ -144,7 +144,7 @@ class Report:
 
 def _check(judge: Judge, life: Life, path: Path, *, is_last: bool = False) -> None:
     """Judge a life and the disk it left."""
-    judge.hear(life.lines)
+    judge.record(life.lines)
     if life.complaint():
         judge.blame(life.complaint())
     try:
@@ -153,9 +153,9 @@ def _check(judge: Judge, life: Life, path: Path, *, is_last: bool = False) -> No
         judge.blame(f"{type(refusal).__name__}: {refusal}")
         return
     if not is_last:
-        judge.look(facts)
+        judge.check_disk(facts)
     elif life.status == FINISHED:
-        judge.look_at_the_end(facts)
+        judge.check_final_disk(facts)
     else:
         judge.blame(f"the last life ended with {life.status}: {life.lines[-1:]} {life.errors}")
 

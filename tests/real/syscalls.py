@@ -201,29 +201,29 @@ def run_one(place: Place, setup: Setup, injection: Injection, work: Work = SHOP)
     )
     trace = Trace(file)
     outcome = Outcome(injection, life.was_killed or trace.has_injected)
-    judge.hear(life.lines)
+    judge.record(life.lines)
     outcome.blame(*_manners(life, trace, injection))
     is_lie = injection.fault in ("lost", "unflushed") and trace.has_injected
-    refusal = _look(path, judge)
+    refusal = _check_disk(path, judge)
     last = place.bench.live(path, sizes=setup.sizes, **work.last)
     if last.status == REFUSED:
         refusal = refusal or f"refused: {last.lines[-1]['text']}"
-    judge.hear(last.lines)
+    judge.record(last.lines)
     if not refusal:
         outcome.blame(*filter(None, [last.complaint()]))
         if last.status != FINISHED:
             judge.blame(f"the next life ended with {last.status}: {last.lines[-1:]} {last.errors}")
         else:
-            judge.look_at_the_end(facts_on_disk(path))
+            judge.check_final_disk(facts_on_disk(path))
     _conclude(outcome, judge, trace, refusal, is_lie=is_lie)
     shutil.rmtree(path)
     return outcome
 
 
-def _look(path: Path, judge: Judge) -> str:
+def _check_disk(path: Path, judge: Judge) -> str:
     """Judge the disk; return why it cannot be read."""
     try:
-        judge.look(facts_on_disk(path) if path.exists() else Facts())
+        judge.check_disk(facts_on_disk(path) if path.exists() else Facts())
     except (AcknowledgedDataLost, DirectoryRefused) as error:
         return f"{type(error).__name__}: {error}"
     return ""

@@ -87,7 +87,7 @@ def test_the_janitor_says_what_it_could_not_undo():
 def test_a_helper_that_says_nothing_is_not_waited_for_and_one_that_died_is_named():
     with Helper("tests.real.janitor") as helper:
         with pytest.raises(Hangs):
-            helper.hear(0.01)
+            helper.receive(0.01)
         os.kill(helper.pid, signal.SIGKILL)
         with pytest.raises(HelperDied, match=r"tests\.real\.janitor"):
-            helper.hear()
+            helper.receive()

@@ -42,9 +42,9 @@ def call(attempt: int = 1, answer: str = "#1", **given: object) -> dict[str, obj
 def test_what_an_empty_disk_does_not_hold_is_missed(lives, complaint):
     judge = Judge()
     for lines in lives:
-        judge.hear(lines)
+        judge.record(lines)
 
-    judge.look(Facts())
+    judge.check_disk(Facts())
 
     assert any(complaint in text for text in judge.violations), judge.violations
 
@@ -81,18 +81,18 @@ SCHEDULED = Scheduled(1, 1, "pay", 0, b'{"x":1}')
 )
 def test_what_a_disk_says_otherwise_is_seen(said, records, complaint):
     judge = Judge()
-    judge.hear([said])
+    judge.record([said])
 
-    judge.look(facts_of(STARTED, *records))
+    judge.check_disk(facts_of(STARTED, *records))
 
     assert any(complaint in text for text in judge.violations), judge.violations
 
 
 def test_at_the_end_every_run_has_ended_and_been_heard_of():
     judge = Judge()
-    judge.hear([{"started": "a/1"}])
+    judge.record([{"started": "a/1"}])
 
-    judge.look_at_the_end(facts_of(STARTED))
+    judge.check_final_disk(facts_of(STARTED))
 
     assert judge.violations == [
         "life 1: a/1 has not finished",
@@ -102,9 +102,9 @@ def test_at_the_end_every_run_has_ended_and_been_heard_of():
 
 def test_what_is_kept_is_not_blamed():
     judge = Judge()
-    judge.hear([{"started": "a/1"}, call(x=1), {"result": "a/1", "value": 2}])
+    judge.record([{"started": "a/1"}, call(x=1), {"result": "a/1", "value": 2}])
     closed = Closed(Status.COMPLETED, 0, b"2")
 
-    judge.look_at_the_end(facts_of(STARTED, SCHEDULED, Completed(1, 1, 0, b'"#1"'), closed))
+    judge.check_final_disk(facts_of(STARTED, SCHEDULED, Completed(1, 1, 0, b'"#1"'), closed))
 
     assert judge.violations == []

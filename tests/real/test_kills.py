@@ -39,12 +39,12 @@ def test_twenty_kills_under_load_lose_nothing_and_repeat_only_what_was_cut_off(t
                 kill_at=LINES_A_LIFE + 37 * number % 150,
             )
             assert life.was_killed, life
-            judge.hear(life.lines)
-            judge.look(facts_on_disk(path))
+            judge.record(life.lines)
+            judge.check_disk(facts_on_disk(path))
         total = _next(set(facts_on_disk(path).started))
         details = {"first": 0, "at_once": AT_ONCE, "total": total}
-        judge.hear(bench.live(path, workload="load", details=details).lines)
-        judge.look_at_the_end(facts_on_disk(path))
+        judge.record(bench.live(path, workload="load", details=details).lines)
+        judge.check_final_disk(facts_on_disk(path))
 
     print(f"{KILLS} kills, {len(judge.started)} starts, {judge.acks} acks")
     assert judge.violations == []

@@ -52,13 +52,13 @@ def test_after_an_error_of_the_disk_nothing_is_acknowledged_and_a_new_process_re
         life = place.live(path, sizes=TINY)
         place.mount.order("lose", kind="drop")
         place.power_on()
-        judge.hear(life.lines)
+        judge.record(life.lines)
         assert life.status in (STOPPED, REFUSED, FINISHED), life.errors
-        judge.look(facts_on_disk(path))
+        judge.check_disk(facts_on_disk(path))
         last = place.live(path, sizes=TINY)
-        judge.hear(last.lines)
+        judge.record(last.lines)
         assert last.status == FINISHED, last
-        judge.look_at_the_end(facts_on_disk(path))
+        judge.check_final_disk(facts_on_disk(path))
 
     assert judge.violations == []
 
@@ -72,14 +72,14 @@ def test_a_disk_that_fills_up_stops_the_engine_and_loses_nothing(tmp_path):
         place.mount.order("full", is_full=True)
         judge = Judge()
         full = place.live(path, sizes=TINY)
-        judge.hear(full.lines)
+        judge.record(full.lines)
         assert full.status in (STOPPED, REFUSED), (full.lines[-1:], full.errors)
-        judge.look(facts_on_disk(path))
+        judge.check_disk(facts_on_disk(path))
         place.mount.order("full", is_full=False)
         last = place.live(path, sizes=TINY)
-        judge.hear(last.lines)
+        judge.record(last.lines)
         assert last.status == FINISHED, last
-        judge.look_at_the_end(facts_on_disk(path))
+        judge.check_final_disk(facts_on_disk(path))
 
     assert judge.violations == []
 
@@ -93,8 +93,8 @@ def test_a_bit_that_rots_or_a_block_that_cannot_be_read_is_found_wherever_it_lie
     with lossy(tmp_path, SOME) as place:
         path = place.directory()
         judge = Judge()
-        judge.hear(place.live(path, sizes=TINY).lines)
-        judge.look_at_the_end(facts_on_disk(path))
+        judge.record(place.live(path, sizes=TINY).lines)
+        judge.check_final_disk(facts_on_disk(path))
         assert judge.violations == []
         for number in (1, 2):
             name = f"{path.name}/{segment_name(number)}"
@@ -122,7 +122,7 @@ def _is_found(path, judge: Judge) -> bool:
     except (AcknowledgedDataLost, DirectoryRefused):
         return True
     if not report:
-        judge.look(facts)
+        judge.check_disk(facts)
     return bool(report)
 
 
@@ -154,11 +154,11 @@ def test_a_disk_that_lies_about_everything_loses_it_and_the_judge_complains(tmp_
         }).status == FINISHED  # fmt: skip
         place.mount.order("lie", always=True)
         judge = Judge()
-        judge.hear(place.live(path, kill_at=30, sizes=TINY).lines)
+        judge.record(place.live(path, kill_at=30, sizes=TINY).lines)
         place.mount.order("lose", kind="drop")
         place.power_on()
         try:
-            judge.look(facts_on_disk(path))
+            judge.check_disk(facts_on_disk(path))
         except AcknowledgedDataLost:
             return  # Better than the model asks.
 

@@ -51,5 +51,5 @@ def test_the_turns_of_many_runs_share_fewer_units_than_they_take_iterations():
 
         assert runtime.backend.node.batches_written - units < runs * (steps + 1) / 4 * 0.75
 
-    play.tell(story())
+    play.run(story())
     play.check()

@@ -67,14 +67,14 @@ def test_a_store_arrives_whichever_write_on_its_way_is_the_last_of_a_process(nee
             await play.level()
             assert log_of(taker.process).superblock.store_op > before_op
 
-    play.tell(story())
+    play.run(story())
     play.check()
     assert plan.deaths.keys() == ON_THE_WAY
 
 
 def make_another_checkpoint(process) -> None:
     sound = checkpoint_at(process.engine.runtime.core.table.index.state)
-    process.node.made(0, replace(sound, content_id=bytes(16)))
+    process.node.report_checkpoint(0, replace(sound, content_id=bytes(16)))
 
 
 def add_a_row(process) -> None:
@@ -97,6 +97,6 @@ def test_a_mistake_in_one_store_is_blamed_though_its_group_would_get_over_it(mis
         await play.level()
         mistake(play.backup().process)
 
-    play.tell(story())
+    play.run(story())
     with pytest.raises(ScenarioFailed, match=blame):
         play.check()

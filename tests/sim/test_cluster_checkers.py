@@ -36,7 +36,7 @@ def play() -> Iterator[ClusterHarness]:
         await play.result(primary.world, "a")
         await play.lead()
 
-    play.tell(story())
+    play.run(story())
     assert play.group.ledger.violations == []
     yield play
     play.group.end()
@@ -88,7 +88,7 @@ def test_a_batch_that_is_called_decided_on_one_disk_is_a_violation(play):
     primary, last = group.primary, group.witness.decided[-1]
     group.network.change({(primary.world.slot, slot) for slot in range(3)})
     primary.node.mark(last.ts_us)
-    play.tell(play.sleep(0.05))
+    play.run(play.sleep(0.05))
     group.witness.promises.decided(primary.node.node.replica.state.tail.get(last.op + 1).batch)
 
     assert "is on 1 disks" in blamed(play)
@@ -104,7 +104,7 @@ def test_a_disk_that_takes_back_a_promise_is_a_violation(play, promise):
         stored, _ = load_superblock(device)
         changed = {promise: getattr(stored.superblock, promise) + change}
         save_superblock(device, replace(stored.superblock, **changed), stored)
-        promises.look_at(backup)
+        promises.check_disk(backup)
 
     assert "goes back" in blamed(play)
 
@@ -122,7 +122,7 @@ def test_an_empty_disk_in_the_name_of_a_lost_one_is_a_violation(play):
     lost.lose_disk()
     as_founded = new_member(BootstrapPoint(GROUP), lost.members, lost.slot)
     format_directory(SimDevice(lost.disk), as_founded, now_us=0)
-    play.group.witness.promises.look_at(lost)
+    play.group.witness.promises.check_disk(lost)
 
     assert "in the name of a disk that is lost" in blamed(play)
 
@@ -130,7 +130,7 @@ def test_an_empty_disk_in_the_name_of_a_lost_one_is_a_violation(play):
 def test_a_time_that_no_sound_clock_has_told_is_a_violation(play):
     primary = play.group.primary
     primary.node.mark(primary.world.now_us + 2 * SOUND_US)
-    play.tell(play.sleep(0.05))
+    play.run(play.sleep(0.05))
 
     assert "ahead of the true time" in blamed(play)
 
@@ -144,7 +144,7 @@ def test_views_that_go_on_changing_when_all_is_calm_are_a_violation(play):
             play.group.primary.node.hand_over(None)
             await play.sleep(0.1)
 
-    play.tell(story())
+    play.run(story())
 
     assert "a healthy group goes from views" in blamed(play)
 
@@ -152,7 +152,7 @@ def test_views_that_go_on_changing_when_all_is_calm_are_a_violation(play):
 def test_a_vote_of_who_was_replaced_is_a_violation(play):
     group, old = play.group, play.backup()
     group.succeed(old)
-    play.tell(play.until(lambda: old.is_retired, "nobody is replaced"))
+    play.run(play.until(lambda: old.is_retired, "nobody is replaced"))
     group.witness.promises.said(old.process, ExitView(epoch=1, view=1))
     assert not blamed(play)
 
@@ -163,7 +163,7 @@ def test_a_vote_of_who_was_replaced_is_a_violation(play):
 def test_a_copy_that_passes_for_its_member_is_a_violation(play):
     copied = play.backup()
     Snapshot(copied).restore()  # It has all that the others remember, so nothing stops it.
-    play.tell(play.sleep(0.5))
+    play.run(play.sleep(0.5))
 
     assert "passes for its member" in blamed(play)
 
@@ -173,6 +173,6 @@ def test_two_first_tables_are_a_violation(play):
     other.lose_disk()
     members = tuple(replace(one, incarnation=one.name.encode() * 8) for one in other.members)
     format_directory(SimDevice(other.disk), new_member(BootstrapPoint(GROUP), members, 0), now_us=0)
-    play.group.witness.promises.look_at(other)
+    play.group.witness.promises.check_disk(other)
 
     assert "founded with other members" in blamed(play)

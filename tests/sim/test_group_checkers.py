@@ -42,7 +42,7 @@ def test_a_batch_that_one_disk_holds_is_not_decided():
     lie = replace(play.said(backup, PrepareOk)[-1], durable=play.members[leader].disk.id_at(3))
 
     with pytest.raises(Violation, match=r"decides op 3, and the disks of \[\d, \d\] lack it"):
-        play.members[leader].hear(backup, lie)
+        play.members[leader].receive(backup, lie)
 
 
 def test_no_view_begins_without_what_was_decided_though_nothing_is_ordered_in_its_place():
@@ -131,7 +131,7 @@ def test_a_file_of_the_log_that_nobody_needs_is_left_over():
     play = LoggedCheckpoints()
     leader, *_ = led(play, batches=40)
     member = play.members[leader]
-    assert not member.disk.has_let_go(40)
+    assert not member.disk.has_trimmed(40)
     for _ in range(2):
         play.mark(leader)
     play.pass_time(30)

@@ -30,7 +30,7 @@ def disk_with(batch: str) -> MemberDisk:
         disk.rot_end()
     elif batch == "stored":
         disk.store.carry_out(Made(checkpoint_at(BATCH)))
-        disk.let_go(1)
+        disk.trim(1)
     disk.boot()
     return disk
 

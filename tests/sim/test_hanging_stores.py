@@ -44,7 +44,7 @@ def test_a_primary_whose_store_hangs_gives_the_lead_to_one_whose_store_works():
         await play.sleep(1)
         assert len(state.roomy) == 2
 
-    play.tell(story())
+    play.run(story())
     play.check()
 
 
@@ -67,5 +67,5 @@ def test_a_backup_whose_store_hangs_leaves_runs_in_the_log_unless_it_has_to_lead
         await run(play, backup, "last")
         backup.is_store_hanging = False
 
-    play.tell(story())
+    play.run(story())
     play.check()

@@ -107,9 +107,9 @@ def test_an_older_run_that_is_kept_longer_is_not_taken_for_the_newest(log: RunLo
 def test_a_run_stays_until_the_next_one_has_what_it_left(log: RunLog) -> None:
     for name in ("inherits", "ends", "waits"):
         log.start(name, retention_s=3600)
-        log.go_on(name, unread=3)
+        log.continue_run(name, unread=3)
     log.start("left nothing", retention_s=3600)
-    log.go_on("left nothing")
+    log.continue_run("left nothing")
     log.now_us += 2 * HOUR_US
     log.mark()
     index = follow(log)

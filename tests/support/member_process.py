@@ -65,21 +65,21 @@ async def serve(device: FileDevice, superblock: Superblock, port: int) -> None:
     await thread.open(HOST, port)
     thread.call({one.slot: split_address(one.address) for one in superblock.members})
     moved = asyncio.Event()
-    seat = ReplicatedCommitLog(thread, thread.snapshot, Environment().clock)
-    seat.listen(lambda _: moved.set(), moved.set, lambda _: moved.set())
-    seat.follow(lambda _: moved.set(), lambda _: moved.set())
-    thread.attach(seat.on_snapshot)
+    commit_log = ReplicatedCommitLog(thread, thread.snapshot, Environment().clock)
+    commit_log.listen(lambda _: moved.set(), moved.set, lambda _: moved.set())
+    commit_log.follow(lambda _: moved.set(), lambda _: moved.set())
+    thread.attach(commit_log.on_snapshot)
     say("member")
     while line := await loop.run_in_executor(None, sys.stdin.readline):
-        if not isinstance(seat.role, PrimaryRole):
+        if not isinstance(commit_log.role, PrimaryRole):
             say("no")
             continue
-        role, ticket = seat.role, seat.append(ShardId(0), line.encode())
-        seat.flush()
-        while seat.role is role and seat.committed < ticket:
+        role, ticket = commit_log.role, commit_log.append(ShardId(0), line.encode())
+        commit_log.flush()
+        while commit_log.role is role and commit_log.committed < ticket:
             moved.clear()
             await moved.wait()
-        say("committed" if seat.role is role else "unknown")
+        say("committed" if commit_log.role is role else "unknown")
     thread.close()
 
 

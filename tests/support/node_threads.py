@@ -68,7 +68,7 @@ class Member:
             environment or Environment(),
             wake_loop(asyncio.get_running_loop()),
         )
-        self.seat: ReplicatedCommitLog
+        self.commit_log: ReplicatedCommitLog
 
     def _open_log(self, wake: Wake) -> RamLog:
         self.log = RamLog(self.storage, self.slot)
@@ -76,10 +76,12 @@ class Member:
 
     async def open(self) -> int:
         self.port = await self.thread.open("127.0.0.1", 0)
-        self.seat = ReplicatedCommitLog(self.thread, self.thread.snapshot, Environment().clock)
-        self.seat.listen(self._tell, self.moved.set, self._tell)
-        self.seat.follow(self._tell, lambda op: self.moved.set())
-        self.thread.attach(self.seat.on_snapshot)
+        self.commit_log = ReplicatedCommitLog(
+            self.thread, self.thread.snapshot, Environment().clock
+        )
+        self.commit_log.listen(self._tell, self.moved.set, self._tell)
+        self.commit_log.follow(self._tell, lambda op: self.moved.set())
+        self.thread.attach(self.commit_log.on_snapshot)
         return self.port
 
     def _tell(self, item: int | Role) -> None:
@@ -94,13 +96,13 @@ class Member:
 
     @property
     def leads(self) -> bool:
-        return isinstance(self.seat.role, PrimaryRole)
+        return isinstance(self.commit_log.role, PrimaryRole)
 
     async def commit(self, payload: bytes) -> int:
         """Append a group and wait until it survives."""
-        ticket = self.seat.append(SHARD, payload)
-        self.seat.flush()
-        await self.until(lambda: self.seat.committed >= ticket)
+        ticket = self.commit_log.append(SHARD, payload)
+        self.commit_log.flush()
+        await self.until(lambda: self.commit_log.committed >= ticket)
         return ticket
 
 

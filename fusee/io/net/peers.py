@@ -169,7 +169,7 @@ class Peers:
         """Return whether such a connection is allowed. Only members exchange forwarded calls."""
         return purpose is Purpose.PROTOCOL or (self._rpc is not None and slot < GUESTS_FROM)
 
-    def meet(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
+    def set_members(self, table: MemberTable, guests: tuple[Member, ...]) -> None:
         """Switch to a new member table, and keep the connections to replicas that are still in it.
 
         A removed replica is disconnected and refused from now on (L-2). So is a replica that cannot

@@ -379,7 +379,7 @@ class ReplicaLog(QueuedLog):
         if content.log_gen == superblock.log_gen:
             kept_bytes, free_bytes = self._writer.kept_bytes, self._device.free_bytes()
             first = first_kept(self._headers, kept_bytes, free_bytes, is_awaited=duty.is_awaited)
-            base = content.let_go(duty.floor_op, first)
+            base = content.trim(duty.floor_op, first)
         if base is not None:
             superblock = msgspec.structs.replace(superblock, base=base)
         yield from self._save(superblock)

@@ -107,7 +107,7 @@ async def open_replicated_backend(
         stores = StoreFiles(path)
         superblock = await await_group(device, stores, cluster, environment, tls, opening)
         me, opening.group_id = check_identity(superblock, cluster), superblock.group_id
-        open_log = partial(ReplicaLogOwner, device, environment, on_space=space.tell)
+        open_log = partial(ReplicaLogOwner, device, environment, on_space=space.report)
         store = ReplicaStore(stores, superblock, wake)
         history = HistoryFile(path, superblock.group_id)
         thread = NodeThread(
@@ -155,8 +155,8 @@ def create_backend(
     """
     store.has_others = thread.has_others
     stored = store.open()
-    seat = ReplicatedCommitLog(thread, thread.snapshot, clock)
-    return ReplicatedBackend(seat, thread, space, store, stored, name, mark_bytes)
+    commit_log = ReplicatedCommitLog(thread, thread.snapshot, clock)
+    return ReplicatedBackend(commit_log, thread, space, store, stored, name, mark_bytes)
 
 
 class ReplicatedBackend:
@@ -227,7 +227,9 @@ class ReplicatedBackend:
         """Return the callbacks that connect the feeder of a run store to the node."""
 
         def on_mark(state: StoreState) -> None:
-            self.thread.made(stored.store_op, self.store.reach_mark(stored.store_op, state))
+            self.thread.report_checkpoint(
+                stored.store_op, self.store.reach_mark(stored.store_op, state)
+            )
 
         return StoreLink(
             self._controller.roles.storable_op,
@@ -313,7 +315,7 @@ class DiskSpace:
         self._on_space = on_space
         on_space(self._is_low)
 
-    def tell(self, is_low: bool) -> None:
+    def report(self, is_low: bool) -> None:
         """Report whether space is low. Called on any thread."""
         if is_low != self._is_low:
             self._is_low = is_low

@@ -159,7 +159,7 @@ class Process:
             aside.forget()
         self.world.on_death(self)
 
-    def bury(self) -> None:
+    def tear_down(self) -> None:
         """Tear down an ended process, once none of its code is on the stack.
 
         This closes all its coroutines: first those of runs, as in an eviction, then those of steps.

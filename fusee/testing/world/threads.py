@@ -89,7 +89,7 @@ class SimThreads:
         def start() -> None:
             self._running += 1
             if on_start is not None:
-                self._tell(on_start)
+                self._post(on_start)
             self._after(run)
 
         def run() -> None:
@@ -99,7 +99,7 @@ class SimThreads:
                 value = off_loop(lambda: context.run(function))
             except BaseException as raised:
                 error = raised
-            self._tell(lambda: end(value, error))
+            self._post(lambda: end(value, error))
 
         def end(value: Any, error: BaseException | None) -> None:
             self._running -= 1
@@ -123,14 +123,14 @@ class SimThreads:
         event = self._scheduler.after(self._delay_us(), run)
         self._events.add(event)
 
-    def _tell(self, report: Callable[[], None]) -> None:
+    def _post(self, report: Callable[[], None]) -> None:
         """Run a callback on the owner's loop after a random delay."""
 
-        def tell() -> None:
+        def run_if_open() -> None:
             if not self._is_closed:
                 report()
 
-        self._after(lambda: self._wake(tell))
+        self._after(lambda: self._wake(run_if_open))
 
     def close(self) -> None:
         """Drop all pending jobs and results."""

@@ -143,7 +143,7 @@ class World:
         self._make_registry = make_registry
         self._events_max = events_max
         self._waiting: list[asyncio.Future[Process]] = []
-        self._unburied: list[Process] = []
+        self._awaiting_teardown: list[Process] = []
         self._is_shut = False
 
     # ------------------------------------------------------------ time
@@ -221,7 +221,7 @@ class World:
         """Handle a crash: schedule a restart, as a supervisor would."""
         self.trace.add(self.now_us, "dead", process.number)
         self.watcher.on_end(process)
-        self._bury_soon(process)
+        self._schedule_teardown(process)
         self._restart()
 
     def on_exit(self, process: Process) -> None:
@@ -229,18 +229,18 @@ class World:
         self.trace.add(self.now_us, "exit", process.number)
         self.stores.close()
         self.watcher.on_end(process)
-        self._bury_soon(process)
+        self._schedule_teardown(process)
         if process.refusal is None:
             self._restart()
 
-    def _bury_soon(self, process: Process) -> None:
+    def _schedule_teardown(self, process: Process) -> None:
         """Schedule the teardown of an ended process for when none of its code is on the stack."""
-        self._unburied.append(process)
-        self.scheduler.after(0, self._bury)
+        self._awaiting_teardown.append(process)
+        self.scheduler.after(0, self._tear_down_ended)
 
-    def _bury(self) -> None:
-        while self._unburied:
-            self._unburied.pop(0).bury()
+    def _tear_down_ended(self) -> None:
+        while self._awaiting_teardown:
+            self._awaiting_teardown.pop(0).tear_down()
 
     @contextmanager
     def unwinding(self) -> Generator[None, None, None]:
@@ -277,7 +277,7 @@ class World:
         with self._logged():
             if process is not None:
                 process.die()
-            self._bury()
+            self._tear_down_ended()
             self._discard_outside()
 
     def _discard_outside(self) -> None:
@@ -302,7 +302,7 @@ class World:
                 self.process.close()
             while self.scheduler.run_next():
                 pass
-            self._bury()
+            self._tear_down_ended()
 
     # ------------------------------------------------------------ from outside
 

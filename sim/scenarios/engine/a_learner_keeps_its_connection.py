@@ -32,4 +32,4 @@ def play(play: Play) -> None:
         count = len(connections - {None})
         play.expect(0 < count <= CONNECTIONS_MAX, f"the learner had {count} connections")
 
-    play.tell(story())
+    play.run(story())

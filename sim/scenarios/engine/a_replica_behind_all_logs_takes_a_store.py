@@ -36,4 +36,4 @@ def play(play: Play) -> None:
         assert late.process is not None
         play.expect(late.process.node._log.storage.superblock.store_op > 0, "the logs reach back")
 
-    play.tell(story())
+    play.run(story())

@@ -27,4 +27,4 @@ def play(play: Play) -> None:
         checkpoint = primary.node.node.replica.state.checkpoints.own
         play.expect(checkpoint.op > 0, "no checkpoint was made")
 
-    play.tell(story())
+    play.run(story())

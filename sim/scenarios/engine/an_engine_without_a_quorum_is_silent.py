@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.calls_survive_their_primary import Counting
@@ -16,7 +16,7 @@ def play(play: RoleHarness) -> None:
     app = Counting()
     play.app(app)
 
-    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: InMemoryReplica, two: InMemoryReplica) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
     from fusee.sdk.current import StepContext
     from sim.harness.apps import Client, Service
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 HANG_S = 120.0
 """Nothing here takes any time; this only ends a scene that hangs."""
@@ -90,10 +90,14 @@ class Jobs:
     async def drive(self, client: Client) -> None:
         raise NotImplementedError
 
-    def scene(self, scene: Callable[[Jobs, Seat, Seat], Awaitable[None]], kind: str = "") -> None:
+    def scene(
+        self,
+        scene: Callable[[Jobs, InMemoryReplica, InMemoryReplica], Awaitable[None]],
+        kind: str = "",
+    ) -> None:
         """Play a scene that begins when the first of two engines leads and runs the first call."""
 
-        async def played(play: RoleHarness, one: Seat, two: Seat) -> None:
+        async def played(play: RoleHarness, one: InMemoryReplica, two: InMemoryReplica) -> None:
             self.calls, self.group = [], play.group
             self.group.elect(one)
             await self.group.settle()
@@ -124,20 +128,20 @@ class Jobs:
         """What is appended from now on stays undecided."""
         self.group.pace = lambda: False
 
-    async def ended(self, seat: Seat) -> None:
+    async def ended(self, replica: InMemoryReplica) -> None:
         """Wait until no function of an engine runs, and its runs have had their turns."""
-        runtime = seat.engine.runtime
+        runtime = replica.engine.runtime
         await self.until(lambda: not (runtime.runner.running or runtime.core.ready))
 
-    def elect(self, seat: Seat) -> None:
+    def elect(self, replica: InMemoryReplica) -> None:
         """Let an engine lead. Nothing that was undecided survives."""
         self.group.pace = lambda: True
-        self.group.elect(seat)
+        self.group.elect(replica)
 
-    async def delivered(self, seat: Seat) -> None:
+    async def delivered(self, replica: InMemoryReplica) -> None:
         """Wait until the primary has answered for all that an engine's functions brought."""
-        await self.ended(seat)
-        await self.until(lambda: not seat.member.forwarder.queued)
+        await self.ended(replica)
+        await self.until(lambda: not replica.member.forwarder.queued)
         await self.group.settle()
 
     def expect_pending(self, position: int = 1) -> None:
@@ -145,19 +149,19 @@ class Jobs:
         completed = self._play.ledger.facts.completed.get(f"run/1/{position}")
         self._play.expect(completed, None, f"the outcome of step {position}")
 
-    async def expect_result(self, seat: Seat, wanted: str) -> None:
+    async def expect_result(self, replica: InMemoryReplica, wanted: str) -> None:
         """Fail unless the run ends with this value, without the end of any other function."""
         await self.group.settle()
         if "run/1" not in self._play.ledger.facts.closed:
             raise ScenarioFailed(f"the run has not ended, though a function returned {wanted!r}")
-        self._play.expect(await seat.engine.get(self.work, "run").result(), wanted, "the result")
+        self._play.expect(await replica.engine.get(self.work, "run").result(), wanted, "the result")
 
     def expect(self, found: object, wanted: object, what: str) -> None:
         """Fail for anything but what is wanted."""
         self._play.expect(found, wanted, what)
 
 
-async def its_record_is_undecided(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def its_record_is_undecided(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     jobs.stop_commits()
     jobs.calls[0].give("first")
     await jobs.ended(one)
@@ -166,7 +170,7 @@ async def its_record_is_undecided(jobs: Jobs, one: Seat, two: Seat) -> None:
     await jobs.expect_result(two, "first")
 
 
-async def it_waits_for_a_turn(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def it_waits_for_a_turn(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     run: Any = one.engine.runtime.core.table.find("run", 1)
     jobs.calls[0].give("first")
     while not run.inbox:  # noqa: ASYNC110 - the turn comes in the next iteration
@@ -176,7 +180,9 @@ async def it_waits_for_a_turn(jobs: Jobs, one: Seat, two: Seat) -> None:
     await jobs.expect_result(two, "first")
 
 
-async def it_ends_after_the_deposition(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def it_ends_after_the_deposition(
+    jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica
+) -> None:
     jobs.elect(two)
     await jobs.call(2)
     jobs.calls[0].give("first")
@@ -184,7 +190,7 @@ async def it_ends_after_the_deposition(jobs: Jobs, one: Seat, two: Seat) -> None
     await jobs.expect_result(two, "first")
 
 
-async def the_copy_is_cancelled(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def the_copy_is_cancelled(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     jobs.elect(two)
     copy = await jobs.call(2)
     jobs.calls[0].give("first")
@@ -192,7 +198,9 @@ async def the_copy_is_cancelled(jobs: Jobs, one: Seat, two: Seat) -> None:
     jobs.expect(copy.is_asked_to_stop, True, "the successor's copy is asked to stop")
 
 
-async def the_same_engine_leads_again(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def the_same_engine_leads_again(
+    jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica
+) -> None:
     jobs.stop_commits()
     jobs.calls[0].give("first")
     await jobs.ended(one)
@@ -203,12 +211,14 @@ async def the_same_engine_leads_again(jobs: Jobs, one: Seat, two: Seat) -> None:
     jobs.expect(len(jobs.calls), 1, "calls")
 
 
-async def it_does_so_at_the_first_format_level(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def it_does_so_at_the_first_format_level(
+    jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica
+) -> None:
     one.format_level = INITIAL_LEVEL  # Nothing is sent, but the engine keeps its own outcomes.
     await the_same_engine_leads_again(jobs, one, two)
 
 
-async def a_failure_is_an_attempt(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def a_failure_is_an_attempt(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     jobs.elect(two)
     await jobs.call(2)
     jobs.calls[0].fail()

@@ -15,16 +15,18 @@ from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.finished_work_counts import Jobs
 
 if TYPE_CHECKING:
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 
-def offer_for(seat: Seat) -> StepOutcome:
+def offer_for(replica: InMemoryReplica) -> StepOutcome:
     """Return an outcome that fits the first step as an engine knows it now."""
-    run: Any = seat.engine.runtime.core.table.find("run", 1)
+    run: Any = replica.engine.runtime.core.table.find("run", 1)
     return StepOutcome(pending_attempts(run, [1])[1], False, b'"offered"')
 
 
-async def the_attempt_has_failed_meanwhile(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def the_attempt_has_failed_meanwhile(
+    jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica
+) -> None:
     jobs.elect(two)
     (await jobs.call(2)).fail()
     await jobs.ended(two)
@@ -33,7 +35,7 @@ async def the_attempt_has_failed_meanwhile(jobs: Jobs, one: Seat, two: Seat) -> 
     jobs.expect_pending()
 
 
-async def the_step_has_its_outcome(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def the_step_has_its_outcome(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     offer = offer_for(one)
     jobs.calls[0].give("own")
     await jobs.call(2)
@@ -44,7 +46,9 @@ async def the_step_has_its_outcome(jobs: Jobs, one: Seat, two: Seat) -> None:
     jobs.expect(one.appended, appended, "the last ticket")
 
 
-async def an_outcome_waits_for_its_turn(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def an_outcome_waits_for_its_turn(
+    jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica
+) -> None:
     offer, core = offer_for(one), one.engine.runtime.core
     run = core.table.open_runs()[0]
     jobs.calls[0].give("own")
@@ -54,7 +58,7 @@ async def an_outcome_waits_for_its_turn(jobs: Jobs, one: Seat, two: Seat) -> Non
     await jobs.expect_result(one, "own")
 
 
-async def the_input_differs(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def the_input_differs(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     offer = offer_for(one)
     accept(
         one.engine.runtime.core, [replace(offer, step=replace(offer.step, input_digest=bytes(16)))]
@@ -63,14 +67,16 @@ async def the_input_differs(jobs: Jobs, one: Seat, two: Seat) -> None:
     jobs.expect_pending()
 
 
-async def it_comes_twice(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def it_comes_twice(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     offer, core = offer_for(one), one.engine.runtime.core
     reload(core, core.table.open_runs()[0])
     accept(core, [offer, offer])
     await jobs.expect_result(one, "offered")
 
 
-async def the_own_copy_waits_at_the_gate(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def the_own_copy_waits_at_the_gate(
+    jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica
+) -> None:
     jobs.calls[0].fail()
     await jobs.ended(one)
     await jobs.group.settle()

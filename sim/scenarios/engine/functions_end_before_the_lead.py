@@ -11,7 +11,7 @@ from fusee import Context
 if TYPE_CHECKING:
     from fusee.wire.admin_messages import InterruptedStep
     from sim.harness.apps import Client, Service
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 from sim.harness.roles import RoleHarness
 
@@ -45,7 +45,7 @@ def play(play: RoleHarness) -> None:
     worker = Worker()
     play.app(worker)
 
-    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: InMemoryReplica, two: InMemoryReplica) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

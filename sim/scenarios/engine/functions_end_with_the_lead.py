@@ -11,7 +11,7 @@ from fusee import Context, current_step
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 from sim.harness.roles import RoleHarness
 
@@ -59,7 +59,7 @@ def play(play: RoleHarness) -> None:
     holder = Holder()
     play.app(holder)
 
-    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: InMemoryReplica, two: InMemoryReplica) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

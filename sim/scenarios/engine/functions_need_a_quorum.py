@@ -10,7 +10,7 @@ from fusee.base.clock import FOREVER_NS
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 from sim.harness.roles import RoleHarness
 
@@ -40,7 +40,7 @@ def play(play: RoleHarness) -> None:
     caller = Caller()
     play.app(caller)
 
-    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: InMemoryReplica, two: InMemoryReplica) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

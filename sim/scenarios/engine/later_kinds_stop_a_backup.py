@@ -16,7 +16,7 @@ from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.functions_need_a_quorum import Caller
 
 if TYPE_CHECKING:
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 BEGIN = encode_group("a", 1, STARTS, encode_records([Started("w", "1", b"", b"", 1)]))
 LATER = {
@@ -31,14 +31,16 @@ def play(play: RoleHarness) -> None:
         play.scene(partial(_meet, what, later))
 
 
-async def _meet(what: str, later: bytes, play: RoleHarness, one: Seat, two: Seat) -> None:
+async def _meet(
+    what: str, later: bytes, play: RoleHarness, one: InMemoryReplica, two: InMemoryReplica
+) -> None:
     group = play.group
     group.on_decided = lambda batch: None  # The checkers are of this release, too.
     group.keep([[(ShardId(0), BEGIN)], [(ShardId(0), later)]])
-    group.tell()
+    group.notify_backups()
     for _ in range(100):
         await play.turn()
-    for seat in (one, two):
-        play.expect(type(seat.engine.stopped), DirectoryRefused, f"what a later {what} does")
-        known_op = seat.member.roles.storable_op()
+    for replica in (one, two):
+        play.expect(type(replica.engine.stopped), DirectoryRefused, f"what a later {what} does")
+        known_op = replica.member.roles.storable_op()
         play.expect(known_op, len(group.batches) - 1, "what the run store may have")

@@ -29,4 +29,4 @@ def play(play: Play) -> None:
         assert late.process is not None
         play.expect(log_of(late.process).superblock.store_op == 0, "it takes a whole store")
 
-    play.tell(story())
+    play.run(story())

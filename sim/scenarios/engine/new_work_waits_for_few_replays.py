@@ -9,7 +9,7 @@ from fusee import Context, Signal
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 from sim.harness.roles import RoleHarness
 
@@ -47,7 +47,7 @@ def play(play: RoleHarness) -> None:
     waiters = Waiters()
     play.app(waiters)
 
-    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: InMemoryReplica, two: InMemoryReplica) -> None:
         group = play.group
         group.elect(one)
         await group.settle()

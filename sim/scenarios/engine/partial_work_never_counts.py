@@ -13,14 +13,16 @@ from sim.scenarios.engine.finished_work_counts import GIVE_UP, Jobs
 
 if TYPE_CHECKING:
     from fusee.sdk.current import StepContext
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 
 def partial_if_cancelled(step: StepContext) -> str:
     return "partial" if step.cancelled else "whole"
 
 
-async def the_successor_decides(jobs: Jobs, two: Seat, number: int, position: int = 1) -> None:
+async def the_successor_decides(
+    jobs: Jobs, two: InMemoryReplica, number: int, position: int = 1
+) -> None:
     """The step has no outcome until the successor's own copy, call `number`, has ended."""
     jobs.expect_pending(position)
     (await jobs.call(number)).give("second")
@@ -28,14 +30,14 @@ async def the_successor_decides(jobs: Jobs, two: Seat, number: int, position: in
     await jobs.expect_result(two, "second")
 
 
-async def it_saw_the_deposition(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def it_saw_the_deposition(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     jobs.elect(two)
     jobs.calls[0].end(partial_if_cancelled)
     await jobs.delivered(one)
     await the_successor_decides(jobs, two, 2)
 
 
-async def it_saw_the_handover(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def it_saw_the_handover(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     one.member.roles.leave()
     one.engine.runtime.runner.cut_off()
     jobs.calls[0].end(partial_if_cancelled)
@@ -46,7 +48,9 @@ async def it_saw_the_handover(jobs: Jobs, one: Seat, two: Seat) -> None:
     await the_successor_decides(jobs, two, 2)
 
 
-async def it_saw_an_undecided_cancellation(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def it_saw_an_undecided_cancellation(
+    jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica
+) -> None:
     jobs.stop_commits()
     signalling = asyncio.ensure_future(one.engine.get(jobs.work, "run").signal(GIVE_UP, "now"))
     await jobs.until(lambda: jobs.calls[0].is_asked_to_stop)
@@ -58,7 +62,7 @@ async def it_saw_an_undecided_cancellation(jobs: Jobs, one: Seat, two: Seat) -> 
     await the_successor_decides(jobs, two, 2)
 
 
-async def it_ends_after_its_timeout(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def it_ends_after_its_timeout(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     jobs.elect(two)
     runner: Any = one.engine.runtime.runner
     runner._timed_out(jobs.calls[0].step)  # Its hour has passed.
@@ -67,7 +71,9 @@ async def it_ends_after_its_timeout(jobs: Jobs, one: Seat, two: Seat) -> None:
     await the_successor_decides(jobs, two, 2)
 
 
-async def it_read_behind_undecided_records(jobs: Jobs, one: Seat, two: Seat) -> None:
+async def it_read_behind_undecided_records(
+    jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica
+) -> None:
     jobs.stop_commits()
     jobs.calls[0].give("written")
     (await jobs.call(2)).give("read before the successor wrote")

@@ -11,7 +11,7 @@ from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.functions_need_a_quorum import Caller
 
 if TYPE_CHECKING:
-    from sim.harness.engine_group import Seat
+    from sim.harness.engine_group import InMemoryReplica
 
 NO_RECORDS = b"\x90"
 
@@ -19,13 +19,13 @@ NO_RECORDS = b"\x90"
 def play(play: RoleHarness) -> None:
     play.app(Caller())
 
-    async def scene(play: RoleHarness, one: Seat, two: Seat) -> None:
+    async def scene(play: RoleHarness, one: InMemoryReplica, two: InMemoryReplica) -> None:
         group = play.group
         group.keep([[(ShardId(0), encode_group("nobody", 1, 0, NO_RECORDS))]])
-        group.tell()
+        group.notify_backups()
         for _ in range(100):
             await play.turn()
-        stopped = [type(seat.engine.stopped) for seat in (one, two)]
+        stopped = [type(replica.engine.stopped) for replica in (one, two)]
         play.expect(stopped, [DamagedTable, DamagedTable], "what stopped the backups")
 
     play.scene(scene)

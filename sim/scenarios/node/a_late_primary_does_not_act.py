@@ -22,4 +22,4 @@ def play(play: NodeHarness) -> None:
     play.settle()
 
     play.expect(late.state.is_normal and late.state.is_primary, "its view does not begin")
-    play.expect(late.seat.may_act_until_ns <= late.now_ns, "it acts beside its successor")
+    play.expect(late.commit_log.may_act_until_ns <= late.now_ns, "it acts beside its successor")

@@ -7,7 +7,7 @@ from sim.harness.node import NodeHarness
 
 def may_act(play: NodeHarness, slot: int) -> bool:
     member = play.members[slot]
-    return member.seat.may_act_until_ns > member.now_ns
+    return member.commit_log.may_act_until_ns > member.now_ns
 
 
 def lead_and_act(play: NodeHarness, *, other_than: int | None = None) -> int:

@@ -27,4 +27,4 @@ def play(play: ClusterHarness) -> None:
         await play.result(lost, "a")
         primary.world.begin()
 
-    play.tell(story())
+    play.run(story())

@@ -16,4 +16,4 @@ def play(play: UnreadableBatchHarness) -> None:
         await play.work(await play.lead())
         third.begin()
 
-    play.tell(story())
+    play.run(story())

@@ -27,4 +27,4 @@ def play(play: ClusterHarness) -> None:
         for machine in play.group.machines:
             machine.disk.free_bytes = 2 * STORAGE_RESERVE_BYTES
 
-    play.tell(story())
+    play.run(story())

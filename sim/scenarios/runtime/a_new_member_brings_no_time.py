@@ -19,4 +19,4 @@ def play(play: ClusterHarness) -> None:
             await play.sleep(10 * STEP_S)
         await play.start(new, "a", [["effect", 0]])
 
-    play.tell(story())
+    play.run(story())

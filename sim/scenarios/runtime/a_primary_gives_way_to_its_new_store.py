@@ -30,4 +30,4 @@ def play(play: UnreadableBatchHarness) -> None:
         await play.sleep(1)
         play.expect(not taker.engine.runtime.backend.has_new_store, "it keeps its old store")
 
-    play.tell(story())
+    play.run(story())

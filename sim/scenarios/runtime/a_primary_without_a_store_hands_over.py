@@ -23,4 +23,4 @@ def play(play: UnreadableBatchHarness) -> None:
         for machine in donors:
             machine.stores.room_bytes = FREE_BYTES
 
-    play.tell(story())
+    play.run(story())

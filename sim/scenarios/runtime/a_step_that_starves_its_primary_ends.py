@@ -25,4 +25,4 @@ def play(play: WithoutBackoff) -> None:
             await play.result(play.backup(), name)
             play.expect(group.ledger.reigns.count > reigns, "the step has deposed no primary")
 
-    play.tell(story())
+    play.run(story())

@@ -18,4 +18,4 @@ def play(play: UnreadableBatchHarness) -> None:
         await play.work(await play.lead())
         third.begin()
 
-    play.tell(story())
+    play.run(story())

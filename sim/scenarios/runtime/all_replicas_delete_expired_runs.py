@@ -17,4 +17,4 @@ def play(play: UnreadableBatchHarness) -> None:
         over = play.group.ledger.over
         play.expect(over == {"1/1"}, f"the time of {over} is over at a mark")
 
-    play.tell(story())
+    play.run(story())

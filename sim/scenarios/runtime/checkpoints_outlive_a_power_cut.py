@@ -27,7 +27,7 @@ def play(play: UnreadableBatchHarness) -> None:
         _cut_power(backup)
         await play.level()
 
-    play.tell(story())
+    play.run(story())
 
 
 def _cut_power(machine: Machine) -> None:

@@ -23,4 +23,4 @@ def play(play: ClusterHarness) -> None:
         play.expect(copied.disks_lost == 1, "the copy was never refused")
         await play.result(copied, "a")
 
-    play.tell(story())
+    play.run(story())

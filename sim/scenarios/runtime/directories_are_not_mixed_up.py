@@ -13,4 +13,4 @@ def play(play: ClusterHarness) -> None:
         play.expect("refused:of-another" in primary.world.marks.counts, "nothing was refused")
         await play.lead()
 
-    play.tell(story())
+    play.run(story())

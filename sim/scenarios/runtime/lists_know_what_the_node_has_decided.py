@@ -30,4 +30,4 @@ def play(play: ClusterHarness) -> None:
         listed = await primary.world.call(start_and_list)
         play.expect(listed == ["a"], "the list is of what the engine had heard")
 
-    play.tell(story())
+    play.run(story())

@@ -32,7 +32,7 @@ def play(play: ClusterHarness) -> None:
         await play.sleep(0.1)
         play.expect(_sleeps(second), "a primary with a wrong clock ended a sleep early")
 
-    play.tell(story())
+    play.run(story())
 
 
 def _sleeps(primary: ReplicaProcess) -> bool:

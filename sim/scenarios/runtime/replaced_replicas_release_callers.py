@@ -28,4 +28,4 @@ def play(play: ClusterHarness) -> None:
         play.expect(len(told) == 1, f"its log says {len(told)} times that it was replaced")
         await play.result(new, "a")
 
-    play.tell(story())
+    play.run(story())

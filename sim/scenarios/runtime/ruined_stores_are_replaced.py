@@ -34,7 +34,7 @@ def play(play: UnreadableBatchHarness) -> None:
             await play.sleep(10)
             _expect_another(play, hurt, before)
 
-    play.tell(story())
+    play.run(story())
 
 
 def _log(machine: Machine) -> ReplicaLog:

@@ -35,4 +35,4 @@ def play(play: WithThreads) -> None:
         play.expect(at_once <= 1 + 2 * BURST, f"{at_once} steps ran beside a node that was late")
         play.expect(group.service.calls == STEPS, f"{group.service.calls} calls of {STEPS} steps")
 
-    play.tell(story())
+    play.run(story())

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 def play(play: ClusterHarness) -> None:
     async def until_it_knows(machine: Machine) -> None:
         def knows() -> bool:
-            play.group.witness.promises.look_at(machine)
+            play.group.witness.promises.check_disk(machine)
             superblock = machine.platters.superblock
             return superblock is not None and superblock.epoch == 2
 
@@ -41,4 +41,4 @@ def play(play: ClusterHarness) -> None:
         await play.result(new, "a")
         gone.begin()
 
-    play.tell(story())
+    play.run(story())

@@ -25,4 +25,4 @@ def play(play: ClusterHarness) -> None:
         await play.result(new, "a")
         gone.begin()
 
-    play.tell(story())
+    play.run(story())

@@ -14,4 +14,4 @@ def play(play: ClusterHarness) -> None:
         primary.die()
         await play.result(play.backup(), "a")
 
-    play.tell(story())
+    play.run(story())

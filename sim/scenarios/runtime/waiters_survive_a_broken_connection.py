@@ -21,4 +21,4 @@ def play(play: ClusterHarness) -> None:
         async with asyncio.timeout(5):
             await waiting
 
-    play.tell(story())
+    play.run(story())

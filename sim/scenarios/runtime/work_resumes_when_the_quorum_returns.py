@@ -23,4 +23,4 @@ def play(play: ClusterHarness) -> None:
         play.expect(primary.leads, "the primary was deposed")
         play.expect(primary.engine.runtime.backend.node.reign == reign, "it leads another view")
 
-    play.tell(story())
+    play.run(story())

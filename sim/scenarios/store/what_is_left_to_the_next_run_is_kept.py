@@ -7,7 +7,7 @@ from sim.harness.store import HOUR_US, StoreHarness
 
 def play(play: StoreHarness) -> None:
     play.log.start("a", retention_s=3600)
-    play.log.go_on("a", unread=5)
+    play.log.continue_run("a", unread=5)
     play.log.now_us += 2 * HOUR_US
     play.commit(is_mark=True)
     play.check()

@@ -10,7 +10,7 @@ def play(play: RepairHarness) -> None:
     leader = play.lead()
     hurt, _ = play.others(leader)
     play.hold(hurt, Made)  # Its own store does not have the batches yet.
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     mark_op = play.members[leader].state.checkpoints.own.op
     play.decide(leader, 3)
     play.garble(hurt, 1, mark_op + 1)

@@ -13,7 +13,7 @@ def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     hurt, absent = play.others(leader)
     play.hold(hurt, Made)
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     play.isolate(absent)
     play.decide(leader, 3)
     play.crash(leader)  # The others decide from now on, and only one of them has these three.

@@ -14,7 +14,7 @@ def play(play: RepairHarness) -> None:
     last_op = 2 * BATCHES_PER_MESSAGE_MAX
     play.decide(leader, last_op)
     while play.base_op(leader) < last_op:
-        play.let_go(leader)
+        play.mark_until_trimmed(leader)
     mark_op = play.members[leader].state.checkpoints.own.op
     play.decide(leader, 3)
     play.garble(hurt, mark_op, mark_op + 1)

@@ -10,7 +10,7 @@ def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     hurt, _ = play.others(leader)
     play.hold(hurt, Made)  # Its own store goes on slowly, and does not have the batch yet.
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     play.crash(hurt)
     play.members[hurt].disk.rot(1)
     play.start(hurt)

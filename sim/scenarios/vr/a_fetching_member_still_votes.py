@@ -11,7 +11,7 @@ def play(play: CheckpointHarness) -> None:
     behind, _ = play.others(leader)
     play.decide(leader, 2)
     play.isolate(behind)
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     play.mend()
     play.hold(behind, Build)
     play.pass_time(50)

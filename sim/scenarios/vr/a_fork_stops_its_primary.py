@@ -16,7 +16,7 @@ def play(play: ProtocolHarness) -> None:
     view = play.members[leader].state.view
     other = PrepareOk(epoch=1, view=view, durable=BatchId(1, b"another batch..."), head_op=1)
     try:
-        play.members[leader].hear(backup, other)
+        play.members[leader].receive(backup, other)
     except Diverged:
         play.crash(leader)
     else:

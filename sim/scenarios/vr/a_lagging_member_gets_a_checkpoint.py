@@ -10,6 +10,6 @@ def play(play: CheckpointHarness) -> None:
     behind, _ = play.others(leader)
     play.decide(leader, 2)
     play.isolate(behind)
-    base_op = play.let_go(leader)
+    base_op = play.mark_until_trimmed(leader)
     play.expect(base_op > 2, "the logs still hold what is missed")
     play.decide(leader, 3)

@@ -17,7 +17,7 @@ def play(play: ProtocolHarness) -> None:
     play.hold(third, Install)
     play.members[leader].hand_over(second)
     play.pass_time(20)
-    play.members[third].hear(second, play.said(second, StartView)[-1])
+    play.members[third].receive(second, play.said(second, StartView)[-1])
     play.pass_time(20)
     installs = [duty for duty in play.members[third].under_way if isinstance(duty, Install)]
     play.expect(len(installs) == 1, f"the log is being installed {len(installs)} times")

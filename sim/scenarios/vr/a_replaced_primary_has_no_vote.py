@@ -23,6 +23,6 @@ def play(play: ReconfigHarness) -> None:
     said = play.said(friend, DoViewChange)[-1]
     said = replace(said, view=said.view - said.view % 3 + 3 + leader)
     for _ in range(2):  # The first one tells of the view.
-        play.members[leader].hear(friend, said)
+        play.members[leader].receive(friend, said)
         play.settle()
     play.expect(play.leader() is None, "a new member and the replaced member form a quorum")

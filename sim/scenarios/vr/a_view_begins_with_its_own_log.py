@@ -16,6 +16,6 @@ def play(play: ProtocolHarness) -> None:
     play.pass_time(20)
     state = play.members[third].state
     play.expect(state.view > begun.view, "the member does not wait for a later view")
-    play.members[third].hear(leader, begun)
+    play.members[third].receive(leader, begun)
     play.settle()
     play.expect(not state.is_normal, "it follows with the log of an earlier view")

@@ -11,6 +11,6 @@ def play(play: ProtocolHarness) -> None:
     again = play.said(leader, StartView)[-1]
     play.decide(leader, 3)
     for slot in play.others(leader):
-        play.members[slot].hear(leader, again)
+        play.members[slot].receive(leader, again)
         play.expect(play.members[slot].state.is_normal, "a view began twice")
     play.settle()

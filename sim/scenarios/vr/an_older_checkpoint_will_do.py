@@ -11,7 +11,7 @@ def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     behind, late = play.others(leader)
     play.isolate(behind)
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     play.hold(late, Made)
     newest_op = play.mark(leader)
     play.mend()

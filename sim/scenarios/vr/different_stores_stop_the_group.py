@@ -17,7 +17,7 @@ def play(play: CheckpointHarness) -> None:
         for backup in play.others(leader):
             said = play.said(backup, PrepareOk)[-1]
             other = replace(said.checkpoint, content_id=bytes([backup]) * 16)
-            play.members[leader].hear(backup, replace(said, checkpoint=other))
+            play.members[leader].receive(backup, replace(said, checkpoint=other))
     except Diverged:
         play.crash(leader)
     else:

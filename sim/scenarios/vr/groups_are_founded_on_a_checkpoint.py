@@ -29,7 +29,7 @@ class FoundedLate(ProtocolHarness):
         batches = _alone()
         disk.frames = [Frame(batch) for batch in batches]
         disk.vouch = BatchId(BATCHES, batches[-1].hash)
-        disk.let_go(BASE_OP)
+        disk.trim(BASE_OP)
         disk.checkpoint = checkpoint_at(batches[-1])
         disk.store.carry_out(Made(disk.checkpoint))
         self.checkers.decided[1:] = [batch.hash for batch in batches]

@@ -21,6 +21,6 @@ def play(play: ProtocolHarness) -> None:
     play.members[third].disk.rot(2)
     play.start(third)
     play.drop(PrepareOk, Batches)
-    play.members[second].hear(third, late)
+    play.members[second].receive(third, late)
     play.settle()
     play.expect(play.members[second].state.commit_op == 1, "one disk decided a batch")

@@ -16,5 +16,5 @@ def play(play: ProtocolHarness) -> None:
     play.decide(play.lead(other_than=old))
     play.now_ns += 10 * MS
     play.expect(play.members[old].read(1), "the old primary knows already")
-    play.members[old].hear(friend, late)
+    play.members[old].receive(friend, late)
     play.expect(play.checkers.answers == 0, "an old answer confirmed a read")

@@ -12,6 +12,6 @@ def play(play: ProtocolHarness) -> None:
     play.decide(leader, 4)
     play.pass_time(20)
     backup, _ = play.others(leader)
-    play.members[backup].hear(leader, play.said(leader, Prepare)[0])
+    play.members[backup].receive(leader, play.said(leader, Prepare)[0])
     play.settle()
     play.expect(play.members[backup].state.head_op == 4, "an old batch changed the log")

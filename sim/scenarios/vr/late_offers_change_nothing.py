@@ -16,7 +16,7 @@ def play(play: CheckpointHarness) -> None:
     old = play.members[leader].state.checkpoints.own
     play.mark(leader, 2)
     view = play.members[leader].state.view
-    play.members[backup].hear(leader, Offer(epoch=1, view=view, checkpoint=old))
+    play.members[backup].receive(leader, Offer(epoch=1, view=view, checkpoint=old))
     play.pass_time(100)
     is_taken = any(isinstance(message, GetManifest) for _, _, message in play.sent)
     play.expect(not is_taken, "a store would go back")

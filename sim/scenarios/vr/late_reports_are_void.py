@@ -21,7 +21,7 @@ def play(play: ProtocolHarness) -> None:
     state = play.members[leader].state
     while state.is_normal or not state.is_primary:
         play.pass_time()
-    play.members[leader].hear(third, report)
+    play.members[leader].receive(third, report)
     play.settle()
     if play.leader() == leader:
         play.decide(leader)

@@ -11,7 +11,7 @@ def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     late, _ = play.others(leader)
     play.isolate(late)
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     play.mend()
     play.hold(late, Build)
     play.pass_time(300)

@@ -18,7 +18,7 @@ def play(play: CheckpointHarness) -> None:
     play.hold(hurt, Build)
     known = play.members[hurt].state.checkpoints
     play.cut(leader, hurt)
-    play.members[hurt].ruin()
+    play.members[hurt].corrupt_store()
     play.pass_time(30)
     play.expect(known.fetch is not None and known.fetch.checkpoint.op == old_op, "not asked for")
     play.release(Keep)

@@ -18,7 +18,7 @@ def play(play: ProtocolHarness) -> None:
     play.expect(play.lead(other_than=leader) == second, "the lead was not handed over")
     play.pass_time(20)
     ahead = msgspec.structs.replace(beat, sent_ns=play.members[second].now_ns + 60_000 * MS)
-    play.members[third].hear(leader, ahead)
+    play.members[third].receive(leader, ahead)
     play.settle()
     heard_ns = play.members[second].state.heard_ns[third]
     play.expect(

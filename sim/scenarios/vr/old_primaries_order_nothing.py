@@ -15,6 +15,6 @@ def play(play: ProtocolHarness) -> None:
     (third,) = play.others(leader, second)
     play.pass_time(20)
     play.expect(play.members[third].state.is_normal, "the third member follows no primary")
-    play.members[third].hear(leader, play.said(leader, Prepare)[-1])
+    play.members[third].receive(leader, play.said(leader, Prepare)[-1])
     play.settle()
     play.expect(play.members[third].state.head_op == 1, "a deposed primary was followed")

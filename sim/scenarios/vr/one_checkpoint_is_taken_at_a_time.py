@@ -16,7 +16,7 @@ def play(play: CheckpointHarness) -> None:
     fetch = play.members[hurt].state.checkpoints.fetch
     play.expect(fetch is not None and fetch.is_built, "no checkpoint is in hand")
     play.hold(hurt, Collect)
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     play.pass_time(300)
     play.release(Keep)
     play.pass_time(100)

@@ -28,7 +28,7 @@ def play(play: ProtocolHarness) -> None:
     assert stale.batch is not None
     view = play.members[follower].state.view
     late = Batches(epoch=1, view=view, batches=(stale.batch.data,))
-    play.members[follower].hear(old, late)
+    play.members[follower].receive(old, late)
     play.settle()
     mine = play.members[follower].state.tail.get(2)
     play.expect(mine is not None and mine.batch is None, "it took another batch for its own")

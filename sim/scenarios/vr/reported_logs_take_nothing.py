@@ -21,7 +21,7 @@ def play(play: ProtocolHarness) -> None:
     play.expect(reported.head_op == 1, "the log was not reported without the batch")
     prepare = play.said(leader, Prepare)[-1]
     for _ in range(2):
-        play.members[late].hear(leader, prepare)
+        play.members[late].receive(leader, prepare)
         play.settle()
     acked_op = max(message.durable.op for message in play.said(late, PrepareOk))
     play.expect(acked_op == 1, "a batch was acknowledged that the report of this log lacks")

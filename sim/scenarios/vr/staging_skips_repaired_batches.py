@@ -26,5 +26,5 @@ def play(play: CheckpointHarness) -> None:
     play.pass_time(100)
     play.expect(play.members[hurt].state.staged is not None, "nothing is staged")
     late = Batches(epoch=1, view=1, batches=(play.members[hurt].disk.frames[0].batch.data,))
-    play.members[hurt].hear(leader, late)  # It had asked for that before it heard of the view.
+    play.members[hurt].receive(leader, late)  # It had asked for that before it heard of the view.
     play.settle()

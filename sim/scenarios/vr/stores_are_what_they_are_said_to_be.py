@@ -9,5 +9,5 @@ def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     behind, _ = play.others(leader)
     play.isolate(behind)
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     play.members[behind].disk.store.spoils = 1

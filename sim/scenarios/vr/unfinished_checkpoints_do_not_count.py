@@ -10,7 +10,7 @@ def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     hurt, slow = play.others(leader)
     play.hold(hurt, Made)
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     play.crash(hurt)
     play.members[hurt].disk.rot(1)
     play.hold(slow, Made)  # From here on only the primary's store comes to marks.

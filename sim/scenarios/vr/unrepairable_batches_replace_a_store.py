@@ -10,7 +10,7 @@ def play(play: CheckpointHarness) -> None:
     leader = play.lead()
     late, _ = play.others(leader)
     play.hold(late, Made)
-    play.let_go(leader)
+    play.mark_until_trimmed(leader)
     hurt = play.members[late]
     before = hurt.state.checkpoints.own.op
     lost_op = before + 1

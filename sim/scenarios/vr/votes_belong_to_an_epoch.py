@@ -12,6 +12,6 @@ def play(play: ProtocolHarness) -> None:
     view = play.members[leader].state.view
     for epoch in (0, 2):
         for slot in play.others(leader):
-            play.members[leader].hear(slot, ExitView(epoch=epoch, view=view))
+            play.members[leader].receive(slot, ExitView(epoch=epoch, view=view))
     play.settle()
     play.expect(play.members[leader].state.view == view, "another epoch's votes deposed a primary")

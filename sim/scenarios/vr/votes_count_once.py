@@ -15,6 +15,6 @@ def play(play: ProtocolHarness) -> None:
     while not (asked := play.said(deaf, ExitView)):
         play.pass_time()
     for _ in range(3):  # The network doubles it.
-        play.members[other].hear(deaf, asked[0])
+        play.members[other].receive(deaf, asked[0])
         play.settle()
     play.expect(play.members[other].state.view == view, "one member's word moved the group on")

@@ -32,7 +32,7 @@ from fusee.base.limits import (
 )
 from fusee.client.retry_queue import PAUSE_S_MAX, TRIES_MAX
 from fusee.sdk.workflow import Workflow
-from sim.harness.engine_group import Group, Seat
+from sim.harness.engine_group import Group, InMemoryReplica
 from tests.support.aio import LoopAhead, in_loop, in_loop_ahead, spin, until
 
 go = Signal[str]("go")
@@ -81,17 +81,19 @@ async def speaker(ctx: Context) -> None:
 
 
 @asynccontextmanager
-async def three(*workflows: Workflow, primary: int = 0) -> AsyncIterator[tuple[Group, list[Seat]]]:
+async def three(
+    *workflows: Workflow, primary: int = 0
+) -> AsyncIterator[tuple[Group, list[InMemoryReplica]]]:
     """Open three engines, one of which leads."""
     group = Group(has_stores=True)
     async with AsyncExitStack() as stack:
-        seats = [
+        replicas = [
             await stack.enter_async_context(group.joined(*(workflows or (waiter, doomed))))
             for _ in range(3)
         ]
-        group.elect(seats[primary])
+        group.elect(replicas[primary])
         await group.settle()
-        yield group, seats
+        yield group, replicas
 
 
 @in_loop
@@ -134,7 +136,8 @@ async def test_who_waits_for_a_result_hears_it_from_the_next_primary():
         run = await third.engine.start(waiter, "a", "hello")
         waiting = [asyncio.ensure_future(run.result()) for _ in range(50)]
         waiting += [
-            asyncio.ensure_future(seat.engine.get(waiter, "a").result()) for seat in (first, second)
+            asyncio.ensure_future(replica.engine.get(waiter, "a").result())
+            for replica in (first, second)
         ]
         sent = third.line.sent
         await spin()
@@ -152,8 +155,8 @@ async def test_a_start_that_finds_no_primary_waits_for_one():
     async with three() as (group, (first, second, third)):
         group.depose()
         starting = [
-            asyncio.ensure_future(seat.engine.start(waiter, f"by {seat.slot}", "x"))
-            for seat in (first, second, third)
+            asyncio.ensure_future(replica.engine.start(waiter, f"by {replica.slot}", "x"))
+            for replica in (first, second, third)
         ]
         await spin(30)
         assert not any(task.done() for task in starting)
@@ -187,8 +190,8 @@ async def test_a_primary_without_a_quorum_answers_nothing_from_the_past():
         await first.engine.start(waiter, "a", "hello")
         first.has_quorum = False
         asking = [
-            asyncio.ensure_future(seat.engine.get(waiter, "a").describe())
-            for seat in (first, third)
+            asyncio.ensure_future(replica.engine.get(waiter, "a").describe())
+            for replica in (first, third)
         ]
         missing = asyncio.ensure_future(first.engine.get(waiter, "b").describe())
         await spin(50)

@@ -26,5 +26,5 @@ def test_a_bad_copy_of_the_superblock_is_reported_by_the_replica_that_repaired_i
         status = machine.process.node.status()
         assert (status.repaired, status.repaired_at_us > 0) == (1, True)
 
-    play.tell(story())
+    play.run(story())
     play.check()

@@ -17,7 +17,7 @@ from fusee.base.errors import RetriesExhausted
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.limits import FORWARDED_BYTES_MAX, FORWARDED_OUTCOMES_MAX, MIB, PAYLOAD_BYTES_MAX
 from fusee.wire.calls import StepAttempt, StepOutcome
-from sim.harness.engine_group import Group, Seat
+from sim.harness.engine_group import Group, InMemoryReplica
 from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.finished_work_counts import Jobs
 from tests.support.aio import in_loop, until
@@ -28,7 +28,7 @@ def outcome(position: int, payload: bytes = b"") -> StepOutcome:
 
 
 def test_nothing_is_sent_before_the_group_has_the_format_level(caplog):
-    async def scene(jobs: Jobs, one: Seat, two: Seat) -> None:
+    async def scene(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
         one.format_level = INITIAL_LEVEL
         jobs.elect(two)
         await jobs.call(2)
@@ -45,7 +45,7 @@ def test_nothing_is_sent_before_the_group_has_the_format_level(caplog):
 
 
 def test_an_outcome_is_sent_again_when_the_successor_does_not_commit_it():
-    async def scene(jobs: Jobs, one: Seat, two: Seat) -> None:
+    async def scene(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
         jobs.elect(two)
         await jobs.call(2)
         jobs.stop_commits()
@@ -56,7 +56,7 @@ def test_an_outcome_is_sent_again_when_the_successor_does_not_commit_it():
         assert one.member.forwarder.queued == 1
 
         jobs.group.primary = None
-        jobs.group.seats.remove(two)
+        jobs.group.replicas.remove(two)
         jobs.elect(one)
 
         await jobs.expect_result(one, "first")

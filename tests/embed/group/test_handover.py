@@ -12,7 +12,7 @@ import fusee
 from fusee import Context
 from fusee.sdk.workflow import Workflow
 from fusee.wire.admin_messages import InterruptedStep
-from sim.harness.engine_group import Group, Seat
+from sim.harness.engine_group import Group, InMemoryReplica
 from tests.support.aio import in_loop
 from tests.support.steps import Held
 
@@ -25,7 +25,9 @@ async def two_steps(ctx: Context, name: str) -> list[str]:
 
 
 @asynccontextmanager
-async def pair(*workflows: Workflow) -> AsyncIterator[tuple[Group, Seat, Seat]]:
+async def pair(
+    *workflows: Workflow,
+) -> AsyncIterator[tuple[Group, InMemoryReplica, InMemoryReplica]]:
     """Two engines, of which the first leads."""
     group = Group()
     async with group.joined(*workflows) as one, group.joined(*workflows) as two:
@@ -40,12 +42,14 @@ async def give(name: str, value: str) -> None:
     held.give(name, value)
 
 
-def ask(seat: Seat, to: Seat, grace_s: float) -> asyncio.Future[tuple[InterruptedStep, ...]]:
+def ask(
+    replica: InMemoryReplica, to: InMemoryReplica, grace_s: float
+) -> asyncio.Future[tuple[InterruptedStep, ...]]:
     """What an operator asks of the engine that leads; gives what was cut off."""
     answered: asyncio.Future[tuple[InterruptedStep, ...]] = (
         asyncio.get_running_loop().create_future()
     )
-    seat.on_asked(to.slot, grace_s, answered.set_result)
+    replica.on_asked(to.slot, grace_s, answered.set_result)
     return answered
 
 
@@ -57,8 +61,8 @@ async def test_running_functions_end_first_and_calls_wait_for_the_next_primary()
 
         moving = ask(one, two, grace_s=30)
         calls = [
-            asyncio.ensure_future(seat.engine.start(two_steps, name, name))
-            for seat, name in ((one, "here"), (two, "there"))
+            asyncio.ensure_future(replica.engine.start(two_steps, name, name))
+            for replica, name in ((one, "here"), (two, "there"))
         ]
         await group.settle()
         assert group.primary is one

@@ -8,7 +8,7 @@ import gc
 from fusee import Context, workflow
 from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
-from sim.harness.engine_group import Group, Seat
+from sim.harness.engine_group import Group, InMemoryReplica
 from tests.support.aio import in_loop
 
 IMPATIENT = Environment(park_after_s=0.0)
@@ -19,9 +19,9 @@ async def sleeps(ctx: Context) -> None:
     await ctx.sleep(86_400)
 
 
-async def is_left(seat: Seat) -> None:
+async def is_left(replica: InMemoryReplica) -> None:
     """Return once there is an open run, and none in memory."""
-    table = seat.engine.runtime.core.table
+    table = replica.engine.runtime.core.table
     while not table.open_count or table.open_runs():
         await asyncio.sleep(0)
 

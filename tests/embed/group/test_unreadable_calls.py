@@ -26,9 +26,9 @@ async def test_a_question_without_sense_has_one_error_on_every_replica():
     async with three() as (_, (first, _, third)):
         for query, cursor in ((long, None), ("", long)):
             said: list[str] = []
-            for seat in (first, third):
+            for commit_log in (first, third):
                 with pytest.raises(BadQuery) as refused:
-                    await listed(seat.engine, query, cursor)
+                    await listed(commit_log.engine, query, cursor)
                 said.append(str(refused.value))
             assert said[0] == said[1]
         with pytest.raises(PayloadTooLarge):

@@ -32,21 +32,23 @@ async def test_a_stop_right_behind_the_end_of_a_run_that_is_continued_reaches_wh
 @in_loop
 async def test_a_close_between_the_commit_and_the_word_of_a_quorum_reaches_who_waits() -> None:
     group = Group(pace=lambda: False)
-    async with group.joined(relay) as seat:
-        engine, gate, committed = seat.engine, seat.engine.runtime.core.gate, asyncio.Event()
-        group.elect(seat)
+    async with group.joined(relay) as replica:
+        engine, gate, committed = replica.engine, replica.engine.runtime.core.gate, asyncio.Event()
+        group.elect(replica)
         starting = asyncio.ensure_future(engine.start(relay, "a", 1))
-        await until(lambda: len(gate) == 1 and seat.busy)
-        gate.when(seat.appended, asyncio.Event.set, committed)  # Who closes is the first to wake.
+        await until(lambda: len(gate) == 1 and replica.busy)
+        gate.when(
+            replica.appended, asyncio.Event.set, committed
+        )  # Who closes is the first to wake.
         asking = asyncio.ensure_future(engine.get(relay, "a").describe())
         await until(lambda: len(gate) == 3)
         group.pace = lambda: True
         await committed.wait()
-        seat.has_quorum, seat.may_act_until_ns = False, 0
+        replica.has_quorum, replica.may_act_until_ns = False, 0
 
         await engine.close(drain=0)
 
         await starting
-        await until(lambda: asking.done() or bool(seat.asked))
-        assert not seat.asked, "a node that is closed never answers"
+        await until(lambda: asking.done() or bool(replica.asked))
+        assert not replica.asked, "a node that is closed never answers"
         assert isinstance(asking.exception(), EngineStopped)

@@ -34,7 +34,8 @@ def test_a_run_that_fails_while_nobody_waits_for_it_is_told_with_its_line(
     scenario()
     (line,) = told(caplog)
     assert line.startswith(
-        "run order-1/1 failed, and nobody waits for its result: the code raised LookupError('tea')"
+        "run order-1/1 failed, and no caller is waiting for its result: "
+        "the code raised LookupError('tea')"
     )
     assert "test_run_logging.py:16 in checkout" in line
 

@@ -17,7 +17,7 @@ from fusee.store.checkpoint.export import checkpoint_at
 from fusee.store.location import file_of
 from fusee.store.stores import StoreFiles
 from fusee.store.validation import open_database
-from sim.harness.engine_group import Group, Seat
+from sim.harness.engine_group import Group, InMemoryReplica
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.embed.stores.test_damaged_stores import garble_index
 from tests.engine.test_roles import core_of
@@ -183,7 +183,7 @@ async def test_damage_that_only_lists_meet_is_told_as_well(tmp_path: Path) -> No
     garble_index(tmp_path, "runs_by_workflow")
     store, ruined = of_three(files, 0)
     stored = store.open()
-    core = core_of(Seat(Group(), 0))
+    core = core_of(InMemoryReplica(Group(), 0))
     search = SearchService(core, AllApplied(), stored, lambda: None, run_inline, now, code=())
 
     with pytest.raises(EngineError, match="malformed"):

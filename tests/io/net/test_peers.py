@@ -308,7 +308,7 @@ async def test_who_missed_a_change_of_members_is_called_by_those_who_did_not():
 async def test_a_new_table_keeps_the_connections_of_those_who_are_in_it():
     async with group(replica("a"), replica("b"), replica("c")) as ((a, b, c), _):
         await until(lambda: len(a.peers.connected) == 2)
-        a.peers.meet(MemberTable(2, members(c=1)), ())
+        a.peers.set_members(MemberTable(2, members(c=1)), ())
 
         assert a.peers.connected == {1}
         assert a.went == [2]
@@ -325,10 +325,10 @@ async def test_a_table_ends_the_connections_of_those_who_cannot_read_its_level()
             msgspec.structs.replace(row, address=f"127.0.0.1:{ports[row.slot]}")
             for row in members()
         )
-        a.peers.meet(MemberTable(2, rows, format_level=NEWEST_LEVEL), ())
+        a.peers.set_members(MemberTable(2, rows, format_level=NEWEST_LEVEL), ())
         assert a.peers.connected == {1, 2}
 
-        a.peers.meet(MemberTable(3, rows, format_level=NEWEST_LEVEL + 1), ())
+        a.peers.set_members(MemberTable(3, rows, format_level=NEWEST_LEVEL + 1), ())
 
         assert a.peers.connected == set()
         await until(lambda: a.peers.refused["other_format"] > 0)
@@ -340,12 +340,14 @@ async def test_a_learner_keeps_its_connection_when_it_becomes_a_member():
     guest = msgspec.structs.replace(learner, slot=GUESTS_FROM + 2)
     async with group(replica("a"), replica("c", life=1)) as ((a, c), ports):
         address = f"127.0.0.1:{ports[2]}"
-        a.peers.meet(MemberTable(1, members()), (msgspec.structs.replace(guest, address=address),))
+        a.peers.set_members(
+            MemberTable(1, members()), (msgspec.structs.replace(guest, address=address),)
+        )
         await until(lambda: a.peers.connected == {GUESTS_FROM + 2} and bool(c.peers.connected))
         c.peers.send(0, view(1))
         await until(lambda: a.heard == [(GUESTS_FROM + 2, view(1))])
 
-        a.peers.meet(MemberTable(2, members(c=1)), ())
+        a.peers.set_members(MemberTable(2, members(c=1)), ())
         assert a.peers.connected == {2}
         c.peers.send(0, view(2))
         await until(lambda: (2, view(2)) in a.heard)
@@ -358,7 +360,7 @@ async def test_a_hello_is_judged_by_the_table_of_now_and_not_that_of_its_connect
         reader, writer = await asyncio.open_connection("127.0.0.1", ports[2])
         await until(lambda: bool(c.peers._all))
 
-        c.peers.meet(MemberTable(2, members(a=1)), ())
+        c.peers.set_members(MemberTable(2, members(a=1)), ())
         writer.write(replaced.take_output())
         await reader.read(1)
 
@@ -370,10 +372,10 @@ async def test_a_hello_is_judged_by_the_table_of_now_and_not_that_of_its_connect
 async def test_a_learner_asks_for_no_line_until_it_is_a_member():
     me, wake = replica("a", life=1), wake_loop(asyncio.get_running_loop())
     async with group(me, rpc=RpcTransport(me.group_id, wake, wake)) as ((a,), _):
-        a.peers.meet(MemberTable(1, members()), ())
+        a.peers.set_members(MemberTable(1, members()), ())
         assert {purpose for _, purpose, *_ in a.peers._calls} == {Purpose.PROTOCOL}
 
-        a.peers.meet(MemberTable(2, members(a=1)), ())
+        a.peers.set_members(MemberTable(2, members(a=1)), ())
         assert {purpose for _, purpose, *_ in a.peers._calls} == set(Purpose)
         a.peers.call({})
 
@@ -384,7 +386,7 @@ async def test_calls_for_a_lost_member_leave_alone_who_learns_at_its_address():
         there = f"127.0.0.1:{ports[2]}"
         lost = msgspec.structs.replace(members()[2], address=there)
         guest = msgspec.structs.replace(members(c=1)[2], slot=GUESTS_FROM + 2, address=there)
-        a.peers.meet(MemberTable(1, (*members()[:2], lost)), (guest,))
+        a.peers.set_members(MemberTable(1, (*members()[:2], lost)), (guest,))
         await until(lambda: a.peers.refused[RefusalReason.OTHER_INCARNATION] > 3 and bool(a.came))
 
         assert (a.came, a.went, c.came, c.went) == ([GUESTS_FROM + 2], [], [0], [])

@@ -275,7 +275,7 @@ async def test_a_stranger_becomes_a_member_only_with_its_certificate(
     own = {"a": Tls(authority.issue(tmp_path, shown)), "c": Tls(authority.issue(tmp_path, "c"))}
     async with group(replica("a", epoch=2, life=1, a=1), replica("c"), tls=own) as ((_, c), _):
         await until(lambda: bool(c.peers.connected))
-        c.peers.meet(MemberTable(2, members(a=1)), ())
+        c.peers.set_members(MemberTable(2, members(a=1)), ())
         assert c.peers.connected == connected
 
 

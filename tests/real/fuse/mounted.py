@@ -17,7 +17,7 @@ class MountedServer(Helper):
         self.target = target
         self._janitor = janitor
         super().__init__("tests.real.fuse.server", kind, str(target), *arguments)
-        said = self.hear()
+        said = self.receive()
         assert "mounted" in said, said
         # If the server is killed, its mount stays and answers nothing.
         self._undo = janitor.undo_later("umount", "-l", "-q", str(target))
