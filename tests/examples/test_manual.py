@@ -80,7 +80,7 @@ FRAGMENTS = [example for example in EXAMPLES if example.is_fragment]
 def run_script(folder: Path, code: str) -> str:
     """Run the code beside the quickstart, whose sleep is cut short, and return its output."""
     for name, text in [("shop.py", SCRIPTS[0].code), ("script.py", code)]:
-        (folder / name).write_text(text.replace('ctx.sleep("10m"', 'ctx.sleep("10ms"'))
+        (folder / name).write_text(text.replace('ctx.sleep("20s"', 'ctx.sleep("10ms"'))
     done = subprocess.run(
         [sys.executable, "script.py"],
         cwd=folder,
