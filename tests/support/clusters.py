@@ -119,6 +119,12 @@ class Replicas:
         assert isinstance(answer, StatusReply)
         return answer
 
+    async def until_connected(self) -> None:
+        """Wait until each replica is connected to both others: two replicas suffice for a start."""
+        for name in self.engines:
+            while sum(peer.is_connected for peer in (await self.standing(name)).peers) < 2:
+                await asyncio.sleep(0.01)
+
     async def until_equal(self) -> None:
         """Wait until each replica has on its disk what any of them has: two suffice for a start."""
         head_op = max([(await self.standing(name)).head_op for name in self.engines])

@@ -43,8 +43,10 @@ async def history(group):
 async def test_each_replica_logs_a_new_primary_once(tmp_path, caplog):
     caplog.set_level(logging.INFO, "fusee.node")
     async with replicas(tmp_path) as group:
-        first = await group.primary()
+        # Backups that are not connected to each other can only agree after the silence timeout.
+        await group.until_connected()
         await history(group)
+        first = await group.primary()
         group.kill(first)
         second = await group.primary(but=first)
         view = (await group.standing(second)).view
