@@ -45,7 +45,7 @@ class Service:
         self._ledger = ledger
 
     def call(self, *, read_only: bool = False, **given: Any) -> str:
-        """Be called by a step function, as the first thing it does."""
+        """Record a call and return a new reply. A step function calls this first."""
         step = current_step()
         if not read_only:
             self.calls.append(Call(step.key, step.attempt))
@@ -65,33 +65,33 @@ class Client:
 
     @property
     def life(self) -> int:
-        """Which life this is, from 1."""
+        """The number of the current process, starting at 1."""
         return self.ledger.life
 
     def blame(self, text: str) -> None:
-        """Say that a promise was broken that only the application knows of."""
+        """Record a violation that only the application can detect."""
         self.ledger.blame(text)
 
     def expect(self, found: Any, wanted: Any, what: str) -> None:
-        """Blame anything else than what is wanted."""
+        """Record a violation if `found` differs from `wanted`."""
         if found != wanted:
             self.blame(f"{what}: {found!r}, and not {wanted!r}")
 
     def die(self) -> None:
-        """Let the process die here, between two writes."""
+        """Crash the process now, between two writes."""
         process = self._play.world.process
         assert process is not None, "the calling process is alive"
         process.die()
         raise PowerLost
 
     def close(self) -> None:
-        """Let the process end in order, soon."""
+        """Ask the process to shut down cleanly."""
         process = self._play.world.process
         assert process is not None, "the calling process is alive"
         process.close()
 
     def block(self, time_s: float) -> None:
-        """Let time pass in which this process does not turn."""
+        """Advance the time without running the process's event loop."""
         self._play.world.scheduler.spend(round(time_s * 1e6))
 
     async def start(
@@ -110,7 +110,7 @@ class Client:
         return ordinal
 
     async def refused(self, workflow: Workflow[Any, Any], name: str, *args: Any) -> None:
-        """Want an ID that somebody else has."""
+        """Try to start a run under an ID that is in use, and record the refusal."""
         try:
             await self.engine.options(reuse="reject").start(workflow, name, *args)
         except (AlreadyRunning, AlreadyFinished) as error:
@@ -119,7 +119,7 @@ class Client:
     async def signal(
         self, name: str, signal: Signal[Any], value: Any, signal_id: str, ordinal: int = 1
     ) -> bool:
-        """Send a signal; say whether it was taken."""
+        """Send a signal, and return whether the run accepted it."""
         try:
             await self.engine.get("any", name).signal(signal, value, signal_id=signal_id)
         except WorkflowFinished:
@@ -130,7 +130,7 @@ class Client:
         return True
 
     async def ask(self, name: str, query: Query[None, list[str]]) -> list[str]:
-        """Ask what a run has seen."""
+        """Query a run for the values that it has seen."""
         seen = await self.engine.get("any", name).query(query)
         self.ledger.on_answer(f"{name}/1", seen)
         return seen
@@ -146,6 +146,6 @@ class Client:
         return outcome
 
     async def until(self, condition: Any) -> None:
-        """Let the engine turn until a condition holds."""
+        """Run the event loop until a condition holds."""
         while not condition():  # noqa: ASYNC110 - what is waited for is inside the engine
             await asyncio.sleep(0)

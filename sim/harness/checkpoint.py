@@ -23,7 +23,7 @@ class CheckpointHarness(ProtocolHarness):
         self.form(3, kept=0)
 
     def mark(self, slot: int, count: int = 1) -> int:
-        """Let a primary order batches and a mark; return the op of the mark."""
+        """Have the primary propose batches and then a mark. Return the op of the mark."""
         self.decide(slot, count)
         if not self.members[slot].mark():
             raise ScenarioFailed(f"member {slot} orders nothing")
@@ -32,7 +32,7 @@ class CheckpointHarness(ProtocolHarness):
         return op
 
     def mark_until_trimmed(self, slot: int) -> int:
-        """Let a primary order marks until its log begins later; return where."""
+        """Add marks until the primary trims its log. Return the log's new base op."""
         base_op = self.base_op(slot)
         for _ in range(MARKS_MAX):
             self.mark(slot)
@@ -41,7 +41,7 @@ class CheckpointHarness(ProtocolHarness):
         raise ScenarioFailed(f"member {slot} does not trim its log")
 
     def lose_a_batch(self, leader: int) -> int:
-        """Let a member die, and lose a batch that the others have let go of; return who."""
+        """Crash a backup and corrupt a batch that the others have trimmed. Return its slot."""
         hurt, _ = self.others(leader)
         self.hold(hurt, Made)
         self.mark_until_trimmed(leader)
@@ -50,5 +50,5 @@ class CheckpointHarness(ProtocolHarness):
         return hurt
 
     def base_op(self, slot: int) -> int:
-        """Return the op behind which a member's log begins."""
+        """Return the op just before the first batch of a member's log."""
         return self.members[slot].disk.base_op

@@ -48,17 +48,17 @@ class ClusterHarness:
         self.group.begin()
 
     def run(self, story: Coroutine[Any, Any, None]) -> None:
-        """Play a story to its end."""
+        """Run a scenario's coroutine to its end, in virtual time."""
         self.group.world.run(story)
 
     # ------------------------------------------------------------ in a story
 
     async def sleep(self, time_s: float) -> None:
-        """Let time pass."""
+        """Wait in virtual time."""
         await self.group.world.sleep(time_s)
 
     async def lead(self) -> ReplicaProcess:
-        """Wait until a replica takes calls itself, and all know of it."""
+        """Wait until there is a primary and the replicas have converged. Return the primary."""
         for _ in range(STEPS_MAX):
             primary = self.group.primary
             if primary is not None and self.group.witness.has_converged():
@@ -67,7 +67,7 @@ class ClusterHarness:
         raise ScenarioFailed(f"no primary was elected: {self.group.describe()}")
 
     async def until(self, holds: Callable[[], bool], otherwise: str) -> None:
-        """Wait for a moment, and go on before another replica can have heard of it."""
+        """Wait until a condition holds, polling faster than any message can arrive."""
         for _ in range(MOMENTS_MAX):
             if holds():
                 return
@@ -75,7 +75,7 @@ class ClusterHarness:
         raise ScenarioFailed(f"{otherwise}: {self.group.describe()}")
 
     def backup(self) -> Machine:
-        """Return a machine whose replica does not lead."""
+        """Return a machine whose replica is not the primary."""
         primary = self.group.primary
         return next(m for m in self.group.machines if m.process is not primary)
 
@@ -91,14 +91,14 @@ class ClusterHarness:
         return said
 
     def expect(self, holds: bool, otherwise: str) -> None:
-        """Fail the play if something does not hold."""
+        """Raise `ScenarioFailed` with the text `otherwise` unless `holds` is true."""
         if not holds:
             raise ScenarioFailed(otherwise)
 
     # ------------------------------------------------------------ the end
 
     def check(self) -> None:
-        """Every run ends, all replicas know the same, and every promise was kept."""
+        """Let all runs finish, then check that the replicas agree and no guarantee was broken."""
         group = self.group
         try:
             self.run(self._come_to_the_end())

@@ -55,7 +55,7 @@ class App(Protocol):
         ...
 
     async def drive(self, client: Client) -> None:
-        """Do what the clients of one life do; repeatable in the next one."""
+        """Make the client calls of one process. They are repeated after each restart."""
         ...
 
 
@@ -86,7 +86,7 @@ class EngineHarness(WorldWatcher):
         park_after_s: float = 5.0,
         memory_bytes: int = MEMORY_BYTES,
     ) -> None:
-        """Choose the application. On a slow disk much happens between append and commit."""
+        """Set the application. A slow disk lets more happen between append and commit."""
         self._app = app
         registry = Registry(app.workflows(self.service))
         settings = Settings(
@@ -100,7 +100,7 @@ class EngineHarness(WorldWatcher):
 
     @property
     def disk(self) -> Disk:
-        """What survives."""
+        """The simulated disk, which survives crashes."""
         return self.world.disk
 
     def at(
@@ -113,20 +113,20 @@ class EngineHarness(WorldWatcher):
         makes: str = "",
         nth: int = 1,
     ) -> Moment:
-        """Name a moment of the next life; say what happens then on what is returned."""
+        """Return a disk call of the next process, on which the scenario then plans a fault."""
         moment = Moment(call, record, position, of, makes, nth)
         self._planned.append(moment)
         self._moments.append(moment)
         return moment
 
     def sleep(self, time_s: float) -> None:
-        """Let time pass while nobody lives."""
+        """Advance the time while no process is running."""
         self.world.scheduler.spend(round(time_s * 1e6))
 
     def live(self) -> bool:
-        """Let a process live until it dies or its clients are done; say whether they were.
+        """Run a process until it crashes or its clients finish. Return whether they finished.
 
-        Raises what the process raised instead of opening the directory.
+        If the process cannot open the directory, its error is raised.
         """
         try:
             return self.world.run(self._live())
@@ -136,7 +136,7 @@ class EngineHarness(WorldWatcher):
             raise ScenarioFailed("\n  ".join(self.ledger.violations)) from stuck
 
     def finish(self) -> None:
-        """Live without faults to the end, where nothing may be left over."""
+        """Run a process without faults, and check that all work has finished."""
         if not self.live():
             self.ledger.blame("the clients do not finish, even without faults")
         facts = self._facts()
@@ -144,7 +144,7 @@ class EngineHarness(WorldWatcher):
             self.ledger.check(facts)
 
     def check(self) -> None:
-        """Raise `ScenarioFailed` unless every promise held and every moment came."""
+        """Raise `ScenarioFailed` if a guarantee was broken or a planned fault never occurred."""
         self.world.abandon()
         for bug in self.world.bugs:
             self.ledger.blame(f"unexpected exception: {bug!r}")
@@ -182,7 +182,7 @@ class EngineHarness(WorldWatcher):
     # ------------------------------------------------------------ WorldWatcher
 
     def on_boot(self, process: Process) -> None:
-        """A life begins: what is durable is what the disk says."""
+        """Install the planned faults in a new process, and check the ledger against the disk."""
         moments, self._planned = self._planned, []
         self.device = process.device = ScriptDevice(process, moments)
         self.ledger.life = process.number
@@ -193,7 +193,7 @@ class EngineHarness(WorldWatcher):
             self.ledger.check(facts)
 
     def on_durable(self, process: Process, file: str, offset: int, data: bytes) -> None:
-        """Learn what has become durable."""
+        """Add a batch that has become durable to the ledger."""
         batch = batch_of(file, offset, data)
         if batch is not None:
             self.ledger.facts.add(batch)
@@ -201,7 +201,7 @@ class EngineHarness(WorldWatcher):
                 self.ledger.blame(wrong)
 
     def on_end(self, process: Process) -> None:
-        """Check how a life has ended."""
+        """Check how a process has ended."""
         is_orderly = process.refusal is None and not self.device.is_off
         stopped = process.engine.stopped
         is_faulty = any(moment.deed != "crash" and moment.has_come for moment in self._moments)
@@ -219,7 +219,7 @@ class EngineHarness(WorldWatcher):
             return None  # It is damaged: then the opening has to say so.
 
     def _closed_well(self, engine: Engine) -> None:
-        """After an orderly close what functions brought is recorded."""
+        """Check that the outcome of every finished step was recorded before a clean shutdown."""
         facts, runtime = self.ledger.facts, engine.runtime
         cut_off = {attempt.key for attempt in runtime.runner.running}
         for call in self.service.calls[self._calls_before :]:
@@ -230,7 +230,7 @@ class EngineHarness(WorldWatcher):
                 self.ledger.blame(f"step {call.key} ended before an orderly close, unrecorded")
 
     def on_idle(self, process: Process) -> None:
-        """Look into the process while nothing moves."""
+        """Check an idle process for lost wake-ups, leftover timers and misread signals."""
         core = process.engine.runtime.core
         for text in (*lost_wakeups(core), *leftover_timers(core), *misread_signals(core).wrong):
             self.ledger.blame(text)
@@ -245,4 +245,4 @@ class EngineHarness(WorldWatcher):
 
 
 def _unseen(process: Process, value: object, error: BaseException | None) -> None:
-    """The clients have checked their answers themselves."""
+    """Ignore an answer, because the clients check their answers themselves."""

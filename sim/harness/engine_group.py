@@ -138,7 +138,7 @@ class InMemoryReplica:
         asyncio.get_running_loop().call_soon(self._answer)
 
     def _answer(self) -> None:
-        """A quorum answers, or this member no longer leads; else whoever asked waits."""
+        """Answer the pending confirmations, unless this member is a primary without a quorum."""
         leads = self._group.primary is self
         if self.has_quorum or not leads:
             asked, self.asked = self.asked, []
@@ -146,11 +146,11 @@ class InMemoryReplica:
                 then(leads)
 
     def follow_operators(self, on_asked: HandoverCallback) -> None:
-        """Say who hears of an operator that wants another member to lead."""
+        """Set the callback for an operator's handover request."""
         self.on_asked = on_asked
 
     def hand_over(self, slot: int | None, then: Callable[[], object]) -> None:
-        """Let a later callback elect who was asked for, or who the test has chosen."""
+        """Schedule the election of `slot`, or of the group's `successor` if `slot` is None."""
         asyncio.get_running_loop().call_soon(self._hand_over, slot, then)
 
     def _hand_over(self, slot: int | None, then: Callable[[], object]) -> None:
@@ -179,7 +179,7 @@ class InMemoryReplica:
         return bool(self.tickets.waiting)
 
     def flush(self) -> bool:
-        """Make a batch of what waits; it is committed later, or never."""
+        """Propose the waiting records as a batch, which may never be committed."""
         if not self.tickets.waiting:
             return False
         self._group.propose(self.tickets)
@@ -195,7 +195,7 @@ class InMemoryReplica:
 
     @property
     def whole_op(self) -> OpNumber:
-        """What is decided is on all disks here."""
+        """The last committed op. In this harness every member has all committed batches."""
         return OpNumber(len(self._group.batches))
 
     def _commit_next(self) -> None:
@@ -219,7 +219,7 @@ class InMemoryReplica:
 
     @property
     def member(self) -> RoleController:
-        """The engine's part in the group."""
+        """The engine's role controller."""
         member = self.engine.runtime.controller
         assert isinstance(member, RoleController)
         return member
@@ -244,23 +244,23 @@ class Group:
     # ------------------------------------------------------------ lines
 
     def is_linked(self, one: int, other: int) -> bool:
-        """Whether two members can talk."""
+        """Return whether two members are connected."""
         return max(one, other) < len(self.replicas) and frozenset((one, other)) not in self._cut
 
     def cut(self, one: int, other: int) -> None:
-        """The connection between two members breaks, and both hear of it."""
+        """Break the connection between two members, and notify both."""
         self._cut.add(frozenset((one, other)))
         self.replicas[one].line.on_disconnected(other)
         self.replicas[other].line.on_disconnected(one)
 
     def mend(self) -> None:
-        """Everybody can talk to everybody."""
+        """Restore all connections."""
         self._cut.clear()
 
     # ------------------------------------------------------------ the log
 
     def propose(self, tickets: Tickets) -> None:
-        """Make the next batch of what waits."""
+        """Build the next batch from the waiting records."""
         before = [*self.batches[-1:], *self._proposed]
         op = OpNumber(before[-1].op + 1 if before else 1)
         batch = build_batch(
@@ -276,7 +276,7 @@ class Group:
         self._proposed.append(batch)
 
     def decide_next(self) -> OpNumber:
-        """The oldest batch is held by a quorum."""
+        """Commit the oldest proposed batch, and return its op."""
         batch = self._proposed.popleft()
         self.batches.append(batch)
         self.on_decided(batch)
@@ -291,7 +291,7 @@ class Group:
     # ------------------------------------------------------------ views
 
     def depose(self, surviving: int = 0) -> None:
-        """The view ends; of what was undecided the oldest atomic groups survive."""
+        """End the view. The oldest `surviving` uncommitted atomic groups are kept."""
         old, self.primary = self.primary, None
         self._proposed.clear()
         if old is None:
@@ -304,7 +304,7 @@ class Group:
         old._answer()
 
     def keep(self, undecided: Iterable[AtomicGroup]) -> None:
-        """The next primary found these groups in the log that it chose."""
+        """Commit these atomic groups, as if the next primary had found them in its log."""
         tickets = Tickets()
         for atomic in undecided:
             tickets.append_together(atomic)
@@ -313,7 +313,7 @@ class Group:
             self.decide_next()
 
     def elect(self, replica: InMemoryReplica, surviving: int = 0) -> None:
-        """Another view begins: this member leads it."""
+        """Start a new view with this member as its primary."""
         self.depose(surviving)
         self.view += 1
         self.primary = replica
@@ -351,7 +351,7 @@ class Group:
             yield replica
 
     async def settle(self) -> None:
-        """Let everything happen that needs no time to pass and no test to act."""
+        """Run the event loop until all engines are idle, without advancing the time."""
         quiet = 0
         while quiet < 5:
             await asyncio.sleep(0)
@@ -362,7 +362,7 @@ class Group:
         return bool(runtime.core.ready or runtime.pump._scheduled or replica.busy)
 
     async def finish(self, awaitable: Awaitable[T]) -> T:
-        """Wait for something; while nothing can move, time jumps to the next due time."""
+        """Await a result. Whenever the engines are idle, skip to the next timer."""
         task = asyncio.ensure_future(awaitable)
         try:
             while not task.done():
@@ -377,7 +377,7 @@ class Group:
             task.cancel()
 
     def skip(self) -> bool:
-        """Go to the primary's next due time; say whether there was one."""
+        """Advance the time to the primary's next timer. Return whether there was one."""
         if self.primary is None:
             return False
         runtime = self.primary.engine.runtime

@@ -23,7 +23,7 @@ class NodeHarness(ProtocolHarness):
     members: list[NodeMember]  # type: ignore[assignment]
 
     def lead(self, *, other_than: int | None = None) -> int:
-        """Let time pass until an engine leads; return its slot."""
+        """Advance the time until an engine is the primary, and return its slot."""
         for _ in range(STEPS_MAX):
             self.pass_time()
             slot = self.leader()
@@ -32,7 +32,7 @@ class NodeHarness(ProtocolHarness):
         raise ScenarioFailed("no primary was elected")
 
     def check(self) -> None:
-        """Mend everything; the group and its engines must come together."""
+        """Remove all faults, and check that the group and its engines converge."""
         super().check()
         self.settle()
         for member in self.members:

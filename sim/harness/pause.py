@@ -33,7 +33,7 @@ class PauseHarness(ProtocolHarness):
             self.connect(member.slot)
 
     def pause(self, slot: int, ms: int) -> None:
-        """Stop a member for a while, then let the group come to rest."""
+        """Pause a member for `ms` milliseconds, then let the group settle."""
         self.stop(slot)
         self.pass_time(ms)
         self.mend()
@@ -47,6 +47,6 @@ class PauseHarness(ProtocolHarness):
         return self.leader() == leader and self.members[leader].state.view == view
 
     def back_off(self, ms: int = PAUSE_MS) -> int:
-        """Let a pause cost a primary its view; return who leads once it is back."""
+        """Pause the primary until it is deposed. Return the primary after the pause."""
         self.expect(not self.survives(self.lead(), ms), "a silent primary is not deposed")
         return self.lead()

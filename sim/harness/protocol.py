@@ -67,9 +67,9 @@ class ProtocolHarness:
         self.form(self.members_count)
 
     def form(self, members: int, *, kept: int = 10_000) -> None:
-        """Begin with a new group of so many members, all up.
+        """Start a new group with this number of members.
 
-        `kept` is how many decided batches they keep in memory.
+        `kept` is the number of committed batches that each member keeps in memory.
         """
         self.plan = replace(self.plan, members=members, window=8, lag=256, kept=kept)
         self.checkers = Checkers()
@@ -81,35 +81,35 @@ class ProtocolHarness:
             member.start()
 
     def make_disk(self, slot: int) -> MemberDisk | None:
-        """Return a member's disk, None for one that is only modelled."""
+        """Return a member's disk, or None to use the default model of a disk."""
         return None
 
     # ------------------------------------------------------------ what a member needs of a world
 
     def tick_ns(self) -> int:
-        """Members look at the time when the script lets it pass."""
+        """Return 0: members tick only in `pass_time` and similar calls."""
         return 0
 
     def disk_ns(self) -> int:
-        """Writes end when the script settles."""
+        """Return 0: writes complete when the scenario calls `settle`."""
         return 0
 
     def at(self, when_ns: int, call: Callable[..., None], *values: Any) -> None:
-        """Nobody is paused here."""
+        """Fail: only random pauses use this method, and a scenario has none."""
         raise AssertionError("a scenario has no random pauses")
 
     def later(self, delay_ns: int, call: Callable[..., None], *values: Any) -> None:
-        """Keep what is under way on a disk; ticks come from the script."""
+        """Queue a disk operation for `settle`. Ignore timers, because the scenario drives ticks."""
         member: Member = getattr(call, "__self__")  # noqa: B009
         if len(values) == 2:
             self._writes.append((member, call, values[0], values[1]))
 
     def may_be_garbage(self, slot: int, duty: Duty) -> bool:
-        """Damage is the script's to do."""
+        """Return False: only the scenario corrupts a disk."""
         return False
 
     def send(self, sender: int, number: int, message: AnyMessage) -> None:
-        """Take a message; it arrives when the script settles."""
+        """Queue a message for `settle`, unless its link is cut or its kind is dropped."""
         receiver = receiver_of(self.members, sender, number)
         if receiver is None:
             return
@@ -121,7 +121,7 @@ class ProtocolHarness:
     # ------------------------------------------------------------ the script
 
     def cut(self, *slots: int, one_way: bool = False) -> None:
-        """Let nothing come through between the first member and the others named."""
+        """Block all messages between the first member and the other given members."""
         first, *others = slots
         for other in others:
             self._cut.add((first, other))
@@ -133,7 +133,7 @@ class ProtocolHarness:
         self.cut(slot, *(m.slot for m in self.members if m.slot != slot))
 
     def mend(self) -> None:
-        """Let everything through again, and writes end."""
+        """Restore all links, resume stopped members, and let all writes complete again."""
         self._cut.clear()
         self._frozen.clear()
         self._held.clear()
@@ -145,28 +145,28 @@ class ProtocolHarness:
         self._dropped = kinds
 
     def stop(self, slot: int) -> None:
-        """Cut a member off and let no time pass for it, as if its process were stopped."""
+        """Isolate a member and stop its ticks, as if its process were suspended."""
         self.isolate(slot)
         self._stopped.add(slot)
 
     def freeze(self, *slots: int) -> None:
-        """Let no write of these members end."""
+        """Keep all writes of these members from completing."""
         self._frozen.update(slots)
 
     def thaw(self, slot: int) -> None:
-        """Let the writes of a member end again."""
+        """Let the writes of a frozen member complete again."""
         self._frozen.discard(slot)
 
     def hold(self, slot: int, kind: type[Duty | StoreDuty | StoreOutcome]) -> None:
-        """Let no write of one kind end on a member, or its run store come to no mark."""
+        """Keep one kind of write or run store operation from completing on a member."""
         self._held.add((slot, kind))
 
     def release(self, kind: type[Duty | StoreDuty | StoreOutcome]) -> None:
-        """Let writes of a kind end that were held."""
+        """Undo `hold` for one kind, on all members."""
         self._held = {held for held in self._held if held[1] is not kind}
 
     def settle(self, writes: bool = True) -> None:
-        """Deliver messages and end writes, in order, until nothing is under way."""
+        """Deliver messages and complete writes, in order, until none is pending."""
         for _ in range(_ROUNDS_MAX):
             if self._mail:
                 sender, to, message = self._mail.popleft()
@@ -187,14 +187,14 @@ class ProtocolHarness:
         return False
 
     def end_writes(self) -> None:
-        """End all that is being written, frozen or not, and nothing that follows from it."""
+        """Complete all pending writes, even frozen ones, but not the writes that they cause."""
         writes, self._writes = self._writes, deque()
         for _, call, life, duty in writes:
             call(life, duty)
         self.settle(writes=False)
 
     def pass_time(self, ms: int = 10) -> None:
-        """Let time pass in steps of a heartbeat; what comes of it settles."""
+        """Advance the time one heartbeat at a time, and settle after each."""
         for _ in range(max(1, ms * MS // STEP_NS)):
             self.now_ns += STEP_NS
             for member in self.members:
@@ -203,12 +203,12 @@ class ProtocolHarness:
             self.settle()
 
     def leader(self) -> int | None:
-        """Return who leads the newest view, if somebody does."""
+        """Return the slot of the primary with the highest view, or None if there is none."""
         leading = [m for m in self.members if m.is_up and m.state.is_normal and m.state.is_primary]
         return max(leading, key=lambda m: m.state.view).slot if leading else None
 
     def lead(self, *, other_than: int | None = None) -> int:
-        """Let time pass until somebody leads; return its slot."""
+        """Advance the time until there is a primary, and return its slot."""
         for _ in range(STEPS_MAX):
             self.pass_time()
             slot = self.leader()
@@ -217,14 +217,14 @@ class ProtocolHarness:
         raise ScenarioFailed("no primary was elected")
 
     def order(self, slot: int, count: int = 1) -> None:
-        """Let a primary order batches; whether they get anywhere is the script's to say."""
+        """Have a primary propose batches, without delivering messages or completing writes."""
         for _ in range(count):
             self._ordered += 1
             if not self.members[slot].propose(self._ordered.to_bytes(4, "big")):
                 raise ScenarioFailed(f"member {slot} orders nothing")
 
     def decide(self, slot: int, count: int = 1) -> None:
-        """Let a primary order batches and everything settle."""
+        """Have a primary propose batches, and settle after each."""
         for _ in range(count):
             self.order(slot)
             self.settle()
@@ -234,11 +234,11 @@ class ProtocolHarness:
         return [member.slot for member in self.members if member.slot not in slots]
 
     def said(self, slot: int, kind: type[M]) -> list[M]:
-        """Return what a member has said of one kind, the oldest first."""
+        """Return the messages of one kind that a member has sent, oldest first."""
         return [m for sender, _, m in self.sent if sender == slot and isinstance(m, kind)]
 
     def crash(self, slot: int, lands: bool = False) -> None:
-        """Cut a member's power; all that it was writing has landed, or none of it."""
+        """Cut a member's power. All its pending writes reach the disk if `lands`, else none."""
         member = self.members[slot]
         member.end(lands=lands)
         self._mail = deque(mail for mail in self._mail if mail[1] != slot)
@@ -248,9 +248,9 @@ class ProtocolHarness:
         self.members[slot].start()
 
     def lose_witness(self) -> int:
-        """Let op 2 be decided without one member, then end the primary and the other backup.
+        """Commit op 2 without one member, then crash the primary and the other backup.
 
-        Returns that backup, whose disk then holds the only copy there is to be asked for.
+        Return that backup. While the old primary is down, it has the only copy of op 2.
         """
         leader = self.lead()
         self.decide(leader)
@@ -262,12 +262,12 @@ class ProtocolHarness:
         return witness
 
     def expect(self, holds: bool, otherwise: str) -> None:
-        """Fail the play if something does not hold."""
+        """Raise `ScenarioFailed` with the text `otherwise` unless `holds` is true."""
         if not holds:
             raise ScenarioFailed(otherwise)
 
     def connect(self, slot: int) -> None:
-        """Let new connections lead to a member, as after a restart."""
+        """Open new connections to a member, as after a restart."""
         connect(self.members, self.members[slot])
 
     def set_back(self, slot: int, copy: MemberDisk) -> None:
@@ -279,11 +279,11 @@ class ProtocolHarness:
     # ------------------------------------------------------------ the end
 
     def current(self) -> list[Member]:
-        """Return the members that the group has now, but for those that must speak no more."""
+        """Return the group's current members, except the barred ones."""
         return [member for member in self.members if not member.disk.is_barred]
 
     def check(self) -> None:
-        """Mend everything; the group must come together with all that it acknowledged."""
+        """Remove all faults, and check that the group converges with every acknowledged batch."""
         self.mend()
         for member in self.current():
             if not member.is_up:

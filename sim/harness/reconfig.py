@@ -32,7 +32,7 @@ class ReconfigHarness(ProtocolHarness):
         return max((one.disk.table for one in self.members), key=lambda table: table.epoch)
 
     def blank(self, slot: int) -> int:
-        """Let an empty directory learn, to have a slot; return its number."""
+        """Start a learner for `slot` on an empty directory, and return its number."""
         directory = len(self.members)
         incarnation = row_of(slot, directory).incarnation
         disk = MemberDisk(incarnation=incarnation, table=self.table, home=slot)
@@ -41,11 +41,11 @@ class ReconfigHarness(ProtocolHarness):
         return directory
 
     def ask(self, leader: int, *new: int) -> bool:
-        """Ask a primary for other members; say whether it takes the wish."""
+        """Ask a primary to make these learners members. Return whether it accepts the request."""
         return self.members[leader].wish(self._with(new))
 
     def forgo(self, leader: int, *new: int) -> None:
-        """Let nobody wait for these members any more."""
+        """Withdraw a request that was made with `ask`."""
         self.members[leader].forgo(self._with(new))
 
     def _with(self, new: tuple[int, ...]) -> tuple[Row, ...]:
@@ -56,7 +56,7 @@ class ReconfigHarness(ProtocolHarness):
         return tuple(rows)
 
     def turn(self, member: int) -> None:
-        """Let time pass until a member is normal in the next epoch."""
+        """Advance the time until a member is in normal status in the next epoch."""
         state = self.members[member].state
         epoch = state.epoch
         for _ in range(STEPS_MAX):
@@ -66,7 +66,7 @@ class ReconfigHarness(ProtocolHarness):
         raise ScenarioFailed(f"member {member} stays in epoch {epoch}")
 
     def end_epoch(self, leader: int) -> None:
-        """Let time pass until a primary orders the last batch of its epoch; nothing moves then."""
+        """Advance the time until a primary proposes its epoch's last batch, and stop there."""
         for _ in range(STEPS_MAX):
             self.now_ns += STEP_NS
             for member in self.members:
@@ -80,7 +80,7 @@ class ReconfigHarness(ProtocolHarness):
         raise ScenarioFailed("the epoch does not end")
 
     def lose(self, *members: int) -> None:
-        """Cut members off, and lose what is on its way to them or from them."""
+        """Isolate members, and drop the messages in flight to or from them."""
         for member in members:
             self.isolate(member)
         self._mail = deque(mail for mail in self._mail if not {*mail[:2]} & {*members})

@@ -38,7 +38,7 @@ class RepairHarness(CheckpointHarness):
     def garble(
         self, slot: int, first_op: int, last_op: int, *, margin: int = 0, step: int = 1
     ) -> None:
-        """End a member, and damage the blocks of some batches, and `margin` more on either side."""
+        """Crash a member, and corrupt the blocks of some batches plus `margin` on either side."""
         self.crash(slot)
         disk = self.disk(slot)
         places = [disk.place_of(op) for op in range(first_op, last_op + 1, step)]
@@ -52,7 +52,7 @@ class RepairHarness(CheckpointHarness):
         disk.damage(do)
 
     def remove_segments(self, slot: int, count: int | None = None) -> None:
-        """End a member, and remove its first `count` segments, or all."""
+        """Crash a member, and remove its first `count` segments, or all."""
         self.crash(slot)
 
         def do(platters: Disk) -> None:

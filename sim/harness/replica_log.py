@@ -46,7 +46,7 @@ class ReplicaLogHarness:
         return self.id_at(len(self.disk.frames))
 
     def id_at(self, op: int) -> BatchId:
-        """Return the identity of a batch of the log in force."""
+        """Return the identity of the current log's batch at `op`."""
         return BatchId(op, self.disk.frames[op - 1].batch.hash) if op else NOTHING
 
     def named(self, batch: Batch) -> BatchId:
@@ -54,7 +54,7 @@ class ReplicaLogHarness:
         return BatchId(batch.op, batch.hash)
 
     def batches(self, after: BatchId, count: int) -> tuple[Batch, ...]:
-        """Return batches that nobody has seen yet."""
+        """Return `count` new, unique batches that follow `after`."""
         found: list[Batch] = []
         for _ in range(count):
             self._made += 1
@@ -75,29 +75,29 @@ class ReplicaLogHarness:
         self.disk.apply(Rewrite(batch, 0))
 
     def enter(self, view: int) -> None:
-        """Promise a view."""
+        """Save a view number in the superblock."""
         disk = self.disk
         disk.apply(Save(view, disk.log_view, disk.vouch, disk.unknown))
 
     def stage(self, base: BatchId, after: BatchId, batches: Sequence[Batch]) -> BatchId:
-        """Lay batches beside the log; return the last one's identity."""
+        """Stage batches without changing the log. Return the identity of the last one."""
         head = self.named(batches[-1])
         self.disk.apply(Stage(base, after, tuple(batches), head))
         return head
 
     def install(self, view: int, base: BatchId, count: int) -> BatchId:
-        """Replace the log behind an op; return the new head, which the view begins with."""
+        """Replace the log after `base` with new batches, and return the new head."""
         batches = self.batches(base, count)
         head = self.named(batches[-1]) if batches else base
         self.disk.apply(Install(view, base, base, batches, head, head))
         return head
 
     def jump(self, view: int, op: int, count: int) -> None:
-        """Let the log begin at a checkpoint that this member never had."""
+        """Install a log that starts at a checkpoint that this member never had."""
         self.disk.apply(self.jump_duty(view, op, count))
 
     def jump_duty(self, view: int, op: int, count: int) -> Install:
-        """Return the duty that does so; the store is built already."""
+        """Return the duty for `jump`, and mark the checkpoint's store as built."""
         self._made += 1
         known = hash128(self._made.to_bytes(4, "big"))
         checkpoint = Checkpoint(op, known, known, ts_us=op)
@@ -107,17 +107,17 @@ class ReplicaLogHarness:
         return Install(view, checkpoint.at, checkpoint.at, batches, head, head, checkpoint)
 
     def keep(self, op: int) -> None:
-        """Name a checkpoint, and let go of the log below it."""
+        """Record a checkpoint at `op`, and trim the log up to it."""
         made = checkpoint_at(self.disk.frames[op - 1].batch)
         self.disk.store.carry_out(Made(made))
         self.disk.apply(Keep(made, op))
 
     def cut_off(self, duty: Duty, calls: int, random: Random) -> None:
-        """Lose power in one of the calls that a duty makes, if it makes so many."""
+        """Carry out a duty, and cut the power after `calls` disk calls if it makes more."""
         self.disk.land_within(duty, calls, random)
 
     def vouch(self, view: int, start: BatchId) -> None:
-        """Promise that the log is that of a view."""
+        """Record in the superblock that the log belongs to `view`."""
         self.disk.apply(Save(max(view, self.disk.view), view, start, None))
 
     def crash(self) -> None:
@@ -125,7 +125,7 @@ class ReplicaLogHarness:
         self.disk.boot()
 
     def expect(self, holds: bool, otherwise: str) -> None:
-        """Fail the play if something does not hold."""
+        """Raise `ScenarioFailed` with the text `otherwise` unless `holds` is true."""
         if not holds:
             raise ScenarioFailed(otherwise)
 

@@ -49,7 +49,7 @@ class RoleHarness:
         self._app = app
 
     def everywhere(self, *, surviving: int = 0, seed: int = 0, comes_back: bool = False) -> int:
-        """Depose the primary at every append; return how many there were."""
+        """Run `depose` once for each append, and return the number of appends."""
         for nth in count(1):
             if not self.depose(nth, surviving=surviving, seed=seed, comes_back=comes_back):
                 return nth - 1
@@ -58,10 +58,10 @@ class RoleHarness:
     def depose(
         self, nth: int, *, surviving: int = 0, seed: int = 0, comes_back: bool = False
     ) -> bool:
-        """Depose the primary at an append, and let the next one finish.
+        """Depose the primary at its `nth` append, and let the next primary finish the work.
 
-        With a seed batches commit late, so that more is undecided. The next primary is the other
-        engine, or the same one. Return whether there was such an append.
+        A seed delays commits, so that more batches are uncommitted. With `comes_back` the same
+        engine is elected again. Return whether there was an `nth` append.
         """
         try:
             return asyncio.run(self._depose(nth, surviving, seed, comes_back))
@@ -69,7 +69,7 @@ class RoleHarness:
             raise ScenarioFailed(f"deposed at append {nth}: the clients do not finish") from error
 
     def turmoil(self, seed: int) -> None:
-        """Let the lead go to and fro at random moments, and the clients call both engines."""
+        """Change the primary at random moments while the clients call one of the engines."""
         asyncio.run(self._turmoil(seed))
 
     async def _turmoil(self, seed: int) -> None:
@@ -89,9 +89,9 @@ class RoleHarness:
             await self._check_end(*replicas)
 
     def away(self, *, surviving: int = 0) -> int:
-        """Let the clients call a backup, and cut it off from the primary at every message.
+        """For each message, run the clients on a backup and cut its connection at that message.
 
-        Another engine leads then. Return how many messages there were.
+        The backup is then elected. Return the number of messages.
         """
         for nth in count(1):
             if not asyncio.run(self._cut_off(nth, surviving)):
@@ -121,7 +121,7 @@ class RoleHarness:
     def scene(
         self, scene: Callable[[RoleHarness, InMemoryReplica, InMemoryReplica], Awaitable[None]]
     ) -> None:
-        """Play something else in a group of two engines, of which none leads yet."""
+        """Run a custom coroutine with a group of two engines that has no primary yet."""
 
         async def play() -> None:
             async with self._joined() as (one, two):
@@ -131,16 +131,16 @@ class RoleHarness:
         asyncio.run(play())
 
     async def turn(self) -> None:
-        """Let the loop of all engines turn once."""
+        """Run one iteration of the event loop that the engines share."""
         await asyncio.sleep(0)
 
     def expect(self, found: Any, wanted: Any, what: str) -> None:
-        """Raise `ScenarioFailed` for anything else than what is wanted."""
+        """Raise `ScenarioFailed` if `found` differs from `wanted`."""
         if found != wanted:
             raise ScenarioFailed(f"{what}: {found!r}, and not {wanted!r}")
 
     def check(self) -> None:
-        """Raise `ScenarioFailed` where nothing was compared."""
+        """Raise `ScenarioFailed` if the scenario compared no run with the log."""
         if not self.compared:
             raise ScenarioFailed("no run was compared with the log")
 
@@ -181,7 +181,7 @@ class RoleHarness:
     async def _run_to_end(
         self, next_one: InMemoryReplica, other: InMemoryReplica, driving: asyncio.Task[None]
     ) -> None:
-        """The next reign brings everything to its end. The clients notice nothing."""
+        """Elect the next primary and finish all work. The clients must see no error."""
         self.ledger.life += 1
         self.group.elect(next_one)
         await self.group.settle()
@@ -190,7 +190,7 @@ class RoleHarness:
         await self._check_end(next_one, other)
 
     async def _check_end(self, *replicas: InMemoryReplica) -> None:
-        """All runs have ended, and every promise was kept."""
+        """Check that all runs have ended and that no guarantee was broken."""
         await self.group.settle()
         (next_one,) = [replica for replica in replicas if replica is self.group.primary]
         (other,) = [replica for replica in replicas if replica is not next_one]
@@ -211,7 +211,7 @@ class RoleHarness:
             await self.group.finish(self._app.drive(client))
 
     def compare(self, replica: InMemoryReplica, when: str) -> None:
-        """Compare an engine that follows with what it has folded of the log."""
+        """Compare a backup's state with the state rebuilt from the batches that it has folded."""
         committed = self.group.batches[: replica.member.roles.folded_op]
         compared = compare_with_rebuilt(replica.engine.runtime.core, committed)
         self.compared += compared.count
@@ -220,7 +220,7 @@ class RoleHarness:
 
 
 def _countdown(nth: int, event: asyncio.Event) -> Any:
-    """Return what is to be called at each append; the n-th sets the event."""
+    """Return a callback that sets the event when it is called for the `nth` time."""
     left = iter(range(nth - 1, -1, -1))
     host = asyncio.get_running_loop()
 

@@ -57,9 +57,9 @@ class Moment:
         self.deed = "fail"
 
     def fail_once(self) -> None:
-        """This call fails; later ones report success, and the disk has nothing of them.
+        """This call fails. Later calls report success, but write nothing to the disk.
 
-        What a page cache does whose pages were called clean after a failed flush.
+        This models a page cache that marks its pages as clean after a failed flush.
         """
         self.deed = "fail-once"
 
@@ -70,7 +70,7 @@ class Moment:
     def comes(
         self, call: int, file: str, records: Iterable[WrittenRecord], *, is_whole: bool
     ) -> bool:
-        """Whether it comes with this call of the disk."""
+        """Return whether the fault occurs at this disk call."""
         if self.has_come:
             return False
         if self.makes:

@@ -35,12 +35,12 @@ class ScriptDevice(ProcessDevice):
     # ------------------------------------------------------------ calls
 
     def begin(self, file: str, offset: int, data: bytes | memoryview) -> InFlight:
-        """Put a write in flight."""
+        """Start a write."""
         self._check_doom()
         return super().begin(file, offset, data)
 
     def complete(self, write: InFlight) -> None:
-        """Let a write land, unless the script has something else in mind."""
+        """Complete a write, or inject the fault that is planned for it."""
         batch = batch_of(write.name, write.offset, write.data)
         moment = self._comes(write.name, [] if batch is None else _records(batch), is_whole=False)
         if moment is not None:
@@ -73,12 +73,12 @@ class ScriptDevice(ProcessDevice):
                 self.lose_after(0)
 
     def create(self, file: str, chunks: Iterable[bytes | memoryview]) -> None:
-        """Make a file, unless the script has something else in mind."""
+        """Create a file, or inject the fault that is planned for this call."""
         self._name(file)
         super().create(file, chunks)
 
     def rename(self, old: str, new: str) -> None:
-        """Rename a file, unless the script has something else in mind."""
+        """Rename a file, or inject the fault that is planned for this call."""
         self._name(new)
         super().rename(old, new)
 

@@ -66,7 +66,7 @@ class StandaloneLogHarness:
     # ------------------------------------------------------------ boots
 
     def open(self) -> bool:
-        """Open what the platters hold, and judge it; say whether it opened."""
+        """Open the log and check the result with the oracle. Return whether it opened."""
         device = self.device = MisreadDevice(self.disk, watcher=self._written)
         if self._misread is not None:
             device.misread_block(*self._misread)
@@ -98,7 +98,7 @@ class StandaloneLogHarness:
         return True
 
     def _judge(self, count: int) -> None:
-        """Compare with what was told: the oracle does not see that the code wrote too little."""
+        """Check the log against what it acknowledged. The oracle cannot see omitted writes."""
         end, booted = self.recovered.end, self.recovered.superblock
         head = booted.base.op + count
         lost = self._acknowledged - head
@@ -117,7 +117,7 @@ class StandaloneLogHarness:
         self._acknowledged = head
 
     def lead(self) -> None:
-        """Take up the next view, as a replica does before it is normal."""
+        """Save the next view in the superblock, as a replica does before it becomes normal."""
         superblock = self.log.superblock
         view = superblock.view + 1
         vouch = BatchId(self.log.head_op, self.log.head_hash)
@@ -129,9 +129,9 @@ class StandaloneLogHarness:
     # ------------------------------------------------------------ frames
 
     def append(self, size: int = 100, *, beside: bool = False) -> None:
-        """Append a batch; acknowledged, unless power was to be lost.
+        """Append a batch, which is acknowledged unless `tear` has planned a power cut.
 
-        With `beside` it says that the one before it was still being written.
+        With `beside`, the frame records that the previous batch was still being written.
         """
         op = self.log.head_op + 1
         content = op.to_bytes(4, "little") + bytes(i * op & 0xFF for i in range(size))
@@ -149,7 +149,7 @@ class StandaloneLogHarness:
                 )
 
     def seal(self) -> None:
-        """Write a witness of everything that is durable."""
+        """Write a seal, which proves that the batches before it are durable."""
         with suppress(PowerLost):
             assert self.log.submit_seal(self.log.durable_op, self._on_written), (
                 "no place for a seal"
@@ -162,12 +162,12 @@ class StandaloneLogHarness:
             self.append(size)
 
     def prepare(self) -> None:
-        """Make the next segment now, unless power is lost in between."""
+        """Create the next segment now. A planned power cut may interrupt this."""
         with suppress(PowerLost):
             self.log.prepare_ahead(is_needed=True)
 
     def trim(self, before_op: int) -> None:
-        """Let go of whole segments before a batch, which must be there afterwards."""
+        """Trim the whole segments before `before_op`, and check that this batch remains."""
         checkpoint = Checkpoint(self.log.durable_op, self.log.head_hash)
         with suppress(PowerLost):
             self.log.trim(before_op, checkpoint)
@@ -179,11 +179,11 @@ class StandaloneLogHarness:
                 self.violations.append(f"batch {before_op} is gone, which the trim was to keep")
 
     def tear(self, *units: int) -> None:
-        """Lose power in the next write, of which only these units land."""
+        """Cut the power during the next write, of which only these units reach the disk."""
         self._tears = set(units)
 
     def submit(self, file: str, offset: int, data: memoryview, on_done: Done) -> None:
-        """Be the log's submitter: write here and now."""
+        """Write synchronously. The log uses the harness as its submitter."""
         write = self.device.begin(file, offset, data)
         if self._tears is None:
             self.device.complete(write)
@@ -212,39 +212,39 @@ class StandaloneLogHarness:
         raise ScenarioFailed(f"no frame carries batch {op}")
 
     def garble(self, op: int, *units: int) -> None:
-        """Let units of a batch's frame hold bytes that nobody wrote."""
+        """Overwrite units of a batch's frame with random bytes."""
         name, first = self.frame(op)
         random = Random(op)
         for unit in units:
             self.disk.garble(name, first + unit, random)
 
     def flip(self, op: int, byte: int) -> None:
-        """Let one bit of a batch's frame rot."""
+        """Flip one bit of a batch's frame."""
         name, first = self.frame(op)
         self.disk.flip_bit(name, first * UNIT_SIZE + byte, 3)
 
     def misread(self, op: int, good_reads: int) -> None:
-        """Let the next opening once get another block for the first one of a batch's frame."""
+        """Make the next open read a wrong block, once, for the first block of a batch's frame."""
         name, first = self.frame(op)
         self._misread = name, first * UNIT_SIZE, good_reads
 
     def misread_now(self, op: int, good_reads: int) -> None:
-        """Let the log that is open get another block once, in the same way."""
+        """Like `misread`, but for the log that is already open."""
         name, first = self.frame(op)
         self.device.misread_block(name, first * UNIT_SIZE, good_reads)
 
     def check(self) -> None:
-        """Raise `ScenarioFailed` unless every opening was right."""
+        """Raise `ScenarioFailed` if any violation was recorded."""
         if self.violations:
             raise ScenarioFailed("\n  ".join(dict.fromkeys(self.violations)))
 
     def expect_opening(self) -> None:
-        """Open what nothing but crashes has touched, which must work."""
+        """Open a log that has only been through crashes, which must succeed."""
         if not self.open():
             self.violations.append(f"refused, and nothing is damaged: {self.refusal}")
 
     def expect_refusal(self, kind: type[EngineError]) -> None:
-        """Open, which must be refused so."""
+        """Open the log, and check that it is refused with an error of this kind."""
         if self.open():
             self.violations.append(f"opened, and should have raised {kind.__name__}")
         elif not isinstance(self.refusal, kind):

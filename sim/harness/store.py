@@ -22,14 +22,14 @@ class StoreHarness(StoreWorld):
         self.run_for(SECOND_US)
 
     def lose_power(self, statement: int) -> None:
-        """Commit, and let the process end at a statement of the transaction that follows."""
+        """Commit, and crash at the given statement of the store's next transaction."""
         self.commit()
         self.fault = Countdown(statement, PowerLost())
         self.run_for(SECOND_US // 2)
         self.crash(lambda images: images[-1])
 
     def fill_disk(self, statement: int) -> None:
-        """Commit, and let the disk be full from a statement of the transaction on, for a while."""
+        """Commit, and make the disk full for a while from the given statement on."""
         self.commit()
         self.fault = Countdown(statement, sqlite3.OperationalError("database or disk is full"))
         self.run_for(SECOND_US // 2)

@@ -28,14 +28,14 @@ class StoreFileHarness(FileWorld):
         self._runs = stream(0, "runs")
 
     def work(self, *, is_saved: bool) -> None:
-        """Let runs do something, and the store take it in a savepoint or in another transaction."""
+        """Change some runs, and let the store apply the changes, with a savepoint if `is_saved`."""
         for _ in range(6):
             change(self.log, self._runs, Marks())
         self.commit(is_mark=is_saved)
         self.run_for(SECOND_US)
 
     def at(self, operation: str, ending: str, *, loss: Loss | None = None) -> None:
-        """Let the next such operation on such a file fail, or with a `loss` cut the power there."""
+        """Fail the next such operation on a file with this ending. With `loss`, cut the power."""
 
         def fails(now: str, name: str) -> bool:
             if now != operation or not name.endswith(ending):
@@ -48,14 +48,14 @@ class StoreFileHarness(FileWorld):
         self.volume.fails = fails
 
     def restart(self) -> None:
-        """End the process at once, unless it has ended, and begin another."""
+        """Kill the process if it still runs, and start a new one."""
         self.volume.halt(None)
         self.reboot()
         self.open()
 
     @contextmanager
     def cut_everywhere(self, operations_min: int) -> Generator[None]:
-        """Look at what a power cut would leave before each change of a file, and at the end."""
+        """Check what a power cut would leave before each change of a file, and at the end."""
         count, wrong = 0, list[str]()
 
         def look(operation: str, name: str) -> bool:

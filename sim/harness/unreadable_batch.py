@@ -36,7 +36,7 @@ class UnreadableBatchHarness(ClusterHarness):
             machine.crash()
 
     async def work(self, primary: ReplicaProcess, runs: int = 1) -> None:
-        """Let a primary carry out some runs, as fast as stores keep up."""
+        """Complete some runs on a primary, slowly enough for the stores to keep up."""
         for _ in range(runs):
             self._runs += 1
             await self.start(primary.world, f"{self._runs}", [["effect", 0]])
@@ -44,7 +44,7 @@ class UnreadableBatchHarness(ClusterHarness):
             await self.sleep(0.05)
 
     async def level(self) -> None:
-        """Wait until every replica has a sound store with all that is decided."""
+        """Wait until every replica has an intact store with all committed batches."""
         for _ in range(STEPS_MAX):
             if self.group.is_stored():
                 return
@@ -52,7 +52,10 @@ class UnreadableBatchHarness(ClusterHarness):
         raise ScenarioFailed(f"not all stores catch up: {self.group.describe()}")
 
     async def leave_behind(self, primary: ReplicaProcess) -> tuple[Machine, Machine]:
-        """Switch a backup off, and let the logs go on without it. Return it, and the other one."""
+        """Stop a backup until the primary has trimmed its log past that backup's head.
+
+        Return the stopped backup and the other one.
+        """
         late, third = (one for one in self.group.machines if one is not primary.world)
         assert late.process is not None
         head_op = log_of(late.process).head.op
@@ -62,7 +65,7 @@ class UnreadableBatchHarness(ClusterHarness):
         return late, third
 
     async def fail_store(self, machine: Machine) -> None:
-        """Let the next transaction of a store that was never hurt fail, which ruins it."""
+        """Fail the next transaction of an intact store, which makes the store unusable."""
         primary = await self.lead()
         machine.store_fail = 1.0
         await self.work(primary)
@@ -72,9 +75,9 @@ class UnreadableBatchHarness(ClusterHarness):
         await self.sleep(STEP_S)
 
     async def hurt(self, primary: ReplicaProcess) -> Machine:
-        """Switch a backup off at a mark that its store has not made, and damage a batch before it.
+        """Stop a backup before its store reaches a mark, and corrupt a batch before that mark.
 
-        The store has that batch.
+        The store has already applied that batch.
         """
         await self.work(primary, 40)
         hurt = self.backup()

@@ -20,14 +20,14 @@ class UpgradeHarness(ReconfigHarness):
             self.connect(member.slot)
 
     def install(self, slot: int, readable_level: int) -> None:
-        """Restart a member on a release that reads a level."""
+        """Restart a member on a release that supports this format level."""
         self.crash(slot)
         self.members[slot].readable_level = readable_level
         self.start(slot)
         self.connect(slot)
 
     def finalize(self, leader: int) -> None:
-        """Ask a primary to raise the level."""
+        """Ask a primary to raise the format level."""
         is_taken = self.members[leader].wish(self.table.members, NEWEST_LEVEL)
         self.expect(is_taken, "the primary does not take the request")
 

@@ -36,12 +36,12 @@ class Level(Protocol):
     Options: Any
 
     def run_seed(self, seed: int, options: Any) -> SeedOutcome:
-        """Run one seed to its end. Never raises for what the seed found."""
+        """Run one seed to its end. Violations are returned in the outcome, not raised."""
         ...
 
 
 def names() -> list[str]:
-    """Return the levels there are."""
+    """Return the names of all levels."""
     return sorted(module.name for module in pkgutil.iter_modules(__path__))
 
 
@@ -56,7 +56,7 @@ def option_names(level: Any) -> set[str]:
 
 
 def make_options(level: Any, asked: Mapping[str, Any]) -> Any:
-    """Return the options of a level; what it does not know was refused before."""
+    """Build a level's options. The caller has already rejected unsupported ones."""
     given = {name: value for name, value in asked.items() if name in option_names(level)}
     if "without" in given:
         given["without"] = frozenset(given["without"])

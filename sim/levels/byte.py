@@ -82,7 +82,7 @@ class Run:
         self._snapshot: tuple[Disk, WriteHistory, list[Batch], int, int] | None = None
 
     def run(self) -> None:
-        """Faults first, then none."""
+        """Run processes with faults, then check that the log works without faults."""
         for _ in range(self.plan.lives):
             if self.world.counters["events"] >= self._options.events_max:
                 break
@@ -94,7 +94,7 @@ class Run:
     # ------------------------------------------------------------ opening
 
     def _open(self) -> bool:
-        """Open until it succeeds; what is refused is healed."""
+        """Try repeatedly to open the log, and repair the disk if the log is refused."""
         crashes = 0
         for _ in range(_TRIES_MAX):
             if self.world.open(with_faults=True):
@@ -138,7 +138,7 @@ class Run:
         self._end(random.random())
 
     def _check_stopped(self, error: Exception) -> None:
-        """The log may stop for a fault of the disk, and for nothing else."""
+        """Check that a disk fault caused the log to stop."""
         world = self.world
         device = world.device
         world.marks.hit("log:stopped")
@@ -178,7 +178,7 @@ class Run:
         cut_repair(world, self._repair)
 
     def _set_back(self) -> None:
-        """Take a snapshot, or go back to one: what came after it is gone, and nobody can tell."""
+        """Maybe take or restore a disk snapshot, which the log cannot detect, or wipe the disk."""
         world, random = self.world, self._restore
         if random.random() < self.plan.rate("snapshot"):
             if self._snapshot is not None and random.random() < 0.6:
@@ -204,7 +204,7 @@ class Run:
             world.disk.set_back(backup)
 
     def _tamper(self) -> None:
-        """Do what people do to directories; it is refused, and a backup put back."""
+        """Maybe change the directory as an operator might. Restore a backup if it is refused."""
         world = self.world
         for family, names in (("structure", STRUCTURES), ("later-build", LATER)):
             if self._structure.random() >= self.plan.rate(family):
@@ -226,7 +226,7 @@ class Run:
             world.may_format = False
 
     def _tamper_with(self, name: str) -> str | None:
-        """Do one thing to a directory that would open; None if it was not possible."""
+        """Apply one change to an intact directory. Return None if that was not possible."""
         world = self.world
         expected = forecast(world.disk, world.written)
         if expected.must_refuse or expected.may_refuse or expected.stored is None:
@@ -238,7 +238,7 @@ class Run:
     # ------------------------------------------------------------ the end
 
     def _converge(self) -> None:
-        """No more faults: the log opens, takes batches and keeps them."""
+        """Check without faults that the log opens, accepts batches and keeps them."""
         world = self.world
         self._heal()
         world.note("converge")
@@ -253,7 +253,7 @@ class Run:
             world.marks.hit("end:settled-damage")
 
     def _open_soundly(self) -> bool:
-        """Open a disk without faults; only what is beyond the atlas may keep it shut."""
+        """Open the log without faults. Only damage beyond the fault model may prevent that."""
         world = self.world
         for _ in range(2):
             if world.open(with_faults=False):

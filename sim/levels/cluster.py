@@ -102,7 +102,7 @@ class Callers:
         self.unknown: Counter[str] = Counter()
 
     async def sleep(self, time_s: float) -> None:
-        """Let time pass."""
+        """Wait in virtual time."""
         await self._machines[0].sleep(time_s)
 
     async def attempt(
@@ -110,7 +110,7 @@ class Callers:
         make: Callable[[Engine], Awaitable[Any]],
         seen: Callable[[Process, Any, BaseException | None], None],
     ) -> Answer | None:
-        """Call one of the replicas that serve; None if nobody will ever know what came of it."""
+        """Call a random serving replica. Return None if the call's outcome is unknown."""
         is_known, is_peace = True, self.is_peace
 
         def heard(process: Process, value: Any, error: BaseException | None) -> None:
@@ -132,7 +132,7 @@ class Callers:
         return answer if is_known else None
 
     def _is_called(self, machine: Machine) -> bool:
-        """Until there is peace, clients do not know who has lost its place."""
+        """Return whether clients may call a machine. During faults they also call retired ones."""
         return machine.is_serving and not (self.is_peace and machine.is_retired)
 
 
@@ -193,7 +193,7 @@ class Seed:
         ]
 
     async def story(self) -> None:
-        """Faults, then peace in which everything ends; once more if a machine has stayed away."""
+        """Inject faults, then let all work finish. Repeat once if a machine was kept down."""
         sick, away_s = self.group.machines[self.weather.sick], self.weather.away_s
         if away_s is not None:
             self.world.scheduler.after(round(away_s * 1e6), sick.leave)
@@ -242,7 +242,7 @@ class Seed:
 
     @portable_tracebacks()
     def run(self) -> SeedOutcome:
-        """Run it all."""
+        """Run the seed and return its outcome."""
         verdict, violations, where = SeedVerdict.CLEAN, [], []
         group = self.group
         group.begin()

@@ -63,7 +63,7 @@ class _Run(StoreSeed):
         """Whether an operation of this process has."""
 
     def run(self) -> None:
-        """Let things happen, and look at the store now and then."""
+        """Run random operations and faults, and check the store from time to time."""
         random, world = self._random, self.world
         self._open()
         for _ in range(min(random.randrange(50, 200), self._options.events_max)):
@@ -121,7 +121,7 @@ class _Run(StoreSeed):
 
     @property
     def _is_excused(self) -> bool:
-        """Whether this process may fail. The next one must not, on a sound disk."""
+        """Return whether a fault explains a failure of this process."""
         return self._has_failed or self.world.volume.is_full or not self.world.is_alive
 
     # ------------------------------------------------------------ lives
@@ -156,7 +156,7 @@ class _Run(StoreSeed):
     # ------------------------------------------------------------ faults
 
     def _maybe_strike(self, chance: float) -> None:
-        """Choose a fault, and the operation that it comes at."""
+        """Choose a fault, and the operation at which it occurs."""
         random, volume = self._faults, self.world.volume
         if not self._families or random.random() >= chance:
             return

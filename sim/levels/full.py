@@ -130,7 +130,7 @@ class Seed:
         ]
 
     async def story(self) -> None:
-        """Phase one: clients at work under faults. Phase two: peace, and everything ends."""
+        """Run the clients under faults, then let all work finish without faults."""
         calls = max(8, 100 // len(self.clients))
         work = [asyncio.ensure_future(client.work(calls)) for client in self.clients]
         closing = asyncio.ensure_future(self._close_at_times())
@@ -166,7 +166,7 @@ class Seed:
         return self._draws.random() < CLOSES_IN_A_CALL
 
     async def _close_at_times(self) -> None:
-        """Close the process in order, as a deployment does, while it is at work."""
+        """From time to time, shut the busy process down cleanly, as a deployment does."""
         random = stream(self.seed, "closings")
         for _ in range(self.weather.closings):
             await self.world.sleep(random.random() * random.choice([0.05, 1.0, 10.0]))
@@ -177,7 +177,7 @@ class Seed:
 
     @portable_tracebacks()
     def run(self) -> SeedOutcome:
-        """Run it all."""
+        """Run the seed and return its outcome."""
         verdict, violations = SeedVerdict.CLEAN, []
         world = self.world
         try:

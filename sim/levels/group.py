@@ -54,7 +54,7 @@ class GroupWorld(World):
             self._beyond = Outage(self, seed, self._disks)
 
     def run(self) -> None:
-        """Let the group come together, with all copies of its superblocks."""
+        """Run the group until it converges, then check all copies of its superblocks."""
         self._platters.start()
         self.at(FAULTS_END_NS + PEACE_NS // 3, self._decide_by_hand)
         super().run()
@@ -62,8 +62,11 @@ class GroupWorld(World):
             check_superblock(disk.platters, slot)
 
     def _decide_by_hand(self) -> None:
-        """Be the operator whom a group rightly waits for (V-14): old damage has added a doubt to
-        the one copy of a batch that a seed may damage."""
+        """Act as the operator and give up a batch that the group cannot decide (V-14).
+
+        The group is right to wait if old damage has put a second copy in doubt, in addition to the
+        one copy of a batch that a seed may damage.
+        """
         for member in self.members:
             batch = member.state.undecided if member.is_up else None
             if batch is not None and any(batch.op in disk.littered_ops for disk in self._disks):

@@ -48,7 +48,7 @@ class NodeWorld(World):
         self.members = [NodeMember(self, slot) for slot in range(plan.members)]
 
     def run(self) -> None:
-        """Let the group come together, and then every engine."""
+        """Run until the group converges, and then until every engine does."""
         super().run()
         for member in self.current():
             member.check_engine()

@@ -95,7 +95,7 @@ def run_seed(seed: int, options: Options) -> SeedOutcome:
 
 
 def is_beyond(seed: int) -> bool:
-    """Whether a seed does more damage than a group promises to outlive."""
+    """Return whether a seed does more damage than a group is guaranteed to survive."""
     return stream(seed, "is beyond").random() < _BEYOND_SHARE
 
 
@@ -109,13 +109,16 @@ def plan_of(seed: int, options: Options) -> tuple[Plan, bool]:
 
 
 def _plan_of_sound(seed: int, options: Options) -> Plan:
-    """Return a plan for seeds that lose a disk, or do damage of their own: what one member cannot
-    read may be on that, or on one that is away."""
+    """Return a plan without corruption or absent members.
+
+    It is for seeds that lose a disk or add their own damage: the only intact copy of a batch could
+    otherwise be on the lost disk or on an absent member.
+    """
     return replace(draw_plan(seed, options.without | {"rot", "garbage"}), away=0)
 
 
 def outcome_of(seed: int, world: World) -> SeedOutcome:
-    """Run a world and say how it ended."""
+    """Run a world and return its outcome."""
     verdict, violations = judge(world.run, (Violation, Diverged))
     return SeedOutcome(
         seed,

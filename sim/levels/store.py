@@ -51,7 +51,7 @@ class _Run(StoreSeed):
         self.world = StoreWorld(stream(seed, "queue").choice(QUEUES_BYTES))
 
     def run(self) -> None:
-        """Let things happen, and look at the store now and then."""
+        """Run random operations and faults, and check the store from time to time."""
         random = self._random
         for _ in range(min(random.randrange(50, 300), self._options.events_max)):
             change(self.world.log, random, self.marks)
