@@ -13,7 +13,10 @@ from tests.compat import failing_workflow as app
 from tests.support.aio import in_loop
 from tests.support.release import release_environment, unpack_release
 
-pytestmark = pytest.mark.real
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.skipif(sys.version_info >= (3, 14), reason="the release refuses Python 3.14"),
+]
 START = f"import asyncio, sys, {app.__name__} as app; asyncio.run(app.start(sys.argv[1]))"
 
 
