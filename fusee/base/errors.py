@@ -5,12 +5,13 @@
     ├─ StartError      a start was refused, and nothing was recorded
     ├─ WorkflowError   a run has no result, or does not exist
     ├─ StepError       a step ended without a result
-    ├─ MessageError    a signal or query failed
+    ├─ MessageError    a signal, query, update or completion failed
     ├─ BadQuery        a search query is invalid
     ├─ PayloadError    a value could not be encoded or decoded
     └─ CodeError       workflow code did something that cannot be replayed
 
-Step functions raise `NonRetryable` and `RetryAfter` to control retries.
+Step functions raise `NonRetryable` and `RetryAfter` to control retries. The validator of an update
+raises `Reject`.
 
 Journals store these classes as `fusee.base.errors:Name`. Never move or rename one.
 """
@@ -122,6 +123,10 @@ class NotInitialised(EngineError):
 
     Create the group with `fusee cluster init`.
     """
+
+
+class UpgradeRequired(EngineError):
+    """The call needs a format level that the group has not committed yet. Nothing was recorded."""
 
 
 class NoQuorum(EngineError):
@@ -275,6 +280,10 @@ class StepTimeout(StepError, TimeoutError):
     """One attempt of a step ran longer than its timeout."""
 
 
+class HeartbeatTimeout(StepError, TimeoutError):
+    """One attempt of a step, or an awaited completion, sent no heartbeat in time."""
+
+
 class StepCancelled(StepError):
     """A step was cancelled.
 
@@ -291,7 +300,7 @@ class StepCancelled(StepError):
 
 
 class MessageError(FuseeError):
-    """A signal or query could not be delivered or answered."""
+    """A signal, query, update or completion could not be delivered or answered."""
 
 
 class UnknownHandler(MessageError):
@@ -308,6 +317,18 @@ class UnknownHandler(MessageError):
 
 class QueryFailed(MessageError):
     """The query handler raised, or its answer cannot be sent; `__cause__` is the exception."""
+
+
+class UpdateRejected(MessageError):
+    """The run did not accept the update, and recorded nothing of it."""
+
+
+class UpdateFailed(MessageError):
+    """The run accepted the update, but its handler did not return; `__cause__` says why."""
+
+
+class CompletionClosed(MessageError):
+    """The token's operation already has an outcome, or its run has ended."""
 
 
 class Backlogged(MessageError):
@@ -342,6 +363,18 @@ class EncodeError(PayloadError, TypeError):
 
 class DecodeError(PayloadError, ValueError):
     """A payload does not match the type that it is decoded as."""
+
+
+class KeyMissing(PayloadError):
+    """A payload is encrypted with a key that this process does not have.
+
+    Attributes:
+        key_id: The ID of that key.
+    """
+
+    def __init__(self, message: str, key_id: str = "") -> None:
+        super().__init__(message)
+        self.key_id = key_id
 
 
 class PayloadTooLarge(PayloadError):
@@ -417,6 +450,10 @@ class PendingAtContinue(CodeError):
 
 class NonRetryable(Exception):
     """Raise this, or a subclass, in a step to fail the step without further attempts."""
+
+
+class Reject(Exception):
+    """Raise this in the validator of an update to refuse the update with a message."""
 
 
 class RetryAfter(Exception):

@@ -47,10 +47,31 @@ class FormatLevel(IntEnum):
     """A message to another run records the receiver's ID in a field of its own."""
     RUN_SEMANTICS = 3
     """Workflow code gets corrected behaviour that would change the replay of an older run."""
+    RUN_CONTROL = 4
+    """Runs can be cancelled, terminated, paused, delayed and timed out, and have a memo."""
+    CHILDREN = 4
+    """A run can start other runs, and messages between runs go through an outbox."""
+    UPDATES = 4
+    """A run can accept updates, and a start can carry a signal or an update."""
+    COMPLETIONS = 4
+    """An operation can be completed by token, and a step can record heartbeat details."""
+    RESETS = 4
+    """A run can record patches, and can be reset or retried."""
+    LIMITS = 4
+    """The size of a limit can be changed at run time."""
+    SCHEDULES = 4
+    """Schedules start runs."""
+    ENCRYPTION = 4
+    """Payloads may be encrypted."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value
 NEWEST_LEVEL: Final[int] = max(FormatLevel).value
+NEWEST_CODEC_LEVEL: Final[int] = FormatLevel.EXACT_PAYLOADS.value
+"""The last level that changed how values are encoded or how workflow code behaves.
+
+Only runs below it need `call_at_level`. A later level that changes either must raise this too.
+"""
 
 
 class _Writer(threading.local):
@@ -66,6 +87,9 @@ def write_level() -> int:
     In workflow code, and while the outcome of a step is encoded, this is the level of the run. For
     a client's start, signal or query it is the level that the group has committed. Everywhere else
     it is `NEWEST_LEVEL`. Decoders never ask: they read every level.
+
+    The result does not distinguish the levels from `NEWEST_CODEC_LEVEL` on. For a later addition,
+    ask the log for its level.
     """
     return _writer.level
 

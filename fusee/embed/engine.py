@@ -25,7 +25,7 @@ from fusee.base.errors import (
     OutcomeUnknown,
     UnknownWorkflow,
 )
-from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, call_at_level
+from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_level
 from fusee.base.names import check_id
 from fusee.embed.arguments import resolve_config
 from fusee.embed.calls import EngineCalls
@@ -379,7 +379,7 @@ class Engine(EngineCalls):
             else await self._state.pending_open.opened()
         )
         level = runtime.core.log.format_level  # Not known before the group exists.
-        if level < NEWEST_LEVEL:
+        if level < NEWEST_CODEC_LEVEL:
             payload = call_at_level(level, check, args, kwargs)
         else:
             payload = check(args, kwargs)

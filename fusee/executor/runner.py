@@ -26,7 +26,7 @@ from fusee.base.errors import (
     StepTimeout,
 )
 from fusee.base.exceptions import add_note
-from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
+from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
 from fusee.engine.commit_log import CommitLog, Pressure
@@ -421,7 +421,7 @@ class StepRunner:
         task, codec = attempt.task, attempt.spec.result
         level = task.started.format_level
         try:
-            if level < NEWEST_LEVEL:
+            if level < NEWEST_CODEC_LEVEL:
                 payload, value = call_at_level(level, codec.roundtrip, value)
             else:
                 payload, value = codec.roundtrip(value)

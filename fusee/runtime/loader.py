@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.format_levels import NEWEST_CODEC_LEVEL
 from fusee.base.version import __version__
 from fusee.engine.list_types import NO_CODE
 from fusee.engine.ops.message import stage
@@ -55,7 +55,7 @@ class Loader:
         workflow = self._registry.find(facts.workflow, facts.version)
         if workflow is None:
             return _no_code(self._registry, run, facts)
-        if facts.format_level < NEWEST_LEVEL:
+        if facts.format_level < NEWEST_CODEC_LEVEL:
             return LegacyActivation(workflow, machine, run, self)
         return Activation(workflow, machine, run, self)
 

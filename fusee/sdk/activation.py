@@ -498,8 +498,7 @@ class Activation:
 
 
 class LegacyActivation(Activation):
-    """The code of a run that started below the newest format level, and keeps that level's
-    rules."""
+    """The code of a run that started below `NEWEST_CODEC_LEVEL`, and keeps its level's rules."""
 
     def begin(self, input_payload: bytes) -> None:
         """Run the code from its first line until it waits for something."""

@@ -10,7 +10,7 @@ from contextvars import copy_context
 from typing import Any, Protocol, Self, TypeVar, cast
 
 from fusee.base.errors import DecodeError, StepCancelled
-from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
+from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.journal.texts import operation_text
 from fusee.loop.tasks import WorkflowFuture, set_exception, set_result
@@ -127,7 +127,9 @@ class Op(WorkflowFuture[T]):
         """Decode the payload of a signal for this wait. Raises `DecodeError`."""
         assert self.codec is not None, "a wait must have a codec"
         level = self.owner.format_level
-        if level < NEWEST_LEVEL:  # The engine calls this between turns, but a replay within one.
+        if (
+            level < NEWEST_CODEC_LEVEL
+        ):  # The engine calls this between turns, but a replay within one.
             return call_at_level(level, self.codec.decode, payload)
         return self.codec.decode(payload)
 
