@@ -18,14 +18,15 @@ from fusee.record.failure.encode import decode_failure, encode_failure
 
 BASE_ERRORS = """
     AcknowledgedDataLost AlreadyFinished AlreadyRunning Backlogged BadQuery CodeError
-    ConfigError DecodeError DirectoryLocked DirectoryRefused EncodeError EngineError
-    EngineStopped ForkedEngine FuseeError IllegalInWorkflow MessageError NoQuorum
-    NonDeterminism NonRetryable NotInitialised NotPrimary OutcomeUnknown Overloaded
-    PayloadError PayloadMismatch PayloadTooLarge PendingAtContinue QueryFailed
-    ReadOnlyViolation RetriesExhausted RetryAfter RunHeld RunNotFound RunStoreDamaged
-    StartError StepCancelled StepError StepFailed StepTimeout StillRunning StorageFull
-    UnknownHandler UnknownWorkflow WorkflowCancelled WorkflowError WorkflowFailed
-    WorkflowFinished WorkflowTerminated WorkflowTimedOut
+    CompletionClosed ConfigError DecodeError DirectoryLocked DirectoryRefused EncodeError
+    EngineError EngineStopped ForkedEngine FuseeError HeartbeatTimeout IllegalInWorkflow
+    KeyMissing MessageError NoQuorum NonDeterminism NonRetryable NotInitialised NotPrimary
+    OutcomeUnknown Overloaded PayloadError PayloadMismatch PayloadTooLarge PendingAtContinue
+    QueryFailed ReadOnlyViolation Reject RetriesExhausted RetryAfter RunHeld RunNotFound
+    RunStoreDamaged StartError StepCancelled StepError StepFailed StepTimeout StillRunning
+    StorageFull UnknownHandler UnknownWorkflow UpdateFailed UpdateRejected UpgradeRequired
+    WorkflowCancelled WorkflowError WorkflowFailed WorkflowFinished WorkflowTerminated
+    WorkflowTimedOut
 """
 PINNED = {
     **{f"fusee.base.errors:{name}": getattr(fusee, name) for name in BASE_ERRORS.split()},
