@@ -78,7 +78,9 @@ nav:
       - docs/search.md
       - docs/sync.md
       - docs/agents.md
-  - Test: docs/testing.md
+  - Test:
+      - docs/testing.md
+      - docs/checks.md
   - Deploy:
       - docs/operating.md
       - docs/cluster.md

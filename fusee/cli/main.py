@@ -16,6 +16,7 @@ from fusee.cli.host_config import config_option
 from fusee.cli.output import prepare_streams
 
 MODULES = {
+    "check": "fusee.cli.check",
     "cluster": "fusee.cli.cluster.commands",
     "config": "fusee.cli.config",
     "dev": "fusee.cli.dev.command",
@@ -23,6 +24,7 @@ MODULES = {
     "export": "fusee.cli.export",
     "log": "fusee.cli.log",
     "node": "fusee.cli.node",
+    "replay": "fusee.cli.replay",
     "run": "fusee.cli.run",
     "runs": "fusee.cli.runs.commands",
 }

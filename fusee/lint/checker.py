@@ -1,0 +1,60 @@
+"""Apply every rule to the workflow code of some files."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.lint.finding import Finding, Rule
+from fusee.lint.rules import awaits, calls, loop_variables, set_order
+from fusee.lint.sources import Module, Project, python_files
+from fusee.lint.workflow_code import workflow_functions
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from pathlib import Path
+
+_CHECKS = (calls.check, set_order.check, awaits.check, loop_variables.check)
+
+
+class CheckReport(msgspec.Struct, frozen=True):
+    """The result of a check. `functions` counts the functions that are workflow code."""
+
+    files: int
+    functions: int
+    findings: list[Finding]
+
+
+def check_paths(paths: Iterable[Path]) -> CheckReport:
+    """Check files and directories. A file that cannot be parsed is a finding too."""
+    files = python_files(paths)
+    modules: list[Module] = []
+    findings: set[Finding] = set()
+    for path in files:
+        try:
+            modules.append(Module(path))
+        except (OSError, SyntaxError, ValueError, RecursionError, MemoryError) as error:
+            findings.add(_unreadable(path, error))
+    functions = workflow_functions(Project(modules))
+    for function in functions:
+        module = function.module
+        findings.update(
+            Finding(str(module.path), node.lineno, module.column_of(node), rule, message)
+            for check in _CHECKS
+            for node, rule, message in check(function)
+            if not module.is_ignored(node, rule)
+        )
+    return CheckReport(len(files), len(functions), sorted(findings))
+
+
+def _unreadable(path: Path, error: Exception) -> Finding:
+    line = column = 1
+    if isinstance(error, SyntaxError):
+        line, column = error.lineno or 1, error.offset or 1
+        reason = f"it is not valid in this version of Python ({error.msg})"
+    elif isinstance(error, OSError):
+        reason = f"it cannot be read ({error.strerror})"
+    else:
+        reason = f"it cannot be parsed ({error})"
+    return Finding(str(path), line, column, Rule.UNREADABLE, f"the file was not checked: {reason}")

@@ -1,0 +1,149 @@
+"""Code that depends on the order of a set. Each process orders a set of strings differently."""
+
+from __future__ import annotations
+
+import ast
+from typing import TYPE_CHECKING
+
+from fusee.lint.finding import Rule, Violation
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from fusee.lint.sources import Module
+    from fusee.lint.workflow_code import WorkflowFunction
+
+_SET_TYPES = frozenset(
+    {"builtins.set", "builtins.frozenset", "typing.Set", "typing.FrozenSet", "collections.abc.Set"}
+)
+_SET_METHODS = frozenset({"union", "intersection", "difference", "symmetric_difference", "copy"})
+_SET_OPERATORS = (ast.BitOr, ast.BitAnd, ast.Sub, ast.BitXor)
+_STABLE_ELEMENTS = frozenset({"int", "bool", "float", "Task", "Future", "Op", "Child"})
+"""Types whose hashes are the same in every process. Fusee numbers the tasks of a run."""
+_KEEP_ORDER = frozenset(
+    f"builtins.{name}" for name in ("list", "tuple", "enumerate", "zip", "iter", "map", "filter")
+)
+_IGNORE_ORDER = frozenset(
+    f"builtins.{name}"
+    for name in ("sorted", "set", "frozenset", "sum", "min", "max", "any", "all", "len")
+)
+_ASSIGNMENTS_MAX = 4
+"""How many assignments are followed to find a variable's type."""
+
+
+def check(function: WorkflowFunction) -> Iterator[Violation]:
+    """Yield the sets whose order reaches the code."""
+    for node in function.nodes:
+        if (
+            isinstance(node, ast.expr)
+            and _exposes_order(function, node)
+            and _is_set(function, function.module, node, _ASSIGNMENTS_MAX)
+            and not _holds_tasks(function, node)
+        ):
+            text = "this depends on the order of a set, which differs between processes"
+            yield Violation(node, Rule.SET_ORDER, f"{text}; wrap the set in sorted(...)")
+
+
+def _exposes_order(function: WorkflowFunction, node: ast.expr) -> bool:
+    """Return whether the code around an expression iterates over it and keeps the order."""
+    match function.parent(node):
+        case ast.For(iter=items):
+            return items is node
+        case ast.comprehension(iter=items) as clause if items is node:
+            whole = function.parent(clause)
+            has_operations = any(
+                isinstance(one, ast.Await) or function.context_method(one)
+                for one in ast.walk(whole)
+            )
+            return has_operations or not _ignores_order(function, whole)
+        case ast.Starred() as starred:
+            return not _ignores_order(function, function.parent(starred))
+        case ast.Attribute(attr="pop"):
+            return True
+        case ast.Call(func=callee) as call if callee is not node:
+            is_join = isinstance(callee, ast.Attribute) and callee.attr == "join"
+            if is_join or function.context_method(call) == "map":
+                return True
+            return function.dotted_name(callee) in _KEEP_ORDER and not _ignores_order(
+                function, call
+            )
+        case _:
+            return False
+
+
+def _ignores_order(function: WorkflowFunction, result: ast.AST) -> bool:
+    if isinstance(result, ast.SetComp | ast.Set):
+        return True
+    parent = function.parent(result)
+    return isinstance(parent, ast.Call) and function.dotted_name(parent.func) in _IGNORE_ORDER
+
+
+def _is_set(function: WorkflowFunction, module: Module, node: ast.expr, depth: int) -> bool:
+    """Return whether a value or an annotation is a set whose order may vary."""
+    project = function.project
+    match node:
+        case ast.Set(elts=elements):
+            return len(elements) > 1 and not all(_is_stable(function, one) for one in elements)
+        case ast.SetComp(elt=element):
+            return not _is_stable(function, element)
+        case ast.Subscript(value=generic, slice=element):
+            element_type = ast.unparse(element).partition("[")[0].rpartition(".")[2]
+            is_set_type = project.dotted_name(module, generic) in _SET_TYPES
+            return is_set_type and element_type not in _STABLE_ELEMENTS
+        case ast.Call(func=ast.Attribute(value=owner, attr=method)) if method in _SET_METHODS:
+            return _is_set(function, module, owner, depth)
+        case ast.Call(args=[ast.Call(func=ast.Name(id="range"))]):
+            return False
+        case ast.Call(func=callee):
+            return project.dotted_name(module, callee) in _SET_TYPES
+        case ast.BinOp(left=left, op=operator, right=right) if isinstance(operator, _SET_OPERATORS):
+            return any(
+                _is_dict_keys(side) or _is_set(function, module, side, depth)
+                for side in (left, right)
+            )
+        case ast.Name() | ast.Attribute() if depth:
+            if project.dotted_name(module, node) in _SET_TYPES:
+                return True
+            declared = list(project.declared(module, node))
+            return bool(declared) and all(
+                _is_set(function, home, value, depth - 1) for home, value in declared
+            )
+        case _:
+            return False
+
+
+def _is_dict_keys(node: ast.expr) -> bool:
+    match node:
+        case ast.Call(func=ast.Attribute(attr="keys"), args=[]):
+            return True
+        case _:
+            return False
+
+
+def _is_stable(function: WorkflowFunction, element: ast.expr) -> bool:
+    """Return whether an element is evidently a number, a task or an operation."""
+    match element:
+        case ast.Constant(value=int() | float()):
+            return True
+        case ast.Call(func=ast.Attribute(attr="create_task" | "ensure_future")):
+            return True
+        case _:
+            return function.context_method(element) in ("step", "child", "sleep", "wait_for")
+
+
+def _holds_tasks(function: WorkflowFunction, node: ast.expr) -> bool:
+    """Return whether the function adds tasks to a set variable, or waits for its elements."""
+    if not isinstance(node, ast.Name):
+        return False
+    for call in function.calls:
+        match call:
+            case ast.Call(func=ast.Attribute(value=ast.Name(id=node.id), attr="add"), args=[added]):
+                values = [value for _, value in function.project.declared(function.module, added)]
+                if any(_is_stable(function, one) for one in (added, *values)):
+                    return True
+            case ast.Call(func=callee, args=[ast.Name(id=node.id), *_]):
+                if function.dotted_name(callee) == "asyncio.wait":
+                    return True
+            case _:
+                pass
+    return False

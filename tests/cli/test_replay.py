@@ -1,0 +1,64 @@
+"""`fusee replay` compares exported journals with the code of a module."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+
+import pytest
+
+pytestmark = pytest.mark.real
+
+APP = """\
+import asyncio, fusee
+
+async def charge() -> None: ...
+async def refund() -> None: ...
+
+@fusee.workflow
+async def order(ctx):
+    await ctx.step(charge)
+
+@fusee.workflow
+async def report(ctx): ...
+
+everything = [order, report]
+
+async def main():
+    async with fusee.Engine.open("data", workflows=everything) as engine:
+        await engine.run(order, "order-1")
+        await engine.run(report, "report-1")
+
+if __name__ == "__main__":
+    asyncio.run(main())
+"""
+
+
+def test_a_changed_workflow_is_named_with_its_line(fusee, start_fusee, tmp_path):
+    def replay(*arguments):
+        process = start_fusee("replay", "journals", *arguments, "--hash-seeds", 1, cwd=tmp_path)
+        out, err = process.communicate()
+        return process.returncode, out, err
+
+    (tmp_path / "app.py").write_text(APP)
+    (tmp_path / "changed.py").write_text(APP.replace("step(charge)", "step(refund)"))
+    subprocess.run([sys.executable, "app.py"], cwd=tmp_path, check=True)
+    assert fusee("export", tmp_path / "journals", "--dir", tmp_path / "data").exit_code == 0
+
+    summary = "matching runs: 2; different: 0; without code: 0; hash seeds: 1\n"
+    assert replay("app:everything") == (0, summary, "")
+
+    code, out, _ = replay("changed:everything")
+    assert code == 1
+    assert out.startswith("order-1/1: the journal recorded step 'charge' here but the code called")
+    assert "changed.py:8" in out
+
+    code, out, err = replay("app:order", "--strict", "-o", "json")
+    assert (code, json.loads(out)["without_code"]) == (1, ["report-1/1"])
+    assert "lacks the workflow or version" in err
+
+
+def test_bad_arguments_are_refused(fusee, tmp_path):
+    assert fusee("replay", tmp_path, "no_colon").exit_code == 2
+    assert fusee("replay", tmp_path / "missing", "tests.support.dev_shop:checkout").exit_code == 9

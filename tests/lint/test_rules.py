@@ -1,0 +1,226 @@
+"""Each rule of `fusee check` finds its mistakes, and leaves correct code alone.
+
+In the programs below, a comment `# ! rule` marks each line that must be reported.
+"""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from pathlib import Path
+
+import pytest
+
+from fusee.lint.checker import check_paths
+
+ROOT = Path(__file__).parents[2]
+HEAD = """
+import asyncio, datetime as dt, functools, os, random, secrets, time, uuid
+from dataclasses import dataclass
+from datetime import datetime
+from pathlib import Path
+from time import monotonic as clock
+import fusee, httpx, requests
+from fusee import Context, workflow
+from shop.models import Customer
+
+client = httpx.AsyncClient()
+COLOURS = {"red", "green"}
+
+@dataclass
+class Order:
+    tags: set[str]
+    sizes: set[int]
+
+@fusee.step(timeout="1s")
+async def charge(amount):
+    return requests.post("/", json=time.time())
+
+async def fetch(url):
+    return open(url).read()
+
+async def pause(ctx):
+    await ctx.sleep(1)
+
+@workflow
+async def flow(ctx: Context, order: Order, names: list[str], labels: "frozenset[str]"):
+"""
+BODIES = {
+    "clocks": """
+        datetime.now()  # ! clock
+        dt.date.today()  # ! clock
+        clock()  # ! clock
+        time.sleep(1)  # ! clock
+        time.strftime("%Y")  # ! clock
+        time.strftime("%Y", ctx.now().timetuple())
+        datetime(2026, 1, 1), ctx.now(), asyncio.get_running_loop().time()
+    """,
+    "randomness": """
+        random.choice(names)  # ! randomness
+        uuid.uuid4()  # ! randomness
+        secrets.token_hex()  # ! randomness
+        random.Random()  # ! randomness
+        random.Random(7), uuid.uuid5(uuid.NAMESPACE_DNS, "a"), ctx.rng.choice(names)
+    """,
+    "io": """
+        open("f")  # ! io
+        Path("f").read_text()  # ! io
+        requests.get("/")  # ! io
+        await client.post("/")  # ! io
+        Customer.objects.filter(name="a").first()  # ! io
+        await asyncio.to_thread(print)  # ! thread
+        os.environ["MODE"]  # ! environment
+        os.getenv("MODE")  # ! environment
+        os.path.join("a", "b"), httpx.URL("/"), {}.get("a")
+    """,
+    "steps": """
+        await charge(1)  # ! direct-step
+        await ctx.step(charge, 1)
+        await ctx.step(fetch, "a")
+        await ctx.step("read", lambda: open("f").read())
+        await ctx.options(timeout=1).step(functools.partial(lambda tz: datetime.now(tz), None))
+        async def ask(completion):
+            requests.post("/")
+        await ctx.await_completion("approval", bool, ask)
+        @ctx.on_query("age")
+        def age():
+            return time.time()  # ! clock
+    """,
+    "shadowed names": """
+        random, open = ctx.rng, print
+        random.choice(names), open("f")
+    """,
+    "sets": """
+        for name in set(names): pass  # ! set-order
+        for name in order.tags: pass  # ! set-order
+        for name in labels: pass  # ! set-order
+        unique = {name.lower() for name in names}
+        list(unique - COLOURS)  # ! set-order
+        ",".join(COLOURS)  # ! set-order
+        unique.pop()  # ! set-order
+        [*({}.keys() - names)]  # ! set-order
+        sum([await ctx.step(fetch, name) for name in unique])  # ! set-order
+        await ctx.map(fetch, unique)  # ! set-order
+        for name in sorted(unique): pass
+        sorted(name.upper() for name in unique), sorted(list(unique)), "a" in unique, len(unique)
+        for size in order.sizes: pass
+        for size in {1, 2}: pass
+        again = set(names)
+        again = sorted(again)
+        for name in again: pass
+    """,
+    "sets of tasks": """
+        done, pending = await asyncio.wait({ctx.step(fetch, name) for name in names})
+        for task in pending: task.cancel()
+        tasks = set()
+        tasks.add(asyncio.create_task(pause(ctx)))
+        await asyncio.gather(*tasks)
+    """,
+    "awaits": """
+        ctx.sleep("1h")  # ! missing-await
+        asyncio.sleep(1)  # ! missing-await
+        pause(ctx)  # ! missing-await
+        careful = ctx.options(timeout=1)
+        careful.step(fetch, "a")  # ! missing-await
+        approved = ctx.wait_for("review")  # ! missing-await
+        if approved: pass
+        quote = ctx.step(fetch, "a")  # ! missing-await
+        await ctx.step(charge, quote)
+        unused = ctx.step(fetch, "a")  # ! missing-await
+        if ctx.wait_for("review") == "yes": pass  # ! missing-await
+        later = ctx.step(fetch, "a")
+        timer = ctx.sleep(1)
+        timer.cancel()
+        _ = ctx.step(fetch, "in the background")
+        ctx.child(flow, "detached")
+        await asyncio.gather(later, ctx.sleep(1), pause(ctx))
+        ctx.continue_as_new(order)  # ! missing-return
+        if names:
+            return ctx.continue_as_new(order)
+        return ctx.step(fetch, "a")  # ! missing-await
+    """,
+    "loop variables": """
+        await asyncio.gather(*[ctx.step("get", lambda: fetch(n)) for n in names])  # ! loop-variable
+        ops = []
+        for name in names:
+            url = f"/{name}"
+            def get():
+                return fetch(url)  # ! loop-variable
+            ops.append(ctx.step(get))
+            ops.append(ctx.step("bound", lambda name=name: fetch(name)))
+            ops.append(ctx.step("constant", lambda: fetch(order)))
+            await ctx.step("at once", lambda: fetch(name))
+    """,
+    "comments": """
+        time.time()  # fusee: ignore
+        time.time(), open("f")  # Fusee:ignore [clock, io]
+        time.time()  # fusee: ignore[io]  # ! clock
+    """,
+}
+
+
+def marked(path):
+    lines = enumerate(path.read_text().splitlines(), start=1)
+    return [(str(path), n, m[1]) for n, line in lines if (m := re.search(r"# ! (\S+)", line))]
+
+
+def found(*paths):
+    return [(one.path, one.line, one.rule) for one in check_paths(paths).findings]
+
+
+@pytest.mark.parametrize("topic", BODIES)
+def test_exactly_the_marked_lines_are_reported(tmp_path, topic):
+    path = tmp_path / "app.py"
+    path.write_text(HEAD + textwrap.indent(textwrap.dedent(BODIES[topic]), "    "))
+
+    assert found(path) == marked(path)
+
+
+def test_calls_are_followed_into_other_files_and_methods(tmp_path):
+    files = {
+        "__init__.py": "from .ids import new_id",
+        "flows.py": """
+            import fusee as durable
+            from shop import new_id, pricing
+            from .pricing import Basket
+
+            @durable.workflow(version="2")
+            async def flow(c):
+                c.sleep(1)  # ! missing-await
+                basket = Basket()
+                return new_id(), pricing.discount(), basket.total(), await c.step(pricing.load)
+        """,
+        "ids.py": """
+            from uuid import uuid4
+            def new_id():
+                return new_id() or uuid4()  # ! randomness
+        """,
+        "pricing.py": """
+            import datetime, os
+            def discount():
+                return datetime.date.today()  # ! clock
+            def load():
+                return open("prices")
+            class Basket:
+                def __init__(self):
+                    self.at = datetime.datetime.now()  # ! clock
+                def total(self):
+                    return self.tax()
+                def tax(self):
+                    return os.getenv("TAX")  # ! environment
+                def save(self):
+                    open("basket", "w")
+        """,
+    }
+    (tmp_path / "shop").mkdir()
+    for name, text in files.items():
+        (tmp_path / "shop" / name).write_text(textwrap.dedent(text))
+
+    assert found(tmp_path) == [one for name in files for one in marked(tmp_path / "shop" / name)]
+
+
+def test_nothing_is_reported_on_the_examples():
+    report = check_paths([ROOT / "examples"])
+
+    assert report.findings == []
+    assert report.functions >= 5
