@@ -57,6 +57,8 @@ UNREAD_SIGNALS_MAX = 10_000
 UNREAD_SIGNALS_BYTES_MAX = 64 * MIB
 SIGNALS_KNOWN_MAX = 10_000
 """How many IDs of consumed signals a continued run inherits for deduplication."""
+PATCHES_MAX = 1_000
+"""How many distinct patch IDs the code of one run may use."""
 OPERATIONS_MAX = 100_000
 JOURNAL_BYTES_MAX = 256 * MIB
 """The total size of the inputs and outcomes in one run's journal."""

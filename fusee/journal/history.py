@@ -23,6 +23,9 @@ from fusee.record.kinds import (
     Immediate,
     Outcome,
     Parked,
+    Patched,
+    Reset,
+    Resumed,
     Scheduled,
     SignalReceived,
     Started,
@@ -49,6 +52,20 @@ class History(msgspec.Struct):
     consumed: set[int] = set()
     closed: Closed | None = None
     position_last: int = 0
+    patches: dict[tuple[int, str], int] = {}
+    """By position and patch ID, how many outcomes the code had received at the marker."""
+    delivery_count: int = 0
+    """The length of `deliveries` before the replay."""
+    reset: Reset | None = None
+
+    def has_patch(self, position: int, patch_id: str) -> bool:
+        """Return whether the turn that is being replayed, or an earlier one, recorded a marker."""
+        turn = self.patches.get((position, patch_id))
+        return turn is not None and turn <= self.delivery_count - len(self.deliveries)
+
+    def ends_at(self, position: int) -> bool:
+        """Return whether code that has called `position` has nothing left to replay."""
+        return position >= self.position_last and not self.deliveries and self.closed is None
 
     def unread(self) -> list[SignalReceived]:
         """Return the signals that no wait has consumed, oldest first."""
@@ -68,6 +85,7 @@ def build_history(turns: Iterable[Sequence[AnyRecord]]) -> History:
                 _add(history, record)
     if history is None:
         raise DamagedJournal("a journal without records")
+    history.delivery_count = len(history.deliveries)
     return history
 
 
@@ -90,6 +108,12 @@ def _add(history: History, record: AnyRecord) -> None:
             history.closed = record
         case Parked() | Continues():
             pass  # Only the store and the engine use these.
+        case Patched():
+            history.patches.setdefault((record.position, record.patch_id), len(history.deliveries))
+        case Reset():
+            history.reset = record
+        case Resumed():
+            pass  # Only the detection of crash loops uses it.
         case Started():
             raise DamagedJournal("a run starts twice")
         case _:  # An operation: `Scheduled` or `Immediate`.

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from fusee.journal.history import History
     from fusee.record.kinds import Immediate, Scheduled
 
+_GUARD = 'guard the change with ctx.patched("...") or register the old code under its version'
+
 
 class RunFacts(msgspec.Struct, frozen=True):
     """The identity of a run, for messages, and its format level."""
@@ -73,7 +75,8 @@ def mismatch_at_call(
         what = f"the outcome of {operation_text(at.op, at.name)}"
         return _error(facts, position, what, at, called, hint="")
     what = operation_text(recorded.op, recorded.name)
-    return _error(facts, position, what, recorded, called, _hint(history, position, called))
+    hint = _patch_hint(history, position) or _hint(history, position, called)
+    return _error(facts, position, what, recorded, called, hint)
 
 
 def mismatch_at_rest(
@@ -82,7 +85,7 @@ def mismatch_at_rest(
     """Return the error for code that waits, returned or raised where the journal has more calls."""
     recorded = history.scheduled[position]
     what = operation_text(recorded.op, recorded.name)
-    hint = "an operation was removed or moved; restore it or register the old code as a version"
+    hint = _patch_hint(history, position) or f"an operation was removed or moved; {_GUARD}"
     return _error(facts, position, what, recorded, called, hint)
 
 
@@ -108,6 +111,30 @@ def woken_from_outside(facts: RunFacts, position: int, source: str) -> NonDeterm
     )
 
 
+def missing_patch(facts: RunFacts, position: int, patch_id: str, source: str) -> NonDeterminism:
+    """Return the error for a run that needs the old branch of a patch that the code has retired."""
+    run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
+    return NonDeterminism(
+        f"the journal has no marker of patch {patch_id!r} here but the code has retired it\n"
+        f"  run {run}, position {position}{f', at {source}' if source else ''}\n"
+        "  held: the run waits for code that matches; nothing was run\n"
+        f"  hint: the run needs the old branch; restore it under ctx.patched({patch_id!r})",
+        position,
+        source=source,
+    )
+
+
+def _patch_hint(history: History, position: int) -> str:
+    """Return a hint if the recorded code had taken the new branch of a patch at `position`."""
+    for marked, patch_id in history.patches:
+        if marked == position:
+            return (
+                f"the run took the new branch of patch {patch_id!r} here; keep that branch, and"
+                " guard a further change with another patch ID"
+            )
+    return ""
+
+
 def _hint(history: History, position: int, called: CodeAction) -> str:
     for later in range(position + 1, history.position_last + 1):
         record = history.scheduled[later]
@@ -116,17 +143,17 @@ def _hint(history: History, position: int, called: CodeAction) -> str:
                 return "two names swapped within one turn: is a set of strings iterated?"
             return (
                 f"{called.what} is recorded later, at position {later}: an operation was removed "
-                "or moved; register the old code under its version or restore the order"
+                f"or moved; {_GUARD}"
             )
     recorded = history.scheduled[position]
     if recorded.op == OpKind.STEP and called.what.startswith(OP_TRAITS[OpKind.STEP].label):
         return (
             f"was a function renamed? then keep the name: ctx.step({recorded.name!r}, ...); if a "
-            "step was added, register the old code under its version"
+            f"step was added, {_GUARD}"
         )
     return (
         f"the journal never recorded {called.what} after this place: an operation was added; "
-        "register the old code under its version"
+        f"{_GUARD}"
     )
 
 

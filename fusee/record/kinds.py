@@ -263,6 +263,47 @@ class Continues(Record, frozen=True, tag=11):
     """
 
 
+class Patched(Record, frozen=True, tag=33):
+    """The code took the new branch of a patch. `position` is that of the next operation."""
+
+    position: int
+    patch_id: str
+    at_us: int
+
+
+class Resumed(Record, frozen=True, tag=34):
+    """The engine resumes the run, after `crashes` processes in a row ended during its work (CL-1).
+
+    A count of 0 clears the earlier ones. `request_id` is set if a client asked for the retry.
+    """
+
+    at_us: int
+    crashes: int
+    request_id: bytes = b""
+
+
+class Reset(Record, frozen=True, tag=35):
+    """The run begins with a copy of a part of the previous run's journal. Follows `Continues`."""
+
+    at_us: int
+    request_id: bytes
+    is_retry: bool
+    position: int
+    """The first position that is not copied."""
+    cut: int
+    """How many records of the previous run precede the point at which this run takes over."""
+    source_records: int
+    """How many records the previous run had when the request came."""
+    reapply: str
+    """Which messages that the code had not read at that point are copied: all, signals or none."""
+    started_us: int
+    """The time that the code sees in its first turn."""
+    keys: tuple[tuple[int, int], ...]
+    """Pairs of a position and the ordinal in the idempotency keys from there on, ascending."""
+    groups: tuple[int, ...] = ()
+    """The number of records in each of the groups that follow the first one and hold the copy."""
+
+
 Immediate = Drawn | Described
 """Records that hold a whole operation: the call and its outcome.
 
@@ -284,6 +325,9 @@ AnyRecord = (
     | Closed
     | Parked
     | Continues
+    | Patched
+    | Resumed
+    | Reset
 )
 
 

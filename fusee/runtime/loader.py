@@ -63,6 +63,10 @@ class Loader:
         """Return the time of the group."""
         return self._core_of().log.now_us()
 
+    def group_level(self) -> int:
+        """Return the format level that the group has committed."""
+        return self._core_of().log.format_level
+
     def stage(
         self, run: RunState, position: int, target_id: str, name: str, payload: bytes
     ) -> None:

@@ -29,6 +29,7 @@ from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.main_task import describe_state, error_of, is_fully_closed
 from fusee.sdk.op import NO_DEFAULT, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
+from fusee.sdk.ops.patches import Patches
 from fusee.sdk.ops.search import RunAttributes
 from fusee.sdk.ops.values import ValueSource
 from fusee.sdk.queries import Queries
@@ -65,6 +66,10 @@ class RunServices(Protocol):
 
     def now_us(self) -> int:
         """Return the time of the group."""
+        ...
+
+    def group_level(self) -> int:
+        """Return the format level that the group has committed."""
         ...
 
     def stage(
@@ -154,6 +159,11 @@ class Activation:
     def queries(self) -> Queries:
         """The query handlers of the run."""
         return self._keep(Queries(self.loop, self._variables))
+
+    @cached_property
+    def patches(self) -> Patches:
+        """The patches that the code has asked about."""
+        return self._keep(Patches(self, self._services.group_level))
 
     @cached_property
     def unseen(self) -> continue_as_new.UnseenSignals:

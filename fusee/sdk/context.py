@@ -286,6 +286,36 @@ class Context:
         """
         self._activation.search.change(collect(changes))
 
+    # ------------------------------------------------------------ changing the code
+
+    def patched(self, patch_id: str) -> bool:
+        """Choose between changed code and the code that it replaces: `if ctx.patched("fee"): ...`.
+
+        Each call is decided on its own, so a loop takes the new branch in its next iteration. The
+        call takes no position in the journal.
+
+        Args:
+            patch_id: A constant name for the change.
+
+        Returns:
+            False while the run replays a part of its journal that the old code wrote, and otherwise
+            True. In a group that has not committed format level 4, it is always False.
+
+        Raises:
+            ValueError: If the ID is not a valid name, or the run has used 1,000 others.
+        """
+        return self._activation.patches.is_applied(check_name(patch_id, what="patch ID"))
+
+    def patch_retired(self, patch_id: str) -> None:
+        """Stand in for a `patched` call whose old branch you have removed.
+
+        A run that needs the old branch is held until you restore it.
+
+        Args:
+            patch_id: The ID that was passed to `patched`.
+        """
+        self._activation.patches.require(check_name(patch_id, what="patch ID"))
+
     # ------------------------------------------------------------ long runs
 
     def journal_size(self) -> int:

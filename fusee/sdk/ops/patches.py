@@ -1,0 +1,78 @@
+"""Patches: let changed code tell a replay of the old code from everything else.
+
+A patch takes no position. Its marker, a `Patched` record, names the position of the next operation.
+Several turns may pass between two operations, and a deploy may fall between those turns, so a
+marker counts only from the turn that recorded it (PA-1).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import PATCHES_MAX
+from fusee.engine.core import WARNING
+from fusee.journal.texts import missing_patch
+from fusee.loop.evict import Evicted
+from fusee.record.kinds import Patched
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.sdk.activation import Activation
+
+
+class Patches:
+    """The patches that the code of one run has asked about."""
+
+    __slots__ = ("_activation", "_group_level", "_marked")
+
+    def __init__(self, activation: Activation, group_level: Callable[[], int]) -> None:
+        self._activation: Activation | None = activation
+        self._group_level = group_level
+        self._marked: dict[str, int] = {}
+        """By patch ID, the position of the last marker that the code has passed; 0 for none."""
+
+    def close(self) -> None:
+        """Drop the reference to the activation."""
+        self._activation = None
+
+    def is_applied(self, patch_id: str) -> bool:
+        """Return whether the code must take the new branch, and record that if the run is live."""
+        activation = self._activation
+        if activation is None or not activation.check_may_record("patched()"):
+            raise Evicted
+        is_first_call = patch_id not in self._marked
+        if is_first_call and len(self._marked) >= PATCHES_MAX:
+            raise ValueError(
+                f"a run can use at most {PATCHES_MAX:,} patch IDs; give each change of the code"
+                " one constant ID"
+            )
+        machine = activation.machine
+        position, history = machine.next_position, machine.history
+        if self._marked.setdefault(patch_id, 0) == position:
+            return True
+        if history is None or not history.has_patch(position, patch_id):
+            if history is not None and not history.ends_at(machine.position):
+                return False
+            # The group's level counts, not the run's, so a run of an earlier release is patched.
+            if self._group_level() < FormatLevel.RESETS:
+                if is_first_call:
+                    run = f"{machine.facts.workflow_id}/{machine.facts.ordinal}"
+                    why = level_needed(f"patch {patch_id!r}", FormatLevel.RESETS)
+                    activation.said.append((WARNING, f"{run} takes the old branch: {why}"))
+                return False
+            machine.out.append(Patched(position, patch_id, machine.now_us))
+        self._marked[patch_id] = position
+        return True
+
+    def require(self, patch_id: str) -> None:
+        """Hold the run if it would take the old branch of a patch, which no longer exists."""
+        if self.is_applied(patch_id):
+            return
+        assert self._activation is not None
+        machine = self._activation.machine
+        machine.mismatch = missing_patch(
+            machine.facts, machine.next_position, patch_id, machine.locate()
+        )
+        raise Evicted
