@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import NonDeterminism, PayloadError, RunHeld
+from fusee.engine.control import arm_control_timer
 from fusee.engine.core import WARNING
 from fusee.engine.inbox import clear_inbox, record_inbox
 from fusee.engine.run_state import Hold
@@ -61,6 +62,7 @@ def _forget(core: Core, run: RunState) -> None:
     if run.outbox:
         _withdraw_messages(run)
     run.signals = None
+    run.control = None
     run.attempts = {}
     run.finishing = False
 
@@ -76,7 +78,11 @@ def hold(core: Core, run: RunState, held: Hold) -> None:
     """Hold a run that cannot continue. It has not failed, and uses no CPU."""
     record_inbox(core, run)
     run.held = held
+    control = run.control
     unload(core, run)
+    if control is not None and run.is_open:
+        run.control = control  # A held run still times out.
+        arm_control_timer(core, run)
     if core.meter is not None:
         core.meter.hold_count += 1
     waiting, run.queries = run.queries, []

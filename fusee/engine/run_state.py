@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from fusee.engine.program import OpResult, PendingOp, Program, Wait
+    from fusee.journal.control import ControlState
     from fusee.record.kinds import AttemptFailed
 
 
@@ -177,6 +178,14 @@ class AttemptState(StepTask, eq=False, kw_only=True):
     """Set if the primary is deposed while the function runs. It then receives the result (LD-6)."""
 
 
+class RunControl(msgspec.Struct, eq=False):
+    """The control state of a run in memory; see `fusee.engine.control`."""
+
+    state: ControlState
+    waiting_steps: list[PendingOp] | None = None
+    """While a cancellation is in the inbox: the steps whose start waits for its delivery (CT-3)."""
+
+
 class RunState:
     """One run in memory. `groups` holds its encoded records, one item for each record group."""
 
@@ -185,6 +194,7 @@ class RunState:
         "attempts",
         "blocked_turns",
         "closed_status",
+        "control",
         "finishing",
         "groups",
         "head",
@@ -234,6 +244,9 @@ class RunState:
         self.closed_status: Status | None = None
         self.program: Program | None = None
         self.held: Hold | None = None
+        self.control: RunControl | None = None
+        """Set when a run with start options or requests from outside is loaded, held or suspended.
+        """
         self.queued = False
         self.viewing = False
         self.finishing = False

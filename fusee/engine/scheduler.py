@@ -9,12 +9,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCKED_TURNS_MAX
+from fusee.engine.deadline import control_timer_fired
 from fusee.engine.lifecycle import hold, hold_woken
 from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.resume import ActiveRunLoader
 from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.engine.run_state import Hold
-from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION
+from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION, PREFETCH_POSITION
 from fusee.engine.turns import deliver, load, replay_one, timer_fired
 
 if TYPE_CHECKING:
@@ -63,6 +64,8 @@ class RunScheduler:
                 if program is None:
                     if run.held is None and (run.closed_status is None or run.viewing):
                         load(core, run)
+                        if run.control is not None and len(run.groups) == 1:
+                            self.parking.park_if_suspended(run)  # A delayed start need not wait.
                 elif program.woken:
                     hold_woken(core, run, program)
                 elif program.machine.history is not None:
@@ -99,7 +102,10 @@ class RunScheduler:
                 del run.timers[key.position]
                 if core.meter is not None:
                     core.meter.timer_fired(run, key.position, now_us - key.due_us)
-                timer_fired(core, run, key.position)
+                if key.position == CONTROL_POSITION:
+                    control_timer_fired(core, run)
+                else:
+                    timer_fired(core, run, key.position)
         parking.wake_due(in_takeover=takeover is not None)
         self.advance_takeover()
 

@@ -14,6 +14,8 @@ PARKED_POSITION = -1
 """The position of the timer that wakes a parked run. Operations have positions from 1."""
 PREFETCH_POSITION = -2
 """The position of the timer that reads the next due parked runs from the store."""
+CONTROL_POSITION = -4
+"""The position of the timer for a run's delayed start, its deadline and its grace period."""
 
 
 class TimerKey(NamedTuple):

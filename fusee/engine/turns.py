@@ -13,7 +13,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.commands.query import answer_queries, query
+from fusee.engine import control
+from fusee.engine.commands.query import answer_queries, answer_suspended, query
 from fusee.engine.core import WARNING
 from fusee.engine.inbox import release_weight
 from fusee.engine.lifecycle import hold, hold_for, unload
@@ -22,13 +23,14 @@ from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import cancel_attempt
 from fusee.engine.ops.wait import signal_arrival
 from fusee.engine.program import OpResult
-from fusee.engine.run_state import Hold, RunState, Signals, records_of
+from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.texts import RunFacts
-from fusee.record.group import CLOSES
+from fusee.record.group import CLOSES, ONE_RECORD
 from fusee.record.kinds import (
+    CANCEL_POSITION,
     Closed,
     Completed,
     Delivered,
@@ -54,6 +56,8 @@ def load(core: Core, run: RunState) -> None:
     """Load the code of a run and run its first turn, live or as a replay."""
     if run.timers:
         core.disarm_timer(run, PARKED_POSITION)
+    if run.control is not None and not control.may_load(core, run):
+        return  # It is still suspended, so its journal need not be read again.
     if run.parked_turns:
         run.parked_for_us = core.log.recent_us - run.parked().at_us
     started = run.facts()
@@ -68,7 +72,8 @@ def load(core: Core, run: RunState) -> None:
     )
     history = None
     signals = Signals()
-    if len(run.groups) > 1 or run.continues is not None:
+    first_turn_us = started.at_us
+    if len(run.groups) > 1 or run.groups[0][0] != ONE_RECORD:
         try:
             history = build_history(records_of(run))
         except DamagedJournal as error:
@@ -77,13 +82,18 @@ def load(core: Core, run: RunState) -> None:
         if continue_as_new.inherit(core, run, history.signals):
             core.queue(run)
             return
+        if history.control is not None:
+            run.control = RunControl(history.control)
+            if run.is_open and not control.may_load(core, run):
+                return
+            first_turn_us = history.first_turn_us
         for number, signal in sorted(history.signals.items()):
             signals.add(signal, unread=number not in history.consumed)
         run.attempts = history.attempts
-        if not history.position_last and history.closed is None:
+        if not history.has_turns and history.closed is None:
             history = None  # Signals came before the first turn: there is nothing to replay.
     run.signals = signals
-    machine = Machine(facts, history, started.at_us, core.journal_limits)
+    machine = Machine(facts, history, first_turn_us, core.journal_limits)
     loaded = core.load_program(run, machine)
     if isinstance(loaded, Hold):
         hold(core, run, loaded)
@@ -129,7 +139,7 @@ def deliver(core: Core, run: RunState, program: Program) -> None:
     if arrival.weight:
         release_weight(core, arrival)
     position = arrival.position
-    assert position in program.pending, "what waits for a turn is wanted (J-10)"
+    assert position in program.pending or position == CANCEL_POSITION, "it is wanted (J-10)"
     machine = program.machine
     now_us = core.log.recent_us
     if now_us > machine.now_us:
@@ -137,6 +147,8 @@ def deliver(core: Core, run: RunState, program: Program) -> None:
     else:
         now_us = machine.now_us
     if arrival.recorded:
+        if position == CANCEL_POSITION and not control.take_cancellation(core, run, program):
+            return
         machine.out.append(Delivered(position, now_us))
     else:
         outcome = arrival.outcome
@@ -168,6 +180,11 @@ def _after_turn(core: Core, run: RunState, program: Program) -> None:
     if machine.mismatch is not None:
         hold_for(core, run, machine.mismatch)
         return
+    if run.control is not None:
+        if run.control.state.is_suspended(core.log.recent_us):
+            answer_suspended(core, run, program)
+            return
+        control.queue_cancellation(core, run)
     ending = program.ending
     if ending is not None and run.closed_status is None:
         if ending.hold:
@@ -266,26 +283,30 @@ def _may_close(core: Core, run: RunState, program: Program) -> bool:
     assert program.ending is not None
     if not run.finishing:
         run.finishing = True
-        core.arm_timer(run, GRACE_POSITION, core.log.now_us() + GRACE_US)
+        if program.ending.status is not Status.CANCELLED:  # That waits for its steps (CT-3).
+            core.arm_timer(run, GRACE_POSITION, core.log.now_us() + GRACE_US)
     if program.ending.status not in (Status.COMPLETED, Status.CONTINUED):
         for op in effects:
             if not op.cancel_requested:
                 op.cancel_requested = True
                 HANDLERS[op.kind].cancel(core, run, op)
-    return False
+    return not any(HANDLERS[op.kind].blocks_close(op) for op in effects)
 
 
 def close(core: Core, run: RunState, program: Program) -> None:
     """End a run: append its last group, then release everything that waited for the end."""
     ending = program.ending
     assert ending is not None
+    if run.control is not None:
+        ending = control.final_outcome(run, ending)
     records = program.machine.out
     program.machine.out = []
     if program.pending:
         _warn_of_abandoned(core, run, program)
     marks = program.machine.marks
     if ending.next_start is None:
-        records.append(Closed(ending.status, core.log.recent_us, ending.payload))
+        end = Closed(ending.status, core.log.recent_us, ending.payload)
+        records.append(end if run.control is None else control.with_reason(run, end))
         core.table.close(run, ending.status)
         marks |= CLOSES
     if run.outbox:

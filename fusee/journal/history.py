@@ -12,13 +12,18 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.journal.control import ControlState
 from fusee.record.kinds import (
+    CANCEL_POSITION,
     OP_TRAITS,
+    Action,
     AnyRecord,
     AttemptFailed,
     Closed,
     Completed,
+    Configured,
     Continues,
+    Controlled,
     Delivered,
     Immediate,
     Outcome,
@@ -29,6 +34,7 @@ from fusee.record.kinds import (
     Scheduled,
     SignalReceived,
     Started,
+    StatusText,
 )
 
 if TYPE_CHECKING:
@@ -52,6 +58,23 @@ class History(msgspec.Struct):
     consumed: set[int] = set()
     closed: Closed | None = None
     position_last: int = 0
+    control: ControlState | None = None
+    """None if the run has no start options, and no request from outside has changed it."""
+    resumed_us: int = 0
+    """When the run was last resumed before its first recorded turn."""
+    status_text: bytes | None = None
+
+    @property
+    def has_turns(self) -> bool:
+        """Whether the code has recorded anything."""
+        return bool(self.position_last or self.deliveries) or self.status_text is not None
+
+    @property
+    def first_turn_us(self) -> int:
+        """The time that the code sees in its first turn."""
+        start_us = 0 if self.control is None else self.control.start_us
+        return max(self.started.at_us, start_us, self.resumed_us)
+
     patches: dict[tuple[int, str], int] = {}
     """By position and patch ID, how many outcomes the code had received at the marker."""
     delivery_count: int = 0
@@ -95,6 +118,11 @@ def _add(history: History, record: AnyRecord) -> None:
     match record:
         case Completed():
             _add_completed(history, record)
+        case Delivered() if record.position == CANCEL_POSITION:
+            if history.control is None or not history.control.is_cancel_pending:
+                raise DamagedJournal(f"{record!r} delivers a cancellation that is not pending")
+            history.control.note_delivery(record.at_us)
+            history.deliveries.append(Completed(CANCEL_POSITION, Outcome.VALUE, record.at_us))
         case Delivered():
             completed = history.undelivered.pop(record.position, None)
             if completed is None:
@@ -104,6 +132,10 @@ def _add(history: History, record: AnyRecord) -> None:
             history.attempts[record.position] = record
         case SignalReceived():
             history.signals[record.number] = record
+        case Configured() | Controlled():
+            _add_control(history, record)
+        case StatusText():
+            history.status_text = record.text
         case Closed():
             history.closed = record
         case Parked() | Continues():
@@ -121,6 +153,14 @@ def _add(history: History, record: AnyRecord) -> None:
                 raise DamagedJournal(f"position {record.position} after {history.position_last}")
             history.position_last = record.position
             history.scheduled[record.position] = record
+
+
+def _add_control(history: History, record: Configured | Controlled) -> None:
+    if history.control is None:
+        history.control = ControlState()
+    history.control.apply(record)
+    if isinstance(record, Controlled) and record.action == Action.RESUME and not history.has_turns:
+        history.resumed_us = record.at_us
 
 
 def _add_completed(history: History, record: Completed) -> None:

@@ -14,11 +14,11 @@ import msgspec
 from fusee.base.errors import NonDeterminism
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.record.failure.recorded import repr_of
-from fusee.record.kinds import OP_TRAITS, OpKind
+from fusee.record.kinds import CANCEL_POSITION, OP_TRAITS, OpKind
 
 if TYPE_CHECKING:
     from fusee.journal.history import History
-    from fusee.record.kinds import Immediate, Scheduled
+    from fusee.record.kinds import Completed, Immediate, Scheduled
 
 _GUARD = 'guard the change with ctx.patched("...") or register the old code under its version'
 
@@ -71,6 +71,8 @@ def mismatch_at_call(
     recorded = history.scheduled.get(position)
     if recorded is None:
         completed = history.deliveries[0]
+        if completed.position == CANCEL_POSITION:
+            return _error(facts, position, "the run's cancellation", completed, called, hint="")
         at = history.scheduled[completed.position]
         what = f"the outcome of {operation_text(at.op, at.name)}"
         return _error(facts, position, what, at, called, hint="")
@@ -161,7 +163,7 @@ def _error(
     facts: RunFacts,
     position: int,
     recorded: str,
-    record: Scheduled | Immediate,
+    record: Scheduled | Immediate | Completed,
     called: CodeAction,
     hint: str,
 ) -> NonDeterminism:

@@ -43,6 +43,8 @@ MARKS_MAX = 2 * DELETES - 1
 
 SECTION_OF_ONE = b"\xdd\x00\x00\x00\x01"
 """What precedes the only group of a section."""
+ONE_RECORD = 0x91
+"""The first byte of encoded records if there is exactly one."""
 _ARRAY32 = b"\xdd"
 _HEAD_BYTES = len(SECTION_OF_ONE)
 _NO_RECORDS = b"\x90"

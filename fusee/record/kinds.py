@@ -304,6 +304,54 @@ class Reset(Record, frozen=True, tag=35):
     """The number of records in each of the groups that follow the first one and hold the copy."""
 
 
+class Configured(Record, frozen=True, tag=12):
+    """The options of a start, in the same group as `Started`. From format level 4 on (K-4).
+
+    The code begins at `start_us`. At `deadline_us` the run is cancelled, and `grace_us` later it is
+    closed. A time of 0 means none. `memo` is a JSON object, or empty.
+    """
+
+    at_us: int
+    start_us: int = 0
+    deadline_us: int = 0
+    grace_us: int = 0
+    memo: bytes = b""
+
+
+class Action(IntEnum):
+    """What a `Controlled` record asks of its run."""
+
+    CANCEL = 1
+    TERMINATE = 2
+    PAUSE = 3
+    RESUME = 4
+    TIME_OUT = 5
+    """The engine has noticed that the deadline has passed."""
+
+
+class Controlled(Record, frozen=True, tag=13):
+    """A request from outside has changed the run's state. From format level 4 on (K-4).
+
+    `request_id` identifies a client's request, and is empty if the engine itself made it.
+    """
+
+    action: int
+    at_us: int
+    reason: str = ""
+    request_id: bytes = b""
+
+
+CANCEL_POSITION = -3
+"""The position in the `Delivered` record that says when the code received its cancellation."""
+
+
+class StatusText(Record, frozen=True, tag=14):
+    """The code has set its status text, in UTF-8. It is no operation, so a replay ignores it."""
+
+    at_us: int
+    text: bytes
+
+
 Immediate = Drawn | Described
 """Records that hold a whole operation: the call and its outcome.
 
@@ -325,6 +373,9 @@ AnyRecord = (
     | Closed
     | Parked
     | Continues
+    | Configured
+    | Controlled
+    | StatusText
     | Patched
     | Resumed
     | Reset

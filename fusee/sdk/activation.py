@@ -23,7 +23,15 @@ from fusee.loop.semantics import semantics_of
 from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure.encode import encode_failure
-from fusee.record.kinds import OP_TRAITS, SCHEDULED_READ_ONLY, Completed, OpKind, Outcome, Status
+from fusee.record.kinds import (
+    CANCEL_POSITION,
+    OP_TRAITS,
+    SCHEDULED_READ_ONLY,
+    Completed,
+    OpKind,
+    Outcome,
+    Status,
+)
 from fusee.record.main_module import replayed_module
 from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.main_task import describe_state, error_of, is_fully_closed
@@ -55,6 +63,7 @@ PARKED = -1
 """The position of an operation that is not recorded, as when its run is leaving memory."""
 STEP = OpKind.STEP
 _RETURNED = CodeAction("returned", "")
+_CANCELLED = RunOutcome(Status.CANCELLED, b"", CodeAction("raised", "CancelledError()"))
 
 
 class RunServices(Protocol):
@@ -111,6 +120,9 @@ class Activation:
     those helpers is created on first use, because every object of a waiting run costs time in the
     garbage collector (SP-5).
     """
+
+    is_cancelled = False
+    """Whether the code has received a request to cancel the run."""
 
     def __init__(
         self, workflow: Workflow[Any, Any], machine: Machine, run: RunState, services: RunServices
@@ -199,7 +211,10 @@ class Activation:
         """Deliver one outcome, and run the code until it waits again."""
         op = self.pending.pop(arrival.position, None)
         if op is None:
-            self.machine.unexpected(arrival.position)
+            if arrival.position == CANCEL_POSITION:
+                self._cancel()
+            else:
+                self.machine.unexpected(arrival.position)
             return
         self.machine.size_bytes += len(arrival.payload)
         value = arrival.value
@@ -216,6 +231,16 @@ class Activation:
         loop.turn()
         if self._main.done() or loop.errors or self.continued_at is not None:
             self._after_turn()
+
+    def _cancel(self) -> None:
+        """Raise `CancelledError` where the main task waits, and run the code until it waits."""
+        control = self._run.control
+        assert control is not None
+        assert control.state.cancel is not None, "only a recorded request is delivered"
+        self.is_cancelled = True
+        self._main.cancel(control.state.cancel.reason or None)
+        self.loop.turn()
+        self._after_turn()
 
     def _arrive(self, op: AnyOp, arrival: OpResult) -> bool:
         """Complete an operation from its record. Return False if the record does not fit."""
@@ -244,10 +269,14 @@ class Activation:
 
     def _end(self, main: Any) -> None:
         """Set `ending` from the main task, which is done."""
-        error = error_of(main)
+        is_cancelled = self.is_cancelled and main.cancelled()
+        error = None if is_cancelled else error_of(main)
         if self.loop.has_asyncgens and not is_fully_closed(error, self._workflow, self.loop):
             return
         self.loop.drop_done_tasks()
+        if is_cancelled:
+            self.ending = _CANCELLED
+            return
         if error is None:
             try:
                 self.ending = self._returned(main.result())

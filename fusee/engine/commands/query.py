@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from fusee.base.errors import RunHeld
+from fusee.base.errors import QueryFailed, RunHeld
 from fusee.base.ids import ShardId
-from fusee.engine.lifecycle import hold_woken, reload
+from fusee.engine.control import stay_suspended
+from fusee.engine.lifecycle import hold_woken, reload, unload
 from fusee.engine.lookup import not_found
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.group import decode_journal, encode_records
@@ -19,6 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.engine.core import Core
+    from fusee.engine.program import Program
 
 
 def query(
@@ -61,6 +63,24 @@ def view_of(core: Core, closed: RunState | FinishedRun) -> RunState:
         view.last_ticket = closed.last_ticket
     view.viewing = True
     return view
+
+
+def answer_suspended(core: Core, run: RunState, program: Program) -> None:
+    """Answer the queries for which a paused or delayed run was replayed, and unload it again."""
+    control = run.control
+    assert control is not None
+    if program.machine.out or core.log.recent_us < control.state.start_us:
+        # The code has run further than its journal goes, and that state must not be revealed.
+        text = f"run {run.key} has not begun: its start is delayed, or it was paused before it"
+        waiting, run.queries = run.queries, []
+        for _, _, reply in waiting:
+            core.gate.when(run.last_ticket, reply, QueryFailed(text))
+    else:
+        answer_queries(core, run)
+    if run.program is not None:  # Otherwise a handler has misbehaved, and the run is unloaded.
+        unload(core, run)
+        run.control = control
+        stay_suspended(core, run)
 
 
 def answer_queries(core: Core, run: RunState) -> None:

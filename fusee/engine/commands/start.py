@@ -20,25 +20,27 @@ import msgspec
 
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
+from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.run_state import FinishedRun, records_of
-from fusee.engine.turns import closed
 from fusee.journal.texts import operation_text
 from fusee.record.codec.exact import is_same_payload
-from fusee.record.group import CLOSES, STARTS
+from fusee.record.group import STARTS
 from fusee.record.kinds import (
     OP_TRAITS,
     SCHEDULED_READ_ONLY,
-    Closed,
     Scheduled,
     Started,
     Status,
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
+    from fusee.record.kinds import AnyRecord
 
 OnConflict = Literal["fail", "use_existing", "terminate_existing"]
 Reuse = Literal["allow_failed_only", "allow", "reject"]
@@ -64,10 +66,19 @@ class StartAdmission(msgspec.Struct):
     """A warning to log if the new run may repeat the effects of an earlier one."""
 
 
-def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -> StartAdmission:
-    """Start a run, or return the existing one that the policy selects. Raises `CommandRefusal`."""
+def start(
+    core: Core,
+    workflow_id: str,
+    started: Started,
+    policy: StartPolicy,
+    following: Sequence[AnyRecord] = (),
+) -> StartAdmission:
+    """Start a run, or return the existing one that the policy selects. Raises `CommandRefusal`.
+
+    The records in `following` are appended in one group with `started`, if a run is started.
+    """
     if not core.table.last_ordinal(workflow_id):
-        return _begin(core, workflow_id, started)
+        return _begin(core, workflow_id, started, following)
     known = core.table.of_request(workflow_id, started.request_id)
     if known is not None:
         # Return the run that the request started. Its handle follows the chain from there (CN-4).
@@ -80,15 +91,15 @@ def start(core: Core, workflow_id: str, started: Started, policy: StartPolicy) -
         )
     before = core.table.latest(workflow_id)
     if before is None:
-        return _begin(core, workflow_id, started)
+        return _begin(core, workflow_id, started, following)
     if not isinstance(before, FinishedRun) and before.is_open:
-        return _conflict(core, before, started, policy)
+        return _conflict(core, before, started, policy, following)
     status = before.closed_status
     assert status is not None, "a closed run has a final status"
     if policy.reuse == "allow" or (
         policy.reuse == "allow_failed_only" and status is not Status.COMPLETED
     ):
-        admitted = _begin(core, workflow_id, started)
+        admitted = _begin(core, workflow_id, started, following)
         if status is not Status.COMPLETED:
             admitted.warning = _repeat_warning(before, status, admitted.run.ordinal)
         return admitted
@@ -139,7 +150,9 @@ def _has_effects(record: Scheduled) -> bool:
     return OP_TRAITS[record.op].has_effects and not record.flags & SCHEDULED_READ_ONLY
 
 
-def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) -> StartAdmission:
+def _conflict(
+    core: Core, run: RunState, started: Started, policy: StartPolicy, following: Sequence[AnyRecord]
+) -> StartAdmission:
     """Apply `on_conflict` to an ID that has an open run."""
     facts = run.facts()
     if facts.workflow != started.workflow and policy.on_conflict == "use_existing":
@@ -153,7 +166,7 @@ def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) 
         case "terminate_existing":
             if core.storage_full:
                 raise _storage_full(core)
-            return _replace(core, run, started)
+            return _replace(core, run, started, following)
         case "fail":
             error = AlreadyRunning(
                 f"run {run.key} of this ID is open; use another ID, or "
@@ -163,22 +176,25 @@ def _conflict(core: Core, run: RunState, started: Started, policy: StartPolicy) 
             raise CommandRefusal(error, run.last_ticket)
 
 
-def _begin(core: Core, workflow_id: str, started: Started) -> StartAdmission:
+def _begin(
+    core: Core, workflow_id: str, started: Started, following: Sequence[AnyRecord]
+) -> StartAdmission:
     if core.storage_full:
         raise _storage_full(core)
     run = core.table.add(workflow_id, started)
-    ticket = core.append(run, [started], STARTS)
+    ticket = core.append(run, [started, *following], STARTS)
     core.queue(run)
     return StartAdmission(run, ticket, True)
 
 
-def _replace(core: Core, run: RunState, started: Started) -> StartAdmission:
+def _replace(
+    core: Core, run: RunState, started: Started, following: Sequence[AnyRecord]
+) -> StartAdmission:
     """End the open run and begin the next one in one atomic group: no gap, no overlap."""
-    end = Closed(Status.TERMINATED, core.log.now_us(), reason="replaced by a newer start")
-    core.table.close(run, Status.TERMINATED)
+    end = begin_termination(core, run, "replaced by a newer start")
     fresh = core.table.add(run.workflow_id, started)
-    ticket = core.append_together([(run, [end], CLOSES), (fresh, [started], STARTS)])
-    closed(core, run)
+    ticket = core.append_together([end, (fresh, [started, *following], STARTS)])
+    finish_termination(core, run)
     core.queue(fresh)
     return StartAdmission(fresh, ticket, True)
 

@@ -17,6 +17,7 @@ from msgspec.structs import replace
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import BATCH_CLOSE_BYTES, SIGNALS_KNOWN_MAX
+from fusee.engine.control import inherited_records
 from fusee.engine.run_state import records_of
 from fusee.record.codec.exact import plain_payload
 from fusee.record.group import CLOSES, INHERITED, STARTS
@@ -56,7 +57,10 @@ def start_next_run(core: Core, run: RunState, started: Started, unseen: Collecti
     fresh.continues = continues
     marks = STARTS if left else STARTS | INHERITED
     end = Closed(Status.CONTINUED, now_us)
-    core.append_together([(run, [end], CLOSES), (fresh, [started, continues], marks)])
+    records: list[AnyRecord] = [started, continues]
+    if run.control is not None:
+        records += inherited_records(run, now_us)
+    core.append_together([(run, [end], CLOSES), (fresh, records, marks)])
     if left:
         _copy_signals(core, fresh, _renumbered(left))
     core.queue(fresh)

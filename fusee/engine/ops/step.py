@@ -94,6 +94,9 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
         or op.position in run.in_flight
     ):
         return
+    if run.control is not None and run.control.waiting_steps is not None:
+        run.control.waiting_steps.append(op)  # The code may be about to cancel it (CT-3).
+        return
     failed = run.attempts.get(op.position) if run.attempts else None
     call: Any = op  # Also a `StepCall`; `cast` would cost a function call.
     attempt = run.in_flight[op.position] = AttemptState(

@@ -185,6 +185,7 @@ class RunParker:
         for _ in range(min(runs_max, len(self._left))):
             run = self._left.popleft()
             if run.program is None:
+                self.park_if_suspended(run)
                 self.release(run)
             elif run.turns_at_last_scan != len(run.groups):
                 run.turns_at_last_scan = len(
@@ -198,6 +199,16 @@ class RunParker:
                 else:
                     self.park(run)
         return bool(self._left)
+
+    def park_if_suspended(self, run: RunState) -> None:
+        """Park a run that is paused or delayed, unless something is still happening to it."""
+        core, control = self._core, run.control
+        if control is None or run.program is not None or run.held is not None or core.draining:
+            return
+        if run.in_flight or run.queued:
+            self.wants_pass = True
+        elif control.state.is_suspended(core.log.recent_us):
+            self.park(run)
 
     def park(self, run: RunState) -> None:
         """Unload the code of a run, and append a `Parked` record."""

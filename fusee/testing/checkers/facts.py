@@ -26,6 +26,7 @@ from fusee.record.kinds import (
     Closed,
     Completed,
     Continues,
+    Controlled,
     Described,
     Outcome,
     Parked,
@@ -101,8 +102,8 @@ class Facts:
         """Add one record."""
         if run in self.closed:
             self.contradictions.append(f"{run}: {record!r} after its end")
-        if not isinstance(record, SignalReceived):
-            # A signal can arrive during a replay, so the run's next turn may have an earlier time.
+        if not isinstance(record, SignalReceived | Controlled):
+            # These can arrive during a replay, so the run's next turn may have an earlier time.
             self._passes(run, record.at_us)
         match record:
             case Started():

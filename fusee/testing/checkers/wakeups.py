@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.run_index import Due
 from fusee.engine.run_state import RunState
-from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
+from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION, PREFETCH_POSITION, TimerKey
 from fusee.record.kinds import OpKind
 from fusee.testing.checkers.parked_runs import stored_dues
 
@@ -39,6 +39,10 @@ def lost_wakeups(core: Core) -> Iterator[str]:
             if due_us:
                 yield from _overslept(core, Due(due_us, run.shard, run.workflow_id, run.ordinal))
             continue
+        if program is None and run.control is not None:
+            state = run.control.state
+            if CONTROL_POSITION in run.timers or (state.is_paused and not state.limit_us):
+                continue  # It is paused or delayed.
         if program is None:
             yield f"run {run.key} is open, not held and not in memory, and nothing will load it"
             continue

@@ -1,0 +1,65 @@
+"""Close a run from outside, without running its code (CT-5).
+
+This is the only way in which anything but its own code ends a run. It works on every open run:
+loaded, parked, held, paused or delayed. To close a run under the same ticket as other records:
+
+    part = begin_termination(core, run, reason)
+    core.append_together([part, other_part])
+    finish_termination(core, run)
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.inbox import record_inbox
+from fusee.engine.turns import closed
+from fusee.record.group import CLOSES
+from fusee.record.kinds import Action, Closed, Controlled, Status
+
+if TYPE_CHECKING:
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import RunState
+    from fusee.engine.turn_split import Part
+    from fusee.record.kinds import AnyRecord
+
+
+def terminate(
+    core: Core,
+    run: RunState,
+    reason: str,
+    status: Status = Status.TERMINATED,
+    request_id: bytes = b"",
+) -> Ticket:
+    """Close an open run with `status`. The end is durable when the returned ticket commits."""
+    ticket = core.append(*begin_termination(core, run, reason, status, request_id))
+    finish_termination(core, run)
+    return ticket
+
+
+def begin_termination(
+    core: Core,
+    run: RunState,
+    reason: str,
+    status: Status = Status.TERMINATED,
+    request_id: bytes = b"",
+) -> Part:
+    """Mark an open run as closed, and return its last group. Its ID is free for a new run.
+
+    The caller must append the group and call `finish_termination` before any turn runs.
+    `request_id` is recorded so that a client's retry is recognized; it needs format level 4.
+    """
+    record_inbox(core, run)  # The journal should show the steps that have finished.
+    now_us = core.log.now_us()
+    records: list[AnyRecord] = [Closed(status, now_us, reason=reason)]
+    if request_id:
+        records.insert(0, Controlled(Action.TERMINATE, now_us, reason, request_id))
+    core.table.close(run, status)
+    return run, records, CLOSES
+
+
+def finish_termination(core: Core, run: RunState) -> None:
+    """Unload the run, stop its step functions, and notify its waiters once the end is durable."""
+    closed(core, run)
+    core.wake()
