@@ -19,10 +19,13 @@ from sim.protocol.violation import Violation
 from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
+    from fusee.sdk.workflow import Workflow
+    from fusee.testing.checkers.ledger import Ledger
     from sim.cluster.process import ReplicaProcess
     from sim.protocol.convergence import StableViewChecker
+    from sim.workloads.interpreter import Service
 
 
 class SimCluster:
@@ -37,14 +40,17 @@ class SimCluster:
         stall: float = 0.0,
         events_max: int = EVENTS_MAX,
         is_on_files: bool = False,
+        make_workflows: Callable[[Service, Ledger], list[Workflow[Any, Any]]] | None = None,
     ) -> None:
-        """`settings` are those of each machine."""
+        """`settings` are those of each machine. The default application is `sim.workloads`."""
         self.ledger = GroupLedger()
         self.witness = ClusterObserver(
             self.ledger, stream(seed, "witness"), founders(len(settings))
         )
         self.service = GroupService(self.ledger, lambda: False)
-        self.registry = Registry(workflows(self.service))
+        self.registry = Registry(
+            make_workflows(self.service, self.ledger) if make_workflows else workflows(self.service)
+        )
         self._seed, self._events_max, self._is_on_files = seed, events_max, is_on_files
         self.machines: list[Machine] = self.witness.machines
         for slot, furnished in enumerate(settings):

@@ -35,16 +35,19 @@ from sim.store_faults import STORE_MARKS
 from sim.tracebacks import portable_tracebacks
 from sim.verdicts import is_cut_short
 from sim.workloads.clients import Client
+from sim.workloads.interpreter import workflows
 from sim.workloads.programs import ProgramGenerator
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.embed.engine import Engine
-    from fusee.sdk.registry import Registry
+    from fusee.sdk.workflow import Workflow
+    from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.process import Answer, Process
     from sim.cluster.machine import Machine
     from sim.cluster.service import GroupLedger
+    from sim.workloads.interpreter import Service
 
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "WORKLOADS", "Options", "run_seed"]
 
@@ -152,6 +155,7 @@ class Seed:
             stall=weather.stall,
             events_max=options.events_max,
             is_on_files=is_on_files,
+            make_workflows=self.make_workflows,
         )
         self.world = group.world
         if weather.corrupt:
@@ -173,9 +177,17 @@ class Seed:
         )
         self.growth = draw_growth(stream(seed, "growth"), without, oftener, weather, group)
         self.callers = Callers(group.machines, group.ledger, seed)
-        self.clients = self._clients(group.registry, options.clients_max)
+        self.clients = self.make_clients()
 
-    def _clients(self, registry: Registry, clients_max: int) -> list[Client]:
+    def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
+        """Return the application's workflows. Another workload overrides this and the next two."""
+        return workflows(service)
+
+    def check_workload(self) -> None:
+        """Check the finished seed. The clients of this workload have checked each reply already."""
+
+    def make_clients(self) -> list[Client]:
+        """Return the clients."""
         random = stream(self.seed, "clients")
         ids = [f"order-{number}" for number in range(random.choice([3, 5, 12]))]
         author = ProgramGenerator(random, ids, has_big=self.weather.has_big, long_ms=LONG_MS)
@@ -184,12 +196,12 @@ class Seed:
             Client(
                 world,
                 self.group.ledger,
-                registry.newest("perform"),
+                self.group.registry.newest("perform"),
                 author,
                 stream(self.seed, f"client {number}"),
                 ids,
             )
-            for number in range(random.randint(1, clients_max))
+            for number in range(random.randint(1, self.options.clients_max))
         ]
 
     async def story(self) -> None:
@@ -249,6 +261,7 @@ class Seed:
         try:
             self.world.run(self.story())
             group.check()
+            self.check_workload()
         except Stuck as stuck:
             if not is_cut_short(stuck, self.options.events_max, EVENTS_MAX):
                 verdict, violations = SeedVerdict.STUCK, [f"{stuck}: {group.describe()}"]

@@ -34,7 +34,7 @@ from sim.workloads.interpreter import workflows
 from sim.workloads.programs import ProgramGenerator
 
 if TYPE_CHECKING:
-    from random import Random
+    from fusee.sdk.workflow import Workflow
 
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "WORKLOADS", "Options", "run_seed"]
 
@@ -90,7 +90,7 @@ class Seed:
         self.witness = EngineObserver(
             self.ledger, self.service, self.weather, stream(seed, "witness")
         )
-        self.registry = Registry(workflows(self.service))
+        self.registry = Registry(self.make_workflows())
         self.world = StoreWorld(
             seed,
             lambda: self.registry,
@@ -109,10 +109,19 @@ class Seed:
         self.store_trouble = self.witness.store_trouble = StoreFaultInjector(
             self.world, stream(seed, "store"), self.weather.store_faults
         )
-        draws = stream(seed, "clients")
-        self.clients = self._clients(draws, draws.randint(1, options.clients_max))
+        self.clients = self.make_clients()
 
-    def _clients(self, random: Random, count: int) -> list[Client]:
+    def make_workflows(self) -> list[Workflow[Any, Any]]:
+        """Return the application's workflows. Another workload overrides this and the next two."""
+        return workflows(self.service)
+
+    def check_workload(self) -> None:
+        """Check the finished seed. The clients of this workload have checked each reply already."""
+
+    def make_clients(self) -> list[Client]:
+        """Return the clients."""
+        random = stream(self.seed, "clients")
+        count = random.randint(1, self.options.clients_max)
         ids = [f"order-{number}" for number in range(random.choice([3, 5, 12]))]
         workflow = self.registry.newest("perform")
         return [
@@ -188,6 +197,7 @@ class Seed:
             self.ledger.check(facts)
             for text in (*early_timers(facts), *torn_messages(facts)):
                 self.ledger.blame(text)
+            self.check_workload()
         except Stuck as stuck:
             if not is_cut_short(stuck, self.options.events_max, EVENTS_MAX):
                 verdict, violations = SeedVerdict.STUCK, [str(stuck)]

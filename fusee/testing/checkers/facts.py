@@ -77,6 +77,8 @@ class Facts:
         """The latest time that each run's code has seen."""
         self.batch_count = 0
         self.record_count = 0
+        self.records: list[tuple[str, AnyRecord]] = []
+        """Every record with its run, in the order of the log."""
 
     def add(self, batch: Batch) -> None:
         """Add what a durable batch holds."""
@@ -88,6 +90,7 @@ class Facts:
                     self._deletes(run)
                 for record in decode_records(bytes(group.records)):
                     self.record_count += 1
+                    self.records.append((run, record))
                     if type(record) is Started:
                         self._begins(group.workflow_id, group.ordinal)
                     self.learn(run, record)
