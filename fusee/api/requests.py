@@ -12,22 +12,34 @@ origin sends it again after a failover; the IDs in it ensure that it takes effec
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Annotated, Any, ClassVar, Generic, Protocol, Self, TypeVar
+from typing import (
+    TYPE_CHECKING,
+    Annotated,
+    Any,
+    ClassVar,
+    Generic,
+    Literal,
+    Protocol,
+    Self,
+    TypeVar,
+)
 
 import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
-from fusee.base.errors import EngineError
-from fusee.base.format_levels import FormatLevel
-from fusee.base.limits import FORWARDED_OUTCOMES_MAX, ORDINAL_MAX, PAGE_RUNS_MAX
+from fusee.api.run_options import RunOptions
+from fusee.base.errors import EngineError, UpgradeRequired
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import FORWARDED_OUTCOMES_MAX, ORDINAL_MAX, PAGE_RUNS_MAX, REASON_CHARS_MAX
+from fusee.engine.commands.control import ControlResult
 from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.engine.describe import JournalEntry, RunInfo
 from fusee.engine.list_types import PAGE_RUNS, RunCount, RunPage
 from fusee.record.attributes import Attributes
 from fusee.record.group import decode_records, encode_records
-from fusee.record.kinds import Closed
+from fusee.record.kinds import Action, Closed
 from fusee.wire.calls import (
     CallStruct,
     Id,
@@ -117,12 +129,16 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
     for the result. A group always waits for the commit."""
     trace_context: dict[str, str] = {}
     """The caller's OpenTelemetry context, as headers."""
+    options: RunOptions | None = None
+    """The run's delay, timeout and memo. They need format level 4."""
 
     @property
     def identity(self) -> str:
         return self.request_id.hex()
 
     def at_level(self, format_level: int) -> Self:
+        if self.options is not None:
+            self.options.check_level(format_level)  # An older primary would ignore them.
         is_new = format_level >= FormatLevel.START_CONTEXT
         return self if is_new else replace(self, retention_s=None, trace_context={})
 
@@ -181,6 +197,37 @@ class DeleteRequest(Request[Deleted], frozen=True, tag="delete"):
     @property
     def identity(self) -> str:
         return f"{self.workflow_id}/{self.ordinal}"
+
+
+ControlVerb = Literal["cancel", "terminate", "pause", "resume"]
+
+
+class ControlRequest(Request[ControlResult], frozen=True, tag="control"):
+    """Cancel, terminate, pause or resume a run. Needs format level 4 (K-4)."""
+
+    workflow_id: Id
+    ordinal: Ordinal | None
+    verb: ControlVerb
+    reason: Annotated[str, Meta(max_length=REASON_CHARS_MAX)] = ""
+    request_id: Annotated[bytes, Meta(min_length=16, max_length=16)] | None = None
+    """The first transport that receives None generates an ID."""
+    is_retry: bool = False
+    """Whether an earlier attempt may have been executed."""
+    result_type: ClassVar[Any] = ControlResult
+
+    @property
+    def identity(self) -> str:
+        return (self.request_id or b"").hex()
+
+    @property
+    def action(self) -> Action:
+        """The verb as it is recorded."""
+        return Action[self.verb.upper()]
+
+    def at_level(self, format_level: int) -> Self:
+        if format_level < FormatLevel.RUN_CONTROL:
+            raise UpgradeRequired(level_needed(f"{self.verb}()", FormatLevel.RUN_CONTROL))
+        return self
 
 
 class ResultRequest(Request[tuple[int, Closed]], frozen=True, tag="result"):
@@ -250,6 +297,7 @@ ClientRequest = (
     | SignalRequest
     | QueryRequest
     | DeleteRequest
+    | ControlRequest
     | ResultRequest
     | ShowRequest
     | NewestRequest

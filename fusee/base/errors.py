@@ -210,7 +210,7 @@ class StillRunning(WorkflowError):
 
 
 class WorkflowFinished(WorkflowError):
-    """The run has finished, and accepts no more signals."""
+    """The run has finished, so it accepts no more messages and cannot be cancelled."""
 
 
 class WorkflowFailed(WorkflowError):
@@ -218,11 +218,27 @@ class WorkflowFailed(WorkflowError):
 
 
 class WorkflowCancelled(WorkflowError):
-    """The run was cancelled."""
+    """The run was cancelled.
+
+    Attributes:
+        reason: The reason that was given with the request, or "".
+    """
+
+    def __init__(self, message: str, reason: str = "") -> None:
+        super().__init__(message)
+        self.reason = reason
 
 
 class WorkflowTerminated(WorkflowError):
-    """The run was terminated, without giving its code a chance to clean up."""
+    """The run was terminated, without giving its code a chance to clean up.
+
+    Attributes:
+        reason: The reason that was given with the request, or "".
+    """
+
+    def __init__(self, message: str, reason: str = "") -> None:
+        super().__init__(message)
+        self.reason = reason
 
 
 class WorkflowTimedOut(WorkflowError, TimeoutError):

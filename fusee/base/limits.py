@@ -30,6 +30,12 @@ STOP_STEPS_BYTES = 32 * MIB
 WEIGHED_BYTES_MIN = 16 * KIB
 """A record group or result of this size is counted at once; a smaller one when it is written."""
 WAITING_CALLS_MAX = 10_000
+MEMO_BYTES_MAX = 32 * KIB
+STATUS_TEXT_BYTES_MAX = 512
+REASON_CHARS_MAX = 1_000
+"""The longest reason for cancelling, terminating, pausing or resuming a run."""
+TIMEOUT_GRACE_US = 30_000_000
+"""The default time for the code of a run to clean up after its deadline."""
 CACHED_BATCHES_MAX = 1024
 """The most committed batches cached in memory. `WINDOW_BYTES_MAX` limits their total size."""
 VIEW_CHANGES_KEPT_MAX = 64

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 
-from fusee.base.limits import ID_BYTES_MAX, NAME_BYTES_MAX, ORDINAL_MAX
+from fusee.base.limits import ID_BYTES_MAX, NAME_BYTES_MAX, ORDINAL_MAX, REASON_CHARS_MAX
 
 LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 """The name of a cluster or replica. It is a DNS label, because certificates carry it."""
@@ -49,3 +49,16 @@ def check_ordinal(value: int | None) -> int | None:
     if value is not None and (type(value) is not int or not 0 < value <= ORDINAL_MAX):
         raise ValueError(f"ordinal={value!r}: runs of an ID are counted from 1")
     return value
+
+
+def check_reason(reason: object) -> str:
+    """Return the reason for cancelling, terminating, pausing or resuming a run, if it is valid."""
+    if not isinstance(reason, str):
+        raise TypeError(f"a reason is a string, not a {type(reason).__name__}")
+    if len(reason) > REASON_CHARS_MAX:
+        raise ValueError(f"a reason has at most {REASON_CHARS_MAX:,} characters; shorten it")
+    try:
+        reason.encode()
+    except UnicodeEncodeError:
+        raise ValueError("the reason is not valid Unicode: it has a lone surrogate") from None
+    return str(reason)

@@ -25,13 +25,14 @@ from fusee.engine import describe
 from fusee.engine.commands import delete, start
 from fusee.engine.commands import query as query_command
 from fusee.engine.commands import signal as signal_command
+from fusee.engine.commands.control import ControlResult, control
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commit_log import Pressure
 from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import CommandRefusal, not_found
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.codec.payload import large_payload
-from fusee.record.kinds import Closed, Started, Status
+from fusee.record.kinds import AnyRecord, Closed, Started, Status
 from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
@@ -87,6 +88,7 @@ class LocalDispatcher:
             requests.SignalRequest: self._signal,
             requests.QueryRequest: self._query,
             requests.DeleteRequest: self._delete,
+            requests.ControlRequest: self._control,
             requests.ResultRequest: self._result,
             requests.ShowRequest: self._show,
             requests.NewestRequest: self._newest,
@@ -241,7 +243,13 @@ class LocalDispatcher:
         )
         if len(started.input) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
-        admitted = await self._call_or_refuse(start.start, self.core, workflow_id, started, policy)
+        following: tuple[AnyRecord, ...] = ()
+        if request.options is not None:
+            request.options.check_level(started.format_level)
+            following = (request.options.record(started.at_us),)
+        admitted = await self._call_or_refuse(
+            start.start, self.core, workflow_id, started, policy, following
+        )
         if admitted.warning:
             self._warn(admitted.warning)
         if admitted.input_differs:
@@ -272,6 +280,24 @@ class LocalDispatcher:
             )
         await self.committed(signalled.ticket)
         return signalled.input_differs
+
+    async def _control(self, request: requests.ControlRequest) -> ControlResult:
+        # It does not wait for room: stopping a run may be what relieves the log.
+        self._check_usable()
+        result, ticket = await self._call_or_refuse(
+            control,
+            self.core,
+            request.workflow_id,
+            request.ordinal,
+            request.action,
+            request.reason,
+            request.request_id or self.entropy(16),
+            is_retry=request.is_retry and request.request_id is not None,
+        )
+        await self.committed(ticket)
+        if not result.has_changed:
+            await self._confirmed()
+        return result
 
     async def _delete(self, request: requests.DeleteRequest) -> Deleted:
         workflow_id, ordinal = request.workflow_id, request.ordinal

@@ -53,6 +53,7 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
     """Return the result of a run that has ended, or raise the error that says how it ended."""
     if closed.status == Status.COMPLETED:
         return codec.decode(closed.payload)
+    why = f": {closed.reason}" if closed.reason else ""
     match Status(closed.status):
         case Status.FAILED:
             error = decode_failure(closed.payload)
@@ -61,9 +62,9 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
                 name = error.type  # The original class cannot be rebuilt here.
             raise WorkflowFailed(f"run {key} failed: {name}: {text_of(error)}") from error
         case Status.TERMINATED:
-            raise WorkflowTerminated(f"run {key} was terminated: {closed.reason}")
+            raise WorkflowTerminated(f"run {key} was terminated{why}", closed.reason)
         case Status.CANCELLED:
-            raise WorkflowCancelled(f"run {key} was cancelled: {closed.reason}")
+            raise WorkflowCancelled(f"run {key} was cancelled{why}", closed.reason)
         case Status.TIMED_OUT:
             raise WorkflowTimedOut(f"run {key} reached its time limit")
         case _:

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 
 from fusee.api.envelopes import Answer, BadCall, Call, Forget, More, Part, decode, unread
 from fusee.api.requests import (
+    ControlRequest,
     DeleteRequest,
     NewestRequest,
     OutcomesRequest,
@@ -39,6 +40,7 @@ from fusee.base.names import check_id
 from fusee.client.forwarding import PendingRequests, RequestLost, TooManyRequests, value_of
 from fusee.client.results import ResultWaiters, within
 from fusee.client.retry_queue import RetryQueue
+from fusee.engine.commands.control import ControlResult
 from fusee.engine.commands.delete import Deleted
 from fusee.engine.lookup import committed_ordinal
 from fusee.record.kinds import Closed
@@ -88,6 +90,7 @@ class RequestRouter:
             StartRequest: self._start,
             SignalRequest: self._signal,
             DeleteRequest: self._delete,
+            ControlRequest: self._control,
             ResultRequest: self._result,
         }
         """The requests that need preparation before they can be retried safely."""
@@ -165,6 +168,10 @@ class RequestRouter:
             except RunNotFound as error:
                 newest = error.gone or 1
         return await self._execute(request, again=replace(request, since=newest))
+
+    def _control(self, request: ControlRequest) -> Coroutine[Any, Any, ControlResult]:
+        request = replace(request, request_id=request.request_id or self._local.entropy(16))
+        return self._execute(request, again=replace(request, is_retry=True))
 
     async def _delete(self, request: DeleteRequest) -> Deleted:
         if request.ordinal is None:

@@ -12,13 +12,14 @@ from fusee.embed.run_list import RunList, matching
 from fusee.record.codec.payload import codec_for
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from fusee.embed.options import StartOptions
     from fusee.engine.commands.start import OnConflict, Reuse
     from fusee.engine.list_types import RunCount
     from fusee.engine.tree import RunTree
     from fusee.sdk.ops.search import SearchChange
+    from fusee.sdk.retry import Duration
     from fusee.sdk.workflow import Workflow
 
 P = ParamSpec("P")
@@ -38,6 +39,10 @@ class EngineCalls:
         version: str | None = None,
         request_id: str | None = None,
         search: Iterable[SearchChange] | None = None,
+        delay: Duration | None = None,
+        timeout: Duration | None = None,
+        timeout_grace: Duration | None = None,
+        memo: Mapping[str, Any] | None = None,
     ) -> Self:
         """Return a view of this engine whose `start` and `run` use the given options.
 
@@ -58,13 +63,25 @@ class EngineCalls:
                 ID create one run.
             search: The initial search attributes of new runs, such as `[customer.set("anna")]`; see
                 `SearchKey`.
+            delay: How long a new run waits before its code begins. The run exists at once, and
+                buffers signals.
+            timeout: The time limit of a new run, from the end of its delay. It includes the runs
+                that continue it. At the limit the run is cancelled, and it ends as timed out.
+            timeout_grace: How long the code may clean up after `timeout`, before the run is closed
+                without it. The default is 30 s.
+            memo: JSON values that `describe()` shows, up to 32 KiB. They cannot be searched or
+                changed.
 
         Raises:
             ValueError: An option has an invalid value.
         """
+        options = self._options.updated(on_conflict, reuse, version, request_id, search)
+        return self._with_options(options.with_run_options(delay, timeout, timeout_grace, memo))
+
+    def _with_options(self, options: StartOptions) -> Self:
         view = object.__new__(type(self))
         view.__dict__.update(self.__dict__)
-        view._options = self._options.updated(on_conflict, reuse, version, request_id, search)
+        view._options = options
         return view
 
     async def start(

@@ -396,6 +396,7 @@ class Engine(EngineCalls):
             self._options.attributes,
             definition.retention_s,
             is_acknowledged,
+            options=self._options.sent_options,
         )
         codec = definition.signature.result_codec
         try:

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from typing import get_args
+from collections.abc import Iterable, Mapping
+from typing import Any, get_args
 
 import msgspec
 
+from fusee.api.run_options import RunOptions
 from fusee.base.names import check_id, check_name
 from fusee.engine.commands.start import OnConflict, Reuse, StartPolicy
 from fusee.record.attributes import Attributes, changed
 from fusee.sdk.ops.search import SearchChange, check_count, collect
+from fusee.sdk.retry import Duration
 
 
 class StartOptions(msgspec.Struct, frozen=True):
@@ -22,6 +24,21 @@ class StartOptions(msgspec.Struct, frozen=True):
     search: tuple[SearchChange, ...] = ()
     attributes: Attributes = {}
     """The search attributes that `search` gives. New runs share this dict and never change it."""
+    run_options: RunOptions = RunOptions()
+    sent_options: RunOptions | None = None
+    """What a request carries: `run_options`, or None if they make no difference."""
+
+    def with_run_options(
+        self,
+        delay: Duration | None,
+        timeout: Duration | None,
+        timeout_grace: Duration | None,
+        memo: Mapping[str, Any] | None,
+    ) -> StartOptions:
+        """Return a copy with the given options of the run replaced; see `RunOptions.updated`."""
+        options = self.run_options.updated(delay, timeout, timeout_grace, memo)
+        sent = None if options.is_empty else options
+        return msgspec.structs.replace(self, run_options=options, sent_options=sent)
 
     def updated(
         self,
@@ -53,4 +70,6 @@ class StartOptions(msgspec.Struct, frozen=True):
             request_id or self.request_id,
             changes,
             check_count(changed({}, collect(changes))) if changes else {},
+            self.run_options,
+            self.sent_options,
         )

@@ -4,9 +4,18 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
-from fusee.api.requests import Caller, QueryRequest, ResultRequest, ShowRequest, SignalRequest
+from fusee.api.requests import (
+    Caller,
+    ControlRequest,
+    ControlVerb,
+    QueryRequest,
+    ResultRequest,
+    ShowRequest,
+    SignalRequest,
+)
 from fusee.base.durations import seconds
 from fusee.base.format_levels import call_at_level
+from fusee.base.names import check_reason
 from fusee.client.results import outcome_of
 from fusee.sdk.messages import QueryCaller, SignalSender, query_of, signal_of
 
@@ -65,6 +74,7 @@ class Run(Generic[R]):
             WorkflowFailed: The workflow raised an exception, which is the `__cause__`.
             WorkflowTerminated: The run was terminated.
             WorkflowCancelled: The run was cancelled.
+            WorkflowTimedOut: The run reached its time limit.
             RunNotFound: There is no such run.
             TimeoutError: `timeout` has passed. The run itself continues.
         """
@@ -132,6 +142,51 @@ class Run(Generic[R]):
         payload = b"" if value is None else call_at_level(level, typed.encode, value)
         answer = await self._client.call(QueryRequest(self.id, self.ordinal, typed.name, payload))
         return typed.decode(answer)
+
+    async def cancel(self, reason: str = "") -> None:
+        """Ask the run to stop, and return once the request is durable.
+
+        The workflow gets `asyncio.CancelledError` where it waits, and may clean up with any
+        operation. If it lets the error escape, the run ends as cancelled; use `result` to wait for
+        that. A held or paused run gets the error when its code runs again. A second request has no
+        effect.
+
+        Args:
+            reason: The message of the `CancelledError`. It is stored without encryption.
+
+        Raises:
+            WorkflowFinished: The run has ended.
+            RunNotFound: There is no such run.
+            UpgradeRequired: The group has not committed format level 4.
+        """
+        await self._control("cancel", reason)
+
+    async def terminate(self, reason: str = "") -> None:
+        """End the run at once, without running its code, and return once that is durable.
+
+        No `finally` block runs. Running steps are asked to stop, and their results are dropped.
+        The argument and the errors are those of `cancel`.
+        """
+        await self._control("terminate", reason)
+
+    async def pause(self, reason: str = "") -> None:
+        """Stop the run from advancing until `resume` is called; return once that is durable.
+
+        Running steps finish, but no step and no retry starts. Signals are buffered, queries are
+        answered, and the run's timeout still applies. The argument and the errors are those of
+        `cancel`.
+        """
+        await self._control("pause", reason)
+
+    async def resume(self, reason: str = "") -> None:
+        """Let a paused run continue. This has no effect on a run that is not paused.
+
+        The argument and the errors are those of `cancel`.
+        """
+        await self._control("resume", reason)
+
+    async def _control(self, verb: ControlVerb, reason: str) -> None:
+        await self._client.call(ControlRequest(self.id, self.ordinal, verb, check_reason(reason)))
 
     async def describe(self) -> RunInfo:
         """Return the run's status and what it is waiting for.

@@ -12,7 +12,7 @@ from fusee.base.durations import seconds
 from fusee.base.errors import AlreadyFinished, AlreadyRunning
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Iterable
+    from collections.abc import Awaitable, Callable, Iterable, Mapping
 
     from fusee.embed.engine import Engine
     from fusee.embed.loop_bridge import LoopBridge
@@ -73,6 +73,10 @@ class SyncEngine:
         version: str | None = None,
         request_id: str | None = None,
         search: Iterable[SearchChange] | None = None,
+        delay: Duration | None = None,
+        timeout: Duration | None = None,
+        timeout_grace: Duration | None = None,
+        memo: Mapping[str, Any] | None = None,
     ) -> SyncEngine:
         """Return this engine with options for `start` and `run`; see `Engine.options`."""
         return self._engine.options(
@@ -81,6 +85,10 @@ class SyncEngine:
             version=version,
             request_id=request_id,
             search=search,
+            delay=delay,
+            timeout=timeout,
+            timeout_grace=timeout_grace,
+            memo=memo,
         ).sync
 
     def start(
@@ -177,6 +185,22 @@ class SyncRun(Generic[R]):
         """Ask the run a question; see `Run.query`."""
         ask: Callable[[Any, Any], Awaitable[Any]] = self._run.query
         return self._bridge.call(lambda: ask(query, value))
+
+    def cancel(self, reason: str = "") -> None:
+        """Ask the run to stop; see `Run.cancel`."""
+        self._bridge.call(lambda: self._run.cancel(reason))
+
+    def terminate(self, reason: str = "") -> None:
+        """End the run without running its code; see `Run.terminate`."""
+        self._bridge.call(lambda: self._run.terminate(reason))
+
+    def pause(self, reason: str = "") -> None:
+        """Stop the run from advancing; see `Run.pause`."""
+        self._bridge.call(lambda: self._run.pause(reason))
+
+    def resume(self, reason: str = "") -> None:
+        """Let a paused run continue; see `Run.resume`."""
+        self._bridge.call(lambda: self._run.resume(reason))
 
     def describe(self) -> RunInfo:
         """Return the state of the run; see `Run.describe`."""

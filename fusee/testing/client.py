@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
-from fusee.api.requests import Request, ResultRequest, SignalRequest
+from fusee.api.requests import ControlRequest, Request, ResultRequest, SignalRequest
 from fusee.base.durations import to_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, QueryFailed
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -81,13 +81,7 @@ class SimEngine(EngineCalls):
             asked: Any = workflow
             if isinstance(registry, ColdRegistry) and isinstance(asked, Workflow):
                 given = registry.call(workflow, options.version, given)
-            engine = engine.options(
-                on_conflict=options.policy.on_conflict,
-                reuse=options.policy.reuse,
-                version=options.version,
-                request_id=request_id,
-                search=options.search,
-            )
+            engine = engine._with_options(replace(options, request_id=request_id))
             return engine.start(workflow, workflow_id, *given[0], **given[1])
 
         try:
@@ -135,6 +129,9 @@ class SimClient:
             world.trace.add(world.now_us, "signal", asked.workflow_id, asked.name, shown)
             if asked.signal_id is None:
                 asked = replace(asked, signal_id=world.random.randbytes(16).hex())
+        if isinstance(asked, ControlRequest):
+            world.trace.add(world.now_us, asked.verb, asked.workflow_id, asked.reason)
+            asked = replace(asked, request_id=world.random.randbytes(16), is_retry=True)
         return await self._ask(lambda: cast("Request[T]", asked))
 
     async def _ask(self, request: Callable[[], Request[T]]) -> T:

@@ -1,0 +1,92 @@
+"""The options of a start that become part of the run: its delay, its time limit and its memo."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Annotated, Any
+
+import msgspec
+from msgspec import Meta
+from msgspec.structs import replace
+
+from fusee.base.durations import LATEST_US, to_us
+from fusee.base.errors import PayloadTooLarge, UpgradeRequired
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import MEMO_BYTES_MAX, TIMEOUT_GRACE_US
+from fusee.record.codec.exact import plain_payload
+from fusee.record.codec.payload import codec_for
+from fusee.record.kinds import Configured
+
+if TYPE_CHECKING:
+    from datetime import timedelta
+
+    Duration = str | timedelta | float
+
+Microseconds = Annotated[int, Meta(ge=0, le=LATEST_US)]
+
+
+class RunOptions(msgspec.Struct, frozen=True, array_like=True):
+    """Durations are relative, because only the primary's clock counts. 0 means none."""
+
+    delay_us: Microseconds = 0
+    timeout_us: Microseconds = 0
+    grace_us: Microseconds = TIMEOUT_GRACE_US
+    memo: bytes = b""
+
+    def updated(
+        self,
+        delay: Duration | None = None,
+        timeout: Duration | None = None,
+        timeout_grace: Duration | None = None,
+        memo: Mapping[str, Any] | None = None,
+    ) -> RunOptions:
+        """Return a copy with the options that are not None. Raises an error for a bad one."""
+        options = self
+        if delay is not None:
+            options = replace(options, delay_us=to_us(delay))
+        if timeout is not None:
+            options = replace(options, timeout_us=to_us(timeout))
+            if not options.timeout_us:
+                raise ValueError(f"timeout={timeout!r}: a run needs time; omit it for no limit")
+        if timeout_grace is not None:
+            options = replace(options, grace_us=to_us(timeout_grace))
+        if memo is not None:
+            options = replace(options, memo=encode_memo(memo))
+        return options
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the options make no difference to a run."""
+        return not (self.delay_us or self.timeout_us or self.memo)
+
+    def check_level(self, format_level: int) -> None:
+        """Raise `UpgradeRequired` if a group at this level cannot store the options (K-4)."""
+        if format_level < FormatLevel.RUN_CONTROL:
+            feature = "a start with a delay, a timeout or a memo"
+            raise UpgradeRequired(level_needed(feature, FormatLevel.RUN_CONTROL))
+
+    def record(self, now_us: int) -> Configured:
+        """Return the record for a run that is started now. The timeout begins after the delay."""
+        begin_us = min(now_us + self.delay_us, LATEST_US)
+        deadline_us = min(begin_us + self.timeout_us, LATEST_US) if self.timeout_us else 0
+        start_us = begin_us if self.delay_us else 0
+        return Configured(now_us, start_us, deadline_us, self.grace_us, self.memo)
+
+
+def encode_memo(memo: object) -> bytes:
+    """Return a memo as plain JSON, or as no bytes if it is empty."""
+    if not isinstance(memo, Mapping):
+        raise TypeError(f"memo is a dict, such as {{'ticket': 'T-7'}}, not a {type(memo).__name__}")
+    entries: dict[object, object] = dict(memo)  # pyright: ignore[reportUnknownArgumentType]
+    if not all(isinstance(key, str) for key in entries):
+        raise TypeError("the keys of a memo are strings")
+    if not entries:
+        return b""
+    data = plain_payload(codec_for(Any, where="the memo").encode(entries))
+    if len(data) > MEMO_BYTES_MAX:
+        text = (
+            f"the memo has {len(data):,} bytes, and the limit is {MEMO_BYTES_MAX:,}; store the data"
+            " elsewhere, and put a reference in the memo"
+        )
+        raise PayloadTooLarge(text, len(data), MEMO_BYTES_MAX)
+    return data

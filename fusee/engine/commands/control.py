@@ -1,0 +1,101 @@
+"""Execute a client's request to cancel, terminate, pause or resume a run.
+
+A request that changes the run is recorded with its ID. A retry finds that record, so it neither
+acts twice nor is refused because its own first attempt has ended the run (CT-8).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.errors import UpgradeRequired, WorkflowFinished
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.engine.commands.cancel import cancel
+from fusee.engine.commands.pause import set_paused
+from fusee.engine.commands.terminate import terminate
+from fusee.engine.control import state_of
+from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
+from fusee.engine.run_state import FinishedRun, RunState
+from fusee.record.kinds import Action
+
+if TYPE_CHECKING:
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+
+RETRY_RUNS_MAX = 100
+"""How many of the newest runs of an ID are searched for the record of a retried request."""
+_INFO = 20
+"""`logging.INFO`."""
+
+
+class ControlResult(msgspec.Struct, frozen=True):
+    """The run that a request reached, and its state afterwards."""
+
+    ordinal: int
+    has_changed: bool = True
+    """False if the run was already in the requested state."""
+    is_paused: bool = False
+    held: str | None = None
+
+
+def control(
+    core: Core,
+    workflow_id: str,
+    ordinal: int | None,
+    action: Action,
+    reason: str,
+    request_id: bytes,
+    *,
+    is_retry: bool,
+) -> tuple[ControlResult, Ticket]:
+    """Apply a request to the open run of a chain. Raises `CommandRefusal`, and appends nothing.
+
+    The result may be reported once the returned ticket commits.
+    """
+    if core.log.format_level < FormatLevel.RUN_CONTROL:
+        text = level_needed(f"{action.name.lower()}()", FormatLevel.RUN_CONTROL)
+        raise CommandRefusal(UpgradeRequired(text), core.gate.committed)
+    if is_retry and (earlier := _find_request(core, workflow_id, request_id)) is not None:
+        return ControlResult(earlier.ordinal), ticket_of(core, earlier)
+    run = _open_run(core, workflow_id, ordinal)
+    group_count = len(run.groups)
+    if action is Action.TERMINATE:
+        return ControlResult(run.ordinal), terminate(core, run, reason, request_id=request_id)
+    if action is Action.CANCEL:
+        ticket = cancel(core, run, reason, request_id)
+    else:
+        assert action in (Action.PAUSE, Action.RESUME), "only the engine times a run out"
+        is_paused = action is Action.PAUSE
+        ticket = set_paused(core, run, is_paused=is_paused, reason=reason, request_id=request_id)
+    has_changed = len(run.groups) > group_count
+    if action is Action.CANCEL and reason and not has_changed:
+        text = f"run {run.key} was asked to cancel again, with the reason {reason!r}"
+        core.gate.when(ticket, core.say, [(_INFO, text)])
+    held = None if run.held is None else run.held.reason
+    return ControlResult(run.ordinal, has_changed, state_of(run).is_paused, held), ticket
+
+
+def _open_run(core: Core, workflow_id: str, ordinal: int | None) -> RunState:
+    run = core.table.follow(workflow_id, ordinal)
+    if run is None:
+        raise CommandRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
+    if run.closed_status is not None:
+        status = run.closed_status.name.lower()
+        error = WorkflowFinished(f"run {workflow_id}/{run.ordinal} has already ended as {status}")
+        raise CommandRefusal(error, ticket_of(core, run))
+    assert isinstance(run, RunState), "only a closed run is compacted"
+    return run
+
+
+def _find_request(core: Core, workflow_id: str, request_id: bytes) -> RunState | FinishedRun | None:
+    """Return the run that has recorded a request. The ID is random, so a byte search suffices."""
+    last = core.table.last_ordinal(workflow_id)
+    for ordinal in range(last, max(0, last - RETRY_RUNS_MAX), -1):
+        run = core.table.find(workflow_id, ordinal)
+        if run is not None:
+            parts = [run.journal] if isinstance(run, FinishedRun) else run.groups
+            if any(request_id in bytes(part) for part in parts):
+                return run
+    return None
