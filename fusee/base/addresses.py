@@ -8,6 +8,8 @@ PORT = 7001
 """The default port of a replica."""
 HEALTH_PORT = 7003
 """The default port of the health server."""
+WEB_PORT = 7118
+"""The default port of the web UI and the HTTP API."""
 _URL = re.compile(r"(?:fusee|tcp)://([^/]*)/?", re.IGNORECASE)
 
 

@@ -98,6 +98,8 @@ def _text_of(value: Any) -> str:
         return "-"
     if isinstance(value, bool):
         return str(value).lower()
+    if isinstance(value, list | tuple):
+        return ",".join(map(str, cast("list[object]", value))) or "-"
     if isinstance(value, Mapping):
         return ",".join(f"{name}={text}" for name, text in cast("Mapping[str, str]", value).items())
     return str(value)

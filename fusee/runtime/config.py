@@ -7,7 +7,7 @@ To add a setting, add a field here and a row to docs/configuration.md. The file,
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any, Literal
@@ -109,6 +109,38 @@ def _find_file(directory: Path, *names: str) -> Path:
 
 
 @dataclass(frozen=True, kw_only=True)
+class WebConfig:
+    """The `[web]` table of a configuration: who may use the web UI and the HTTP API, and how."""
+
+    actions: bool = _setting(
+        types.BOOLEAN, "Let users of the web UI signal, cancel, terminate, reset and retry.", False
+    )
+    decrypt: bool = _setting(
+        types.BOOLEAN, "Show encrypted values in the web UI and the HTTP API.", False
+    )
+    token_file: StrPath | None = _setting(
+        types.PATH, "A file of tokens, one on each line. A client must send one of them.", None
+    )
+    cert_file: StrPath | None = _setting(types.PATH, "Serve HTTPS with this certificate.", None)
+    key_file: StrPath | None = _setting(types.PATH, "That certificate's private key (PEM).", None)
+    client_ca_file: StrPath | None = _setting(
+        types.PATH, "A client must present a certificate of this authority (PEM).", None
+    )
+    proxy_header: str | None = _setting(
+        types.TEXT, "The header in which a trusted proxy names the authenticated user.", None
+    )
+    trusted_proxies: Sequence[str] = _setting(
+        types.NETWORKS, "The addresses or networks from which proxy_header is believed.", ()
+    )
+    trust_application: bool = _setting(
+        types.BOOLEAN, "The application that mounts the UI or the API authenticates clients.", False
+    )
+    hosts: Sequence[str] = _setting(
+        types.TEXTS, "The host names that clients use, besides localhost and IP addresses.", ()
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
 class EngineConfig:
     """The settings of an engine; docs/configuration.md describes each one.
 
@@ -118,7 +150,13 @@ class EngineConfig:
 
     dir: StrPath = _setting(types.PATH, 'The data directory, or ":memory:".', ".fusee")
     health: str | bool = _setting(
-        types.HEALTH, "Where probes and metrics are served; true is 127.0.0.1:7003.", False
+        types.SERVER_ADDRESS, "Where probes and metrics are served; true is 127.0.0.1:7003.", False
+    )
+    ui: str | bool = _setting(
+        types.SERVER_ADDRESS, "Where the web UI is served; true is 127.0.0.1:7118.", False
+    )
+    api: str | bool = _setting(
+        types.SERVER_ADDRESS, "Where the HTTP API is served; true is 127.0.0.1:7118.", False
     )
     on_stop: OnStop = _setting(
         types.choice("raise", "exit"),
@@ -176,6 +214,12 @@ class EngineConfig:
     )
     cluster: ClusterConfig | None = None
     """Makes the engine one replica of a group."""
+    web: WebConfig = WebConfig()
+    """The settings of the web UI and the HTTP API."""
+
+
+TABLES: dict[str, type[Any]] = {CLUSTER: ClusterConfig, "web": WebConfig}
+"""The tables of a file. Each is a field of `EngineConfig` and an argument of `Engine.open`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,7 +263,7 @@ SETTINGS = {
     prefix + one.name: Setting(
         prefix + one.name, one.metadata["type"], one.metadata["description"], one.default
     )
-    for prefix, table in (("", EngineConfig), (f"{CLUSTER}.", ClusterConfig))
+    for prefix, table in (("", EngineConfig), *((f"{n}.", table) for n, table in TABLES.items()))
     for one in fields(table)
     if one.metadata
 }
@@ -227,6 +271,12 @@ SETTINGS = {
 
 def check_config(config: EngineConfig) -> None:
     """Check each value on its own. `Cluster` checks that the cluster's values fit together."""
+    for name, table in TABLES.items():
+        given = getattr(config, name)
+        if not isinstance(given, table) and not (
+            given is None and getattr(EngineConfig, name) is None
+        ):
+            raise TypeError(f"{name}={given!r}: expected a fusee.{table.__name__}")
     for setting in SETTINGS.values():
         value = setting.value_in(config)
         if value is not MISSING:
@@ -241,12 +291,12 @@ def json_schema() -> dict[str, Any]:
         for key, one in SETTINGS.items():
             owner, _, name = key.rpartition(".")
             if owner == prefix:
-                default = {} if one.default in (None, MISSING) else {"default": one.default}
+                default = {} if one.default in (None, MISSING, ()) else {"default": one.default}
                 properties[name] = {"description": one.description, **one.type.schema, **default}
         # Nothing is required: the environment may supply any key.
         return {"type": "object", "properties": properties, "additionalProperties": False}
 
     schema = table("")
-    schema["properties"][CLUSTER] = table(CLUSTER)
+    schema["properties"] |= {name: table(name) for name in TABLES}
     dialect = "https://json-schema.org/draft/2020-12/schema"
     return {"$schema": dialect, "title": "fusee.toml", **schema}

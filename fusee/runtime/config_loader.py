@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.errors import ConfigError
-from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, ClusterConfig, EngineConfig
+from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, TABLES, ClusterConfig, EngineConfig
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -78,6 +78,9 @@ def load_config(
         except (ValueError, TypeError) as error:
             raise ConfigError(f"{entry.origin}: {error}") from None
     values = {key: entry.value for key, entry in winners.items() if "." not in key}
+    for name, table in TABLES.items():
+        if name != CLUSTER and (own := _values_of_table(winners, name)):
+            values[name] = table(**own)
     config = EngineConfig(**values, cluster=_cluster_of(winners, for_client))
     origins = {key: entry.origin for key, entry in winners.items()}
     return LoadedConfig(config, path, origins, tuple(_misspelt_variables(environment)))
@@ -104,7 +107,12 @@ def _cluster_of(entries: Mapping[str, _Entry], for_client: bool) -> ClusterConfi
                 f"{first.origin} sets {first.setting.key}, so {setting.key} is needed too: add it"
                 f" to the table [{CLUSTER}], or set {setting.variable}"
             )
-    return ClusterConfig(**{key.partition(".")[2]: entry.value for key, entry in own.items()})
+    return ClusterConfig(**_values_of_table(own, CLUSTER))
+
+
+def _values_of_table(entries: Mapping[str, _Entry], table: str) -> dict[str, Any]:
+    prefix = f"{table}."
+    return {k.removeprefix(prefix): one.value for k, one in entries.items() if k.startswith(prefix)}
 
 
 def _converted(setting: Setting, value: object, base: Path | None) -> Any:
@@ -175,9 +183,9 @@ def _read_text(path: Path) -> str:
 
 def _flattened(document: Mapping[str, Any]) -> Iterator[tuple[str, Any]]:
     for key, value in document.items():
-        if key == CLUSTER and isinstance(value, dict):
+        if key in TABLES and isinstance(value, dict):
             table = cast("dict[str, Any]", value)
-            yield from ((f"{CLUSTER}.{name}", inner) for name, inner in table.items())
+            yield from ((f"{key}.{name}", inner) for name, inner in table.items())
         else:
             yield key, value
 
@@ -201,13 +209,15 @@ def _advice_for(key: str, value: object) -> str:
     table, _, name = key.rpartition(".")
     if key in _WRAPPING_TABLES and isinstance(value, dict):
         return f"remove the line [{_WRAPPING_TABLES[key]}]: the settings are at the top level"
-    if key == CLUSTER:
-        return f"write it as a table, [{CLUSTER}]"
+    if key in TABLES:
+        return f"write it as a table, [{key}]"
     if table and name in SETTINGS:
         return f"move it above the line [{table}]"
-    if f"{CLUSTER}.{name}" in SETTINGS:
-        return f"move it below the line [{CLUSTER}]"
-    by_name = {one.rpartition(".")[2]: one for one in (*SETTINGS, CLUSTER)}
+    if homes := [f"[{one}]" for one in TABLES if f"{one}.{name}" in SETTINGS]:
+        return f"move it below the line {' or '.join(homes)}"
+    # If several tables have a key of one name, suggest that of the table in which it was written.
+    known = sorted((*SETTINGS, *TABLES), key=lambda one: one.rpartition(".")[0] == table)
+    by_name = {one.rpartition(".")[2]: one for one in known}
     nearest = get_close_matches(name.lower().replace("-", "_"), by_name, n=1, cutoff=0.5)
     if nearest:
         return f"did you mean {by_name[nearest[0]]!r}?"

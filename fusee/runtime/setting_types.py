@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ipaddress
 import os
 import re
 from collections.abc import Mapping
@@ -82,10 +83,25 @@ def _check_address(value: object) -> None:
     split_address(str(value))
 
 
-def _check_health(value: object) -> None:
+def _check_server_address(value: object) -> None:
     _require(isinstance(value, bool | str), 'true, false, or an address such as "0.0.0.0:7003"')
     if isinstance(value, str):
         split_address(value, HEALTH_PORT)
+
+
+def _parse_list(text: str) -> list[str]:
+    return text.replace(",", " ").split()
+
+
+def _check_texts(value: object) -> None:
+    items = cast("list[object]", value) if isinstance(value, list | tuple) else [None]
+    _require(all(isinstance(one, str) for one in items), 'a list of texts, such as ["a", "b"]')
+
+
+def _check_networks(value: Any) -> None:
+    _check_texts(value)
+    for network in value:
+        ipaddress.ip_network(network, strict=False)
 
 
 def _check_path(value: object) -> None:
@@ -152,9 +168,12 @@ TEXT = SettingType(
 )
 PATH = SettingType("path", {"type": "string"}, _check_path, is_path=True)
 ADDRESS = SettingType("address", {"type": "string"}, _check_address)
-HEALTH = SettingType(
-    "boolean or address", {"type": ["boolean", "string"]}, _check_health, _parse_boolean
+SERVER_ADDRESS = SettingType(
+    "boolean or address", {"type": ["boolean", "string"]}, _check_server_address, _parse_boolean
 )
+_LIST_SCHEMA = {"type": ["array", "string"], "items": {"type": "string"}}
+TEXTS = SettingType("list", _LIST_SCHEMA, _check_texts, _parse_list)
+NETWORKS = SettingType("list", _LIST_SCHEMA, _check_networks, _parse_list)
 REPLICAS = SettingType(
     "table of addresses",
     {"type": ["object", "string"], "additionalProperties": {"type": "string"}},

@@ -8,7 +8,7 @@ import re
 from pathlib import Path
 
 from fusee import Cluster, Engine
-from fusee.runtime.config import SETTINGS, json_schema
+from fusee.runtime.config import SETTINGS, TABLES, json_schema
 from fusee.runtime.config_loader import load_config
 
 PAGE = (Path(__file__).parents[2] / "docs" / "configuration.md").read_text()
@@ -17,9 +17,9 @@ PAGE = (Path(__file__).parents[2] / "docs" / "configuration.md").read_text()
 def reference_rows():
     """Return the table that the page must have."""
     top = json_schema()["properties"]
-    cluster = {f"cluster.{key}": one for key, one in top.pop("cluster")["properties"].items()}
+    tables = {f"{t}.{key}": one for t in TABLES for key, one in top.pop(t)["properties"].items()}
     rows = []
-    for key, entry in (top | cluster).items():
+    for key, entry in (top | tables).items():
         default = f"`{json.dumps(entry['default'])}`" if "default" in entry else "none"
         default = "required" if SETTINGS[key].is_required else default
         description = entry["description"].replace("<", "&lt;")
@@ -40,10 +40,11 @@ def test_the_example_of_the_page_is_a_valid_file(tmp_path):
 
 
 def test_each_setting_is_an_argument_of_the_same_name():
-    of_open = set(inspect.signature(Engine.open).parameters) - {"workflows", "config", "cluster"}
+    of_open = set(inspect.signature(Engine.open).parameters) - {"workflows", "config"}
     of_cluster = inspect.signature(Cluster).parameters
 
-    assert set(SETTINGS) == of_open - {"path"} | {"dir"} | {f"cluster.{n}" for n in of_cluster}
+    assert {key.partition(".")[0] for key in SETTINGS} == of_open - {"path"} | {"dir"}
+    assert {key for key in SETTINGS if "cluster." in key} == {f"cluster.{n}" for n in of_cluster}
     for name, parameter in of_cluster.items():
         setting = SETTINGS[f"cluster.{name}"]
         assert parameter.default == (parameter.empty if setting.is_required else setting.default)
