@@ -81,9 +81,10 @@ if TYPE_CHECKING:
     from fusee.runtime.config import ClusterConfig, EngineConfig
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
-    from fusee.sdk.messages import Query, Signal
+    from fusee.sdk.messages import Query, Signal, Update
     from fusee.sdk.op import Op
     from fusee.sdk.ops.search import SearchKey
+    from fusee.sdk.ops.updates import UpdateHandler
     from fusee.sdk.retry import Retry
     from fusee.sdk.step import step
     from fusee.sdk.workflow import Workflow, workflow
@@ -155,7 +156,9 @@ __all__ = [
     "SyncRun",
     "UnknownHandler",
     "UnknownWorkflow",
+    "Update",
     "UpdateFailed",
+    "UpdateHandler",
     "UpdateRejected",
     "UpgradeRequired",
     "Workflow",
@@ -184,7 +187,8 @@ _HOMES = {
     "fusee.runtime.config": ("ClusterConfig", "EngineConfig"),
     "fusee.sdk.context": ("Context",),
     "fusee.sdk.current": ("StepContext", "current_step"),
-    "fusee.sdk.messages": ("Query", "Signal"),
+    "fusee.sdk.messages": ("Query", "Signal", "Update"),
+    "fusee.sdk.ops.updates": ("UpdateHandler",),
     "fusee.sdk.op": ("Op",),
     "fusee.sdk.retry": ("Retry",),
     "fusee.sdk.ops.search": ("SearchKey",),

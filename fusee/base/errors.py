@@ -336,7 +336,19 @@ class QueryFailed(MessageError):
 
 
 class UpdateRejected(MessageError):
-    """The run did not accept the update, and recorded nothing of it."""
+    """The run did not accept the update, so its handler did not run.
+
+    If a validator refused it, `__cause__` is the validator's exception.
+
+    Attributes:
+        type: The class name of that exception, or "Finishing" if the workflow had already ended.
+        run: The handle of the run.
+    """
+
+    def __init__(self, message: str, type: str = "", run: Any = None) -> None:
+        super().__init__(message)
+        self.type = type
+        self.run = run
 
 
 class UpdateFailed(MessageError):
@@ -348,7 +360,7 @@ class CompletionClosed(MessageError):
 
 
 class Backlogged(MessageError):
-    """The run has too many unread signals; this one was not accepted."""
+    """The run has too many unread signals, or updates in flight; this one was not accepted."""
 
 
 # ---------------------------------------------------------------- search
@@ -446,7 +458,7 @@ class IllegalInWorkflow(CodeError):
 
 
 class ReadOnlyViolation(CodeError):
-    """A query handler or read-only step tried to change something."""
+    """A query handler, validator, predicate or read-only step tried to change something."""
 
 
 class PendingAtContinue(CodeError):

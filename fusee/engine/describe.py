@@ -257,6 +257,8 @@ def _waits_for_nothing(run: RunState) -> str | None:
         return None
     if program.ending is not None or program.machine.history is not None:
         return None
+    if program.updates is not None and not program.updates.is_finishing:
+        return None
     where = _code(run)
     at = f" at {where}" if where else ""
     return (
@@ -276,13 +278,14 @@ def _failure_text(payload: bytes) -> str:
 
 def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOperation]:
     done = {c.position for c in history.deliveries} | set(history.undelivered)
+    done -= {p for p, record in history.scheduled.items() if record.op == OpKind.UPDATE}
     done |= set(history.immediate)
     found: list[PendingOperation] = []
     program = run.program if isinstance(run, RunState) else None
     for position, record in history.scheduled.items():
         if isinstance(record, Immediate) or position in done:
             continue
-        if program is not None and position not in program.pending:
+        if program is not None and position not in program.pending and record.op != OpKind.UPDATE:
             continue  # The code cancelled it.
         failed = history.attempts.get(position)
         due_us = failed.due_us if failed else record.due_us

@@ -71,7 +71,7 @@ class Meter:
         self._monotonic_ns = monotonic_ns
         self._appended: list[Appended] = []
         self._not_steps: dict[RunState, set[int]] = {}
-        """Positions of sleeps and messages, whose coming `Completed` records look like a step's."""
+        """Positions of sleeps, messages and updates, whose outcomes look like those of steps."""
 
     def count_committed(self) -> None:
         """Count the records that have committed since the last call, and take new samples."""
@@ -135,7 +135,7 @@ class Meter:
             self._not_steps.pop(run, None)
         elif type(record) is AttemptFailed:
             counters.step_retries += 1
-        elif type(record) is Scheduled and record.op == OpKind.MESSAGE:
+        elif type(record) is Scheduled and record.op in (OpKind.MESSAGE, OpKind.UPDATE):
             self._not_steps.setdefault(run, set()).add(record.position)
         elif type(record) is Completed and not self._take_not_step(run, record.position):
             # The other outcomes are those of waits.

@@ -97,6 +97,27 @@ class Wait(PendingOp, Protocol):
         ...
 
 
+class UpdateHandlers(Protocol):
+    """The update handlers that the code of a run has registered."""
+
+    @property
+    def is_finishing(self) -> bool:
+        """Whether the workflow's function has ended, and the run waits for its handlers."""
+        ...
+
+    def names(self) -> list[str]:
+        """Return the names of the updates that have a handler."""
+        ...
+
+    def validate(self, name: str, payload: bytes) -> Exception | None:
+        """Return the error that refuses an update, or None if the run may accept it."""
+        ...
+
+    def accept(self, name: str, update_id: str, payload: bytes) -> None:
+        """Record a validated update, and run its handler until the code waits again."""
+        ...
+
+
 class Program(Protocol):
     """The loaded code of one run."""
 
@@ -119,6 +140,11 @@ class Program(Protocol):
     @property
     def woken(self) -> Sized:
         """Not empty between turns if something outside the journal has woken the code."""
+        ...
+
+    @property
+    def updates(self) -> UpdateHandlers | None:
+        """The update handlers, or None if the code has registered none."""
         ...
 
     @property

@@ -204,6 +204,7 @@ def _reset_to_records(core: Core, run: RunState) -> None:
     run.in_flight = {}  # Late results of these attempts are not recorded here (LD-3).
     run.interrupted = None
     run.queries.clear()
+    run.updates = None
     run.held = None
     run.queued = run.viewing = False
     run.blocked_turns = 0

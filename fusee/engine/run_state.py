@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
     from fusee.engine.program import OpResult, PendingOp, Program, Wait
+    from fusee.engine.update_index import UpdateIndex
     from fusee.journal.control import ControlState
     from fusee.record.kinds import AttemptFailed
 
@@ -216,6 +217,7 @@ class RunState:
         "started",
         "timers",
         "turns_at_last_scan",
+        "updates",
         "viewing",
         "workflow_id",
     )
@@ -258,6 +260,8 @@ class RunState:
         """Position and number of the attempts that were asked to stop in this reign (LD-6)."""
         self.attempts: dict[int, AttemptFailed] = {}
         self.timers: dict[int, TimerKey] = {}
+        self.updates: UpdateIndex | None = None
+        """Set once a call or a record concerns an update. It outlasts an unloading of the code."""
         self.queries: list[tuple[str, bytes, Callable[[Any], None]]] = []
         self.outbox: list[tuple[int, RunState, SignalReceived]] = []
         """The messages of the current turn: position, receiver, and the receiver's record."""

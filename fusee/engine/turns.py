@@ -15,10 +15,11 @@ from typing import TYPE_CHECKING
 
 from fusee.engine import control
 from fusee.engine.commands.query import answer_queries, answer_suspended, query
+from fusee.engine.commands.update import UPDATE_TURN, index_of, inherited_updates, run_closed
 from fusee.engine.core import WARNING
 from fusee.engine.inbox import release_weight
 from fusee.engine.lifecycle import hold, hold_for, unload
-from fusee.engine.ops import HANDLERS, continue_as_new
+from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import cancel_attempt
 from fusee.engine.ops.wait import signal_arrival
@@ -90,6 +91,8 @@ def load(core: Core, run: RunState) -> None:
         for number, signal in sorted(history.signals.items()):
             signals.add(signal, unread=number not in history.consumed)
         run.attempts = history.attempts
+        if history.has_update_requests and run.is_open:
+            index_of(core, run)  # It finds the requests that are not validated yet.
         if not history.has_turns and history.closed is None:
             history = None  # Signals came before the first turn: there is nothing to replay.
     run.signals = signals
@@ -131,6 +134,10 @@ def deliver(core: Core, run: RunState, program: Program) -> None:
     item = run.inbox.popleft()
     if not isinstance(item, str):
         arrival = item
+    elif item == UPDATE_TURN:
+        if update.deliver_update(core, run, program):
+            _after_turn(core, run, program)
+        return
     else:
         found = signal_arrival(core, run, program)
         if found is None:
@@ -223,6 +230,8 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
     for op in called:
         if program.pending.get(op.position) is op and not op.cancel_requested:
             HANDLERS[op.kind].arm(core, run, op, ticket)
+    if run.updates is not None:
+        update.after_turn(core, run)
     if run.queries:
         answer_queries(core, run)
 
@@ -314,7 +323,8 @@ def close(core: Core, run: RunState, program: Program) -> None:
     elif records:
         core.append(run, records, marks)
     if ending.next_start is not None:
-        continue_as_new.start_next_run(core, run, ending.next_start(), ending.unseen)
+        known = inherited_updates(core, run)
+        continue_as_new.start_next_run(core, run, ending.next_start(), ending.unseen, known)
     if program.said:
         core.gate.when(run.last_ticket, core.say, program.take_log_lines())
     if ending.status is FAILED and (run.workflow_id, run.ordinal) not in core.table.awaited:
@@ -338,6 +348,8 @@ def closed(core: Core, run: RunState) -> None:
     cut_off, run.in_flight = run.in_flight, {}
     for attempt in cut_off.values():
         cancel_attempt(core, attempt)  # It is no longer in flight, so its result is dropped.
+    if run.updates is not None:
+        run_closed(core, run)
     waiting, run.queries = run.queries, []
     for name, payload, reply in waiting:
         query(core, run.workflow_id, run.ordinal, name, payload, reply)

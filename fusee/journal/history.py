@@ -26,6 +26,7 @@ from fusee.record.kinds import (
     Controlled,
     Delivered,
     Immediate,
+    OpKind,
     Outcome,
     Parked,
     Patched,
@@ -35,6 +36,9 @@ from fusee.record.kinds import (
     SignalReceived,
     Started,
     StatusText,
+    UpdateRefused,
+    UpdateRequested,
+    UpdatesKnown,
 )
 
 if TYPE_CHECKING:
@@ -52,12 +56,15 @@ class History(msgspec.Struct):
     scheduled: dict[int, Scheduled | Immediate] = {}
     deliveries: deque[Completed] = msgspec.field(default_factory=deque[Completed])
     immediate: dict[int, Completed] = {}
+    """The outcomes that the code's own turns produced: those of messages and of updates."""
     undelivered: dict[int, Completed] = {}
     attempts: dict[int, AttemptFailed] = {}
     signals: dict[int, SignalReceived] = {}
     consumed: set[int] = set()
     closed: Closed | None = None
     position_last: int = 0
+    has_update_requests: bool = False
+    """Whether an update was recorded before its validation, so that it may still wait for it."""
     control: ControlState | None = None
     """None if the run has no start options, and no request from outside has changed it."""
     resumed_us: int = 0
@@ -146,6 +153,10 @@ def _add(history: History, record: AnyRecord) -> None:
             history.reset = record
         case Resumed():
             pass  # Only the detection of crash loops uses it.
+        case UpdateRequested():
+            history.has_update_requests = True
+        case UpdateRefused() | UpdatesKnown():
+            pass  # Only the index of updates uses these.
         case Started():
             raise DamagedJournal("a run starts twice")
         case _:  # An operation: `Scheduled` or `Immediate`.
@@ -153,6 +164,8 @@ def _add(history: History, record: AnyRecord) -> None:
                 raise DamagedJournal(f"position {record.position} after {history.position_last}")
             history.position_last = record.position
             history.scheduled[record.position] = record
+            if record.op == OpKind.UPDATE:  # It begins a turn, as an outcome does (UP-1).
+                history.deliveries.append(Completed(record.position, Outcome.VALUE, record.at_us))
 
 
 def _add_control(history: History, record: Configured | Controlled) -> None:
@@ -169,7 +182,7 @@ def _add_completed(history: History, record: Completed) -> None:
         raise DamagedJournal(f"{record!r} completes what was never scheduled")
     if record.outcome == Outcome.SIGNAL:
         history.consumed.add(record.number)
-    if OP_TRAITS[scheduled.op].completes_at_call:
+    if OP_TRAITS[scheduled.op].completes_at_call or scheduled.op == OpKind.UPDATE:
         history.immediate[record.position] = record
     elif record.delivered:
         history.deliveries.append(record)
@@ -183,4 +196,7 @@ def size_bytes_in(history: History) -> int:
     for done in history.deliveries:
         seen = history.signals[done.number] if done.outcome == Outcome.SIGNAL else done
         size_bytes += len(seen.payload)
+    for done in history.immediate.values():
+        if history.scheduled[done.position].op == OpKind.UPDATE:
+            size_bytes += len(done.payload)
     return size_bytes

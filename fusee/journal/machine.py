@@ -322,6 +322,9 @@ class Machine:
             return
         uncalled = self.position < history.position_last
         if uncalled and (upcoming is None or upcoming.position > self.position):
+            following = history.scheduled[self.position + 1]
+            if following.op == OpKind.UPDATE:
+                return  # The engine begins an update, not the code (UP-1).
             self.mismatch = mismatch_at_rest(self.facts, history, self.position + 1, rest())
 
     def unexpected(self, position: int) -> None:

@@ -99,6 +99,14 @@ def mismatch_at_cancel(
     return _error(facts, position, what, recorded, called, hint="")
 
 
+def update_without_handler(facts: RunFacts, recorded: Scheduled) -> NonDeterminism:
+    """Return the error for code that has no handler for an update that the journal holds."""
+    what = operation_text(recorded.op, recorded.name)
+    called = CodeAction("is", "without a handler for it")
+    hint = "a handler was removed, renamed or registered later; keep it while such runs are open"
+    return _error(facts, recorded.position, what, recorded, called, hint)
+
+
 def woken_from_outside(facts: RunFacts, position: int, source: str) -> NonDeterminism:
     """Return the error for code that something outside its journal woke between two turns."""
     run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"

@@ -59,6 +59,8 @@ class WorkflowLoop(IllegalCalls):
     """False in the simulator's subclass, which runs a whole application instead of a workflow."""
     semantics = CURRENT
     """An older run's loop gets other semantics before its first turn."""
+    on_idle: Callable[[], bool] | None = None
+    """Called when no callback is ready. It returns whether it has made one ready."""
     _polls: Counter[object] | None = None
     """How often each poller has polled in this turn."""
     _paused_polls: tuple[CallbackHandle, ...] = ()
@@ -121,7 +123,11 @@ class WorkflowLoop(IllegalCalls):
         host_task = swap_current_task(self, None) if TASK_IS_PER_THREAD else None
         self.turn_thread_id = get_ident()
         try:
-            while ready or (self._loose and self._close_dropped()):
+            while (
+                ready
+                or (self._loose and self._close_dropped())
+                or (self.on_idle is not None and self.on_idle() and ready)
+            ):
                 handle = ready.popleft()
                 callback = handle.callback
                 if callback is None:

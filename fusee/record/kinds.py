@@ -35,6 +35,7 @@ class OpKind(IntEnum):
     UUID = 6
     MESSAGE = 7
     SEARCH = 8
+    UPDATE = 14
 
 
 class OpTraits(NamedTuple):
@@ -58,6 +59,7 @@ OP_TRAITS: dict[int, OpTraits] = {
     OpKind.UUID: OpTraits("uuid4()", completes_at_call=True, has_effects=False),
     OpKind.MESSAGE: OpTraits("message", completes_at_call=True, has_effects=True),
     OpKind.SEARCH: OpTraits("set_search()", completes_at_call=True, has_effects=False),
+    OpKind.UPDATE: OpTraits("update", completes_at_call=False, has_effects=False),
 }
 
 
@@ -129,7 +131,8 @@ class Scheduled(Record, frozen=True, tag=2):
     due_us: int = 0
     flags: int = 0
     target: str = ""
-    """The workflow ID that a message is sent to. Empty in runs below format level 3 (K-4)."""
+    """The workflow ID that a message is sent to, empty in runs below format level 3 (K-4); or the
+    ID of an accepted update."""
 
     @property
     def size_bytes(self) -> int:
@@ -263,6 +266,36 @@ class Continues(Record, frozen=True, tag=11):
     """
 
 
+class UpdateRequested(Record, frozen=True, tag=24):
+    """An update that is durable before it is validated, such as one that came with the start.
+
+    A `Scheduled` record with its ID follows if the run accepts it, and `UpdateRefused` otherwise.
+    """
+
+    update_id: str
+    name: str
+    payload: bytes
+    at_us: int
+
+
+class UpdateRefused(Record, frozen=True, tag=25):
+    """The run has refused an update that has an `UpdateRequested` record."""
+
+    update_id: str
+    failure: bytes
+    at_us: int
+
+
+class UpdatesKnown(Record, frozen=True, tag=26):
+    """The updates of the earlier runs of a chain. Follows `Continues` in the same group.
+
+    Each entry has a 16-byte digest of an update's ID and the 8-byte ordinal of its run.
+    """
+
+    entries: bytes
+    at_us: int
+
+
 class Patched(Record, frozen=True, tag=33):
     """The code took the new branch of a patch. `position` is that of the next operation."""
 
@@ -376,6 +409,9 @@ AnyRecord = (
     | Configured
     | Controlled
     | StatusText
+    | UpdateRequested
+    | UpdateRefused
+    | UpdatesKnown
     | Patched
     | Resumed
     | Reset

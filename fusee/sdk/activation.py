@@ -13,7 +13,15 @@ from contextvars import Context as VarContext
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
-from fusee.base.errors import CodeError, DecodeError, EncodeError, FuseeError, ReadOnlyViolation
+from fusee.base.errors import (
+    CodeError,
+    DecodeError,
+    EncodeError,
+    FuseeError,
+    ReadOnlyViolation,
+    WorkflowCancelled,
+    WorkflowFailed,
+)
 from fusee.base.format_levels import call_at_level
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
 from fusee.journal.texts import CodeAction, operation_text
@@ -23,6 +31,7 @@ from fusee.loop.semantics import semantics_of
 from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure.encode import encode_failure
+from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import (
     CANCEL_POSITION,
     OP_TRAITS,
@@ -37,8 +46,10 @@ from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.main_task import describe_state, error_of, is_fully_closed
 from fusee.sdk.op import NO_DEFAULT, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
+from fusee.sdk.ops.conditions import Conditions
 from fusee.sdk.ops.patches import Patches
 from fusee.sdk.ops.search import RunAttributes
+from fusee.sdk.ops.updates import Updates, replay_update
 from fusee.sdk.ops.values import ValueSource
 from fusee.sdk.queries import Queries
 from fusee.sdk.run_log import RunLog
@@ -121,6 +132,8 @@ class Activation:
     garbage collector (SP-5).
     """
 
+    updates: Updates | None = None
+    """The update handlers, once the code has registered one."""
     is_cancelled = False
     """Whether the code has received a request to cancel the run."""
 
@@ -178,6 +191,17 @@ class Activation:
         return self._keep(Patches(self, self._services.group_level))
 
     @cached_property
+    def conditions(self) -> Conditions:
+        """The conditions that the code waits for."""
+        return self._keep(Conditions(self))
+
+    def update_handlers(self) -> Updates:
+        """Return `updates`, and create it if the code registers its first handler."""
+        if self.updates is None:
+            self.updates = self._keep(Updates(self, self._variables, self._workflow.__module__))
+        return self.updates
+
+    @cached_property
     def unseen(self) -> continue_as_new.UnseenSignals:
         """The signals that waits have received and that the code has not read yet (CN-8)."""
         return continue_as_new.UnseenSignals(self.run_log.error)
@@ -213,7 +237,7 @@ class Activation:
         if op is None:
             if arrival.position == CANCEL_POSITION:
                 self._cancel()
-            else:
+            elif not replay_update(self, arrival.position):
                 self.machine.unexpected(arrival.position)
             return
         self.machine.size_bytes += len(arrival.payload)
@@ -232,6 +256,11 @@ class Activation:
         if self._main.done() or loop.errors or self.continued_at is not None:
             self._after_turn()
 
+    def run_turn(self) -> None:
+        """Run the code until it waits again, after something other than an outcome has woken it."""
+        self.loop.turn()
+        self._after_turn()
+
     def _cancel(self) -> None:
         """Raise `CancelledError` where the main task waits, and run the code until it waits."""
         control = self._run.control
@@ -239,8 +268,9 @@ class Activation:
         assert control.state.cancel is not None, "only a recorded request is delivered"
         self.is_cancelled = True
         self._main.cancel(control.state.cancel.reason or None)
-        self.loop.turn()
-        self._after_turn()
+        if self.updates is not None:
+            self.updates.cancel_handlers(WorkflowCancelled(f"run {self._run.key} was cancelled"))
+        self.run_turn()
 
     def _arrive(self, op: AnyOp, arrival: OpResult) -> bool:
         """Complete an operation from its record. Return False if the record does not fit."""
@@ -271,6 +301,8 @@ class Activation:
         """Set `ending` from the main task, which is done."""
         is_cancelled = self.is_cancelled and main.cancelled()
         error = None if is_cancelled else error_of(main)
+        if self.updates is not None and self._waits_for_handlers(self.updates, error, is_cancelled):
+            return
         if self.loop.has_asyncgens and not is_fully_closed(error, self._workflow, self.loop):
             return
         self.loop.drop_done_tasks()
@@ -289,6 +321,18 @@ class Activation:
         called = CodeAction.raised(error, wait_or_raise_site(error))
         hold = self._workflow.hold_reason(error)
         self.ending = RunOutcome(Status.FAILED, encode_failure(error), called, hold)
+
+    def _waits_for_handlers(
+        self, updates: Updates, error: BaseException | None, is_cancelled: bool
+    ) -> bool:
+        """Return whether update handlers keep the run open after its main task has ended (UP-4)."""
+        if is_cancelled:
+            return updates.drain(WorkflowCancelled(f"run {self._run.key} was cancelled"))
+        if error is None:
+            return updates.drain(None)
+        if isinstance(error, Evicted) or self._workflow.hold_reason(error):
+            return False  # The corrected code resumes before the error, with its handlers.
+        return updates.drain(WorkflowFailed(f"run {self._run.key} failed: {repr_of(error)}"))
 
     def _returned(self, value: Any) -> RunOutcome:
         if (site := self.continued_at) is not None:
@@ -470,6 +514,12 @@ class Activation:
         continue_as_new.check_nothing_pending(self.pending.values())
         start = self._services.begin_next(self._run, self.search, args, kwargs, version)
         site = self.continued_at = self.unseen.site = self.machine.locate()
+        if self.updates is not None and self.updates.running:
+            self.run_log.warning(
+                f"ctx.continue_as_new(...) at {site} has copied its arguments while update handlers"
+                " are running, so the next run misses what they still change; first call"
+                " `await ctx.condition(lambda: not ctx.running_updates)`"
+            )
         return continue_as_new.Continuation(start, site, self.run_log.error)
 
     # ------------------------------------------------------------ helpers
@@ -487,7 +537,7 @@ class Activation:
             self.loop.evicted_call()
             return
         if self.queries.answering:
-            raise ReadOnlyViolation(f"{what} in a query handler: a query reads, it changes nothing")
+            raise ReadOnlyViolation(f"{what} in {self.queries.reader}")
         if _get_running_loop() is not self.loop:
             raise CodeError(
                 f"{what} outside of workflow code: ctx belongs to its workflow; a step function "

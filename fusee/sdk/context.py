@@ -14,9 +14,18 @@ from fusee.base.durations import instant, instant_us, to_us
 from fusee.base.format_levels import FormatLevel
 from fusee.base.names import check_id, check_name
 from fusee.record.kinds import OpKind
-from fusee.sdk.messages import Query, SignalReceiver, SignalSender, query_of, signal_of
+from fusee.sdk.messages import (
+    Query,
+    SignalReceiver,
+    SignalSender,
+    Update,
+    query_of,
+    signal_of,
+    update_of,
+)
 from fusee.sdk.op import NO_DEFAULT, Op, WaitOp
 from fusee.sdk.ops.search import SearchChange, collect
+from fusee.sdk.ops.updates import UpdateDecorator
 from fusee.sdk.retry import Duration, Retry
 from fusee.sdk.step import NO_OPTIONS, SPEC, StepOptions, make_options, spec_of
 
@@ -266,6 +275,46 @@ class Context:
             return handler
 
         return register
+
+    def on_update(self, update: Update[I, O] | str) -> UpdateDecorator[I, O]:
+        """Return a decorator that registers the handler of an update: `@ctx.on_update(add_item)`.
+
+        Register handlers before the first `await`, so that no update finds them missing. A handler
+        is a `def` or an `async def` that takes the update's input. It runs as a task of the run,
+        and may change the workflow's state and call operations. Its result, or its exception, goes
+        to the caller. The decorated function has a `validator` decorator of its own.
+
+        Args:
+            update: An `Update`, or its name.
+        """
+        return UpdateDecorator(self._activation.update_handlers(), update_of(update))
+
+    @property
+    def running_updates(self) -> int:
+        """The number of update handlers that have started and not ended."""
+        updates = self._activation.updates
+        return 0 if updates is None else len(updates.running)
+
+    async def condition(
+        self, predicate: Callable[[], object], *, timeout: Duration | None = None
+    ) -> None:
+        """Wait until a function of the workflow's own state is true: `ctx.condition(lambda: done)`.
+
+        The predicate is called at once, and again whenever the run's code has done something. It is
+        true when this call returns. If several tasks can continue, the one that has waited longest
+        goes first. Only the timer of a timeout is recorded.
+
+        Args:
+            predicate: A plain function without arguments. It must not change anything.
+            timeout: How long to wait. The default is no limit.
+
+        Raises:
+            TimeoutError: If the timeout passes first.
+            ReadOnlyViolation: If the predicate calls an operation, including `ctx.now()`.
+        """
+        timeout_us = None if timeout is None else to_us(timeout)
+        self._activation.check_may_record("condition")
+        await self._activation.conditions.wait(predicate, timeout_us)
 
     def external(self, workflow_id: str) -> ExternalRun:
         """Return a handle through which this run can signal another one.

@@ -1,4 +1,4 @@
-"""Typed signals and queries: `Signal[bool]("review")` and `Query[None, Cart]("cart")`.
+"""Typed signals, queries and updates, such as `Signal[bool]("review")`.
 
 The sender and the workflow share one module-level object, so they agree on the name, and a type
 checker can reject a wrong value. The type argument is read when the first value is encoded.
@@ -56,6 +56,20 @@ class QueryCaller(Protocol[T_contra, T_co]):
 
     def decode(self, payload: bytes, /) -> T_co:
         """Return the answer of a payload."""
+        ...
+
+
+class UpdateSender(Protocol[T_contra, T_co]):
+    """An update, as its caller uses it."""
+
+    name: str
+
+    def encode_input(self, value: T_contra, /) -> bytes:
+        """Return the payload of an input."""
+        ...
+
+    def decode_result(self, payload: bytes, /) -> T_co:
+        """Return the result of a payload."""
         ...
 
 
@@ -135,6 +149,40 @@ class Query(Generic[I, O]):
         return f"Query({self.name!r})"
 
 
+class Update(Generic[I, O]):
+    """The name and the types of an update, which changes a run's state and returns a result.
+
+    Define it at module level, as in `add_item = fusee.Update[Item, int]("addItem")`. The type
+    arguments are those of the input and of the result. Handle it with `@ctx.on_update(add_item)`,
+    and call it with `run.update(add_item, item)`.
+
+    Args:
+        name: The update's name.
+    """
+
+    def __init__(self, name: str) -> None:
+        self.name = check_name(name, what="update name")
+
+    @cached_property
+    def codecs(self) -> tuple[Codec, Codec]:
+        """The codecs of the update's input and of its result."""
+        given, result = _type_arguments(self, 2)
+        where = f"update '{self.name}'"
+        return codec_for(given, where=where), codec_for(result, where=f"result of {where}")
+
+    def encode_input(self, value: I, /) -> bytes:
+        """Return the payload of an input. Raises `EncodeError`, `PayloadTooLarge`."""
+        return self.codecs[0].encode(value)
+
+    def decode_result(self, payload: bytes, /) -> O:
+        """Return the result of a payload. Raises `DecodeError`."""
+        result: O = self.codecs[1].decode(payload)
+        return result
+
+    def __repr__(self) -> str:
+        return f"Update({self.name!r})"
+
+
 def signal_of(signal: SignalSender[Any] | SignalReceiver[Any] | str) -> Signal[Any]:
     """Return a `Signal` unchanged, or an untyped one for a name."""
     if isinstance(signal, Signal):
@@ -151,3 +199,12 @@ def query_of(query: QueryCaller[Any, Any] | str) -> Query[Any, Any]:
     if isinstance(query, str):
         return Query[Any, Any](query)
     raise TypeError(f"{query!r} is no query: pass a fusee.Query or its name")
+
+
+def update_of(update: UpdateSender[Any, Any] | str) -> Update[Any, Any]:
+    """Return an `Update` unchanged, or an untyped one for a name."""
+    if isinstance(update, Update):
+        return update
+    if isinstance(update, str):
+        return Update[Any, Any](update)
+    raise TypeError(f"{update!r} is no update: pass a fusee.Update or its name")

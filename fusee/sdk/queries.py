@@ -23,18 +23,22 @@ if TYPE_CHECKING:
     from fusee.loop.workflow_loop import WorkflowLoop
     from fusee.sdk.messages import Query
 
+_IN_QUERY = "a query handler: a query reads, it changes nothing"
+
 
 class Queries:
     """The query handlers of one loaded run."""
 
-    __slots__ = ("_handlers", "_loop", "_variables", "answering", "spoiled")
+    __slots__ = ("_handlers", "_loop", "_variables", "answering", "reader", "spoiled")
 
     def __init__(self, loop: WorkflowLoop, variables: VarContext) -> None:
         self._loop = loop
         self._variables = variables
         self._handlers: dict[str, tuple[Query[Any, Any], Callable[..., Any]]] = {}
         self.answering = False
-        """Whether a handler is running, during which operations are refused."""
+        """Whether read-only code is running, during which operations are refused."""
+        self.reader = _IN_QUERY
+        """Describes that code in the refusal: a query handler, a validator or a predicate."""
         self.spoiled = False
         """Whether a handler has changed the run, so that only a replay can restore its state."""
 
@@ -59,7 +63,7 @@ class Queries:
         given, answer = query.codecs
         args = () if payload in (b"", b"null") else (given.decode(payload),)
         try:
-            value = self._call_handler(handler, args)
+            value = self.call_read_only(handler, args, _IN_QUERY)
         except ReadOnlyViolation:
             raise
         except BaseException as error:
@@ -78,11 +82,13 @@ class Queries:
                 f"query {name!r} gave an answer that cannot be sent: {error}"
             ) from error
 
-    def _call_handler(self, handler: Callable[..., Any], args: tuple[Any, ...]) -> Any:
-        """Call a handler as code of this run."""
+    def call_read_only(
+        self, handler: Callable[..., Any], args: tuple[Any, ...], reader: str
+    ) -> Any:
+        """Call a function between two turns, as code of this run that may change nothing."""
         loop = self._loop
         created = loop.created
-        self.answering = True
+        self.answering, self.reader = True, reader
         try:
             with RunningLoop(loop):
                 return self._variables.copy().run(handler, *args)

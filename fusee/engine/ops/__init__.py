@@ -20,4 +20,5 @@ HANDLERS: dict[OpKind, OpHandler] = {
     OpKind.UUID: ImmediateHandler(),
     OpKind.MESSAGE: ImmediateHandler(),
     OpKind.SEARCH: ImmediateHandler(),
+    OpKind.UPDATE: ImmediateHandler(),  # Never pending: the run's own code completes it.
 }

@@ -43,8 +43,17 @@ _MARK_BYTES = 8
 _KNOWN_BYTES = 2 * _MARK_BYTES
 
 
-def start_next_run(core: Core, run: RunState, started: Started, unseen: Collection[int]) -> None:
-    """End a run and start its successor under one ticket, without a gap or an overlap (CN-1)."""
+def start_next_run(
+    core: Core,
+    run: RunState,
+    started: Started,
+    unseen: Collection[int],
+    updates: Sequence[AnyRecord],
+) -> None:
+    """End a run and start its successor under one ticket, without a gap or an overlap (CN-1).
+
+    `updates` has the record of the update IDs that the chain has used, if it has used any.
+    """
     signals = run.signals
     assert signals is not None, "only a loaded run ends by itself"
     now_us = core.log.now_us()
@@ -57,7 +66,7 @@ def start_next_run(core: Core, run: RunState, started: Started, unseen: Collecti
     fresh.continues = continues
     marks = STARTS if left else STARTS | INHERITED
     end = Closed(Status.CONTINUED, now_us)
-    records: list[AnyRecord] = [started, continues]
+    records: list[AnyRecord] = [started, continues, *updates]
     if run.control is not None:
         records += inherited_records(run, now_us)
     core.append_together([(run, [end], CLOSES), (fresh, records, marks)])

@@ -257,6 +257,8 @@ class RunParker:
             return False
         if run.program is not None or run.queued or run.queries:
             return False
+        if run.updates is not None and run.updates.is_busy:
+            return False
         key = run.timers.get(PARKED_POSITION)
         if key is not None and self._read_to is not None and key[:4] > self._read_to:
             core.timers.cancel(key)
@@ -286,12 +288,12 @@ class RunParker:
 
 
 def can_park(run: RunState, now_us: int) -> bool:
-    """Return whether a run may be parked: only a future timer or a signal can advance it."""
+    """Return whether a run may be parked: only a future timer or a message can advance it."""
     program = run.program
     assert program is not None
     if run.queued or run.inbox or run.in_flight or run.queries or program.ending is not None:
         return False
-    if program.machine.history is not None or not program.pending:
+    if program.machine.history is not None or not (program.pending or program.updates):
         return False
     if any(key.due_us <= now_us for key in run.timers.values()):
         return False  # The timer is overdue, and fires after the earlier ones.

@@ -18,6 +18,7 @@ from fusee.journal.texts import CodeAction
 from fusee.loop.asyncgens import CLOSING
 from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import OpKind, Status
+from fusee.sdk.ops.updates import IN_HANDLER
 
 if TYPE_CHECKING:
     from fusee.journal.machine import Machine
@@ -61,6 +62,7 @@ def check_nothing_pending(pending: Iterable[Any]) -> None:
     The code may have no handle for other steps with effects, so the end of the run waits for those.
     """
     steps = (op for op in pending if op.kind is OpKind.STEP and not op.read_only)
+    steps = (op for op in steps if IN_HANDLER not in op.variables)  # Handlers are drained (UP-4).
     names = [f"'{op.name}'" for op in steps if not (op.cancel_requested or CLOSING in op.variables)]
     if names:
         raise PendingAtContinue(

@@ -1,0 +1,207 @@
+"""Take updates from clients, and answer their callers.
+
+A new update waits in memory until its run has a turn for it (`ops.update`). An ID that is already
+known joins that update instead, even after its run has ended or has continued as a new one (UP-3).
+Every answer waits at the gate until the records that it reports are committed.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import Backlogged, RunNotFound, UpgradeRequired, WorkflowFinished
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import UPDATES_IN_FLIGHT_MAX
+from fusee.engine.lookup import CommandRefusal, find_open, not_found, ticket_of
+from fusee.engine.ops.wait import signals_of
+from fusee.engine.run_state import FinishedRun, RunState, records_of
+from fusee.engine.update_index import (
+    UpdateCaller,
+    UpdateEntry,
+    UpdateIndex,
+    UpdateReply,
+    UpdateStage,
+    known_after,
+    known_in,
+    known_in_journal,
+    ordinal_in,
+)
+from fusee.record.codec.exact import is_same_payload
+from fusee.record.kinds import UpdatesKnown
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.record.kinds import AnyRecord
+
+UPDATE_TURN = ""
+"""The item in a run's inbox that asks for a turn for its oldest waiting update. The other strings
+in an inbox are names of signals, which are never empty."""
+
+
+def check_level(core: Core, feature: str) -> None:
+    """Raise `CommandRefusal` if the group cannot record updates yet (K-4)."""
+    if core.log.format_level < FormatLevel.UPDATES:
+        error = UpgradeRequired(level_needed(feature, FormatLevel.UPDATES))
+        raise CommandRefusal(error, core.gate.committed)
+
+
+def update(
+    core: Core, workflow_id: str, ordinal: int | None, asked: UpdateEntry, caller: UpdateCaller
+) -> None:
+    """Queue an update, or join the one that has its ID. Raises `CommandRefusal`."""
+    check_level(core, "an update")
+    newest = core.table.follow(workflow_id, ordinal)
+    found = None if newest is None else find_update(core, newest, asked.update_id)
+    if found is not None:
+        owner, entry = found
+        level = owner.facts().format_level
+        is_same = entry.name == asked.name and is_same_payload(entry.input, asked.input, level)
+        caller.input_differs = not is_same
+        _attach(core, owner, entry, caller)
+        return
+    run = find_open(core, workflow_id, ordinal)
+    index = index_of(core, run)
+    if len(index.waiting) + len(index.running) >= UPDATES_IN_FLIGHT_MAX:
+        text = f"run {run.key} has {UPDATES_IN_FLIGHT_MAX} updates in flight; try again later"
+        raise CommandRefusal(Backlogged(text), run.last_ticket)
+    _attach(core, run, asked, caller)
+    _enqueue(core, run, asked)
+
+
+def await_result(
+    core: Core, workflow_id: str, ordinal: int, update_id: str, caller: UpdateCaller
+) -> None:
+    """Let a caller wait for the end of an update that a run has accepted."""
+    run = core.table.find(workflow_id, ordinal)
+    if run is None:
+        raise CommandRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
+    entry = index_of(core, run).entries.get(update_id)
+    if entry is None:
+        error = RunNotFound(f"run {workflow_id}/{ordinal} has no update {update_id!r}")
+        raise CommandRefusal(error, ticket_of(core, run))
+    _attach(core, run, entry, caller)
+
+
+def find_update(
+    core: Core, run: RunState | FinishedRun, update_id: str
+) -> tuple[RunState | FinishedRun, UpdateEntry] | None:
+    """Return the update with this ID and its run: `run`, or an earlier one of its chain.
+
+    Raises `CommandRefusal` if that earlier run was deleted.
+    """
+    entry = index_of(core, run).entries.get(update_id)
+    if entry is not None:
+        return run, entry
+    ordinal = ordinal_in(_known_before(run), update_id) if run.continues is not None else 0
+    if not ordinal:
+        return None
+    earlier = core.table.find(run.workflow_id, ordinal)
+    if earlier is None:
+        text = (
+            f"run {run.workflow_id}/{ordinal} has handled update {update_id!r}, but that run and"
+            " the update's result are gone: it was deleted, or its retention was over"
+        )
+        raise CommandRefusal(RunNotFound(text, ordinal), core.log.appended)
+    return earlier, index_of(core, earlier).entries[update_id]
+
+
+def _known_before(run: RunState | FinishedRun) -> bytes:
+    if isinstance(run, FinishedRun):
+        return known_in_journal(run.journal)
+    return known_in(run.groups[0])
+
+
+def index_of(core: Core, run: RunState | FinishedRun) -> UpdateIndex:
+    """Return the updates of a run, up to its last group. Answers the callers that this concerns."""
+    if isinstance(run, FinishedRun):
+        index = UpdateIndex()
+        index.read_turns(records_of(run))
+        return index
+    if run.updates is None:
+        run.updates = UpdateIndex()
+    for entry in run.updates.read_groups(run.groups):
+        answer_callers(core, run, entry)
+    return run.updates
+
+
+def _enqueue(core: Core, run: RunState, entry: UpdateEntry) -> None:
+    index = index_of(core, run)
+    entry.signals_before = signals_of(core, run).count
+    index.add_waiting(entry)
+    if run.held is None:
+        if run.program is not None and run.program.machine.history is None:
+            ask_for_turn(run, index)
+        core.queue(run)
+
+
+def ask_for_turn(run: RunState, index: UpdateIndex) -> None:
+    """Put `UPDATE_TURN` into the inbox of a live run if an update is ready to be validated."""
+    if len(index.waiting) > len(index.deferred) and UPDATE_TURN not in run.inbox:
+        run.inbox.append(UPDATE_TURN)
+
+
+# ---------------------------------------------------------------- answers
+
+
+def _attach(
+    core: Core, run: RunState | FinishedRun, entry: UpdateEntry, caller: UpdateCaller
+) -> None:
+    caller.entry = entry
+    entry.callers.append(caller)
+    answer_callers(core, run, entry)
+
+
+def answer_callers(core: Core, run: RunState | FinishedRun, entry: UpdateEntry) -> None:
+    """Answer those callers of an update for which it has come far enough."""
+    if not entry.callers:
+        return
+    stage, closed, ticket = entry.stage, None, ticket_of(core, run)
+    if stage is UpdateStage.REQUESTED:
+        if run.closed_status is not None:
+            text = f"run {run.workflow_id}/{run.ordinal} has finished; it takes no messages"
+            fail_callers(core, entry, CommandRefusal(WorkflowFinished(text), ticket))
+        return
+    if stage is UpdateStage.ACCEPTED and run.closed_status is not None:
+        stage, closed = UpdateStage.ABORTED, run.closed()
+    callers, entry.callers = entry.callers, []
+    for caller in callers:
+        if stage is UpdateStage.ACCEPTED and caller.wants_result:
+            entry.callers.append(caller)
+            continue
+        reply = UpdateReply(
+            entry.update_id, run.ordinal, stage, entry.outcome, closed, caller.input_differs
+        )
+        core.gate.when(ticket, caller.reply, reply)
+
+
+def fail_callers(core: Core, entry: UpdateEntry, refusal: CommandRefusal) -> None:
+    """Answer all callers of an update with an error."""
+    callers, entry.callers = entry.callers, []
+    for caller in callers:
+        core.gate.when(refusal.ticket, caller.reply, refusal.error)
+
+
+# ---------------------------------------------------------------- the end of a run
+
+
+def run_closed(core: Core, run: RunState) -> None:
+    """Answer the callers of a run that has ended. A run that continues it gets the waiting ones."""
+    index = index_of(core, run)
+    following = core.table.follow(run.workflow_id, run.ordinal) if index.waiting else None
+    for entry in index.running.values():
+        answer_callers(core, run, entry)
+    for entry in list(index.waiting.values()):
+        if isinstance(following, RunState) and following.is_open:
+            del index.waiting[entry.update_id], index.entries[entry.update_id]
+            entry.is_recorded = False
+            _enqueue(core, following, entry)
+        else:
+            answer_callers(core, run, entry)
+
+
+def inherited_updates(core: Core, run: RunState) -> list[AnyRecord]:
+    """Return the record that tells the next run of a chain which update IDs were used (UP-5)."""
+    known = b"" if run.continues is None else known_in(run.groups[0])
+    if run.updates is not None or (run.program is not None and run.program.updates is not None):
+        known = known_after(known, index_of(core, run), run.ordinal)
+    return [UpdatesKnown(known, core.log.recent_us)] if known else []

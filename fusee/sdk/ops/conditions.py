@@ -1,0 +1,106 @@
+"""`ctx.condition`: wait until a predicate over the workflow's own state is true.
+
+That state changes only while the run's code executes, so the loop checks the predicates each time
+that it has no callback left. It wakes one waiter at a time, the oldest first, and that waiter runs
+before any other code can make its predicate false again (UP-7). A replay runs the same turns and
+therefore wakes the same waiters, so only the timer of a timeout is recorded.
+"""
+
+from __future__ import annotations
+
+import inspect
+from contextvars import copy_context
+from functools import partial
+from typing import TYPE_CHECKING
+
+from fusee.base.exits import pass_on_exit
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.loop.tasks import WorkflowFuture
+    from fusee.sdk.activation import Activation
+
+_IN_PREDICATE = "the predicate of ctx.condition: a predicate reads, it changes nothing"
+_TIMED_OUT = "the condition did not become true in time"
+_NO_THREAD = -1
+"""A value of `WorkflowLoop.turn_thread_id` that means "within a turn", but that makes every
+operation check whether it may be called."""
+
+
+class Conditions:
+    """The conditions that the tasks of one loaded run wait for."""
+
+    def __init__(self, activation: Activation) -> None:
+        self._activation = activation
+        self._waiting: dict[WorkflowFuture[None], Callable[[], bool]] = {}
+
+    def close(self) -> None:
+        """Drop all waiters, because the run's code has left memory."""
+        self._activation.loop.on_idle = None
+        self._waiting.clear()
+        del self._activation
+
+    async def wait(self, predicate: Callable[[], object], timeout_us: int | None) -> None:
+        """Return once `predicate` is true. Raises `TimeoutError`, or the predicate's exception."""
+        if not callable(predicate) or inspect.iscoroutinefunction(predicate):
+            raise TypeError(
+                "ctx.condition takes a plain function without arguments, such as `lambda: not"
+                f" items`, but got {type(predicate).__name__}"
+            )
+        if self._evaluate(predicate):
+            return
+        if timeout_us == 0:
+            raise TimeoutError(_TIMED_OUT)
+        activation = self._activation
+        loop, timer = activation.loop, None
+        future = loop.create_future()
+        if timeout_us is not None:
+            due_us = activation.machine.until_us(timeout_us)
+            timer = activation.start_timer(due_us, partial(_time_out, future), "condition")
+        # The predicate sees the context variables of its task, whichever task ran last.
+        self._waiting[future] = partial(copy_context().run, self._evaluate, predicate)
+        loop.on_idle = self._wake_one
+        try:
+            await future
+        finally:
+            self._waiting.pop(future, None)
+            if timer is not None:
+                loop.drop_timer(timer)
+
+    def _wake_one(self) -> bool:
+        """Wake the oldest waiter whose predicate is true or raises. Return whether there is one."""
+        activation = self._activation
+        if activation.loop.evicting or activation.machine.mismatch is not None:
+            return False
+        for future, is_true in self._waiting.items():
+            if future.done():
+                continue
+            try:
+                if not is_true():
+                    continue
+            except BaseException as error:
+                pass_on_exit(error)
+                is_stop = isinstance(error, StopIteration)  # A future cannot hold one.
+                future.set_exception(RuntimeError(repr(error)) if is_stop else error)
+            else:
+                future.set_result(None)
+            return True
+        return bool(activation.loop.ready)
+
+    def _evaluate(self, predicate: Callable[[], object]) -> bool:
+        """Call a predicate, during which operations raise `ReadOnlyViolation`."""
+        loop, queries = self._activation.loop, self._activation.queries
+        thread_id, loop.turn_thread_id = loop.turn_thread_id, _NO_THREAD
+        queries.answering, queries.reader = True, _IN_PREDICATE
+        try:
+            return bool(predicate())
+        finally:
+            loop.turn_thread_id = thread_id
+            # Unlike a query, a predicate is called again on replay, so it cannot spoil the run.
+            queries.answering = queries.spoiled = False
+
+
+def _time_out(future: WorkflowFuture[None]) -> None:
+    if not future.done():
+        future.set_exception(TimeoutError(_TIMED_OUT))
