@@ -37,6 +37,7 @@ from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.engine.describe import JournalEntry, RunInfo
 from fusee.engine.list_types import PAGE_RUNS, RunCount, RunPage
+from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
 from fusee.record.group import decode_records, encode_records
 from fusee.record.kinds import Action, Closed
@@ -47,6 +48,7 @@ from fusee.wire.calls import (
     Ordinal,
     Payload,
     SignalReply,
+    StartMessage,
     StartReply,
     StepOutcome,
     ValueReply,
@@ -131,6 +133,8 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
     """The caller's OpenTelemetry context, as headers."""
     options: RunOptions | None = None
     """The run's delay, timeout and memo. They need format level 4."""
+    message: StartMessage | None = None
+    """A signal or an update for the run that the start creates or finds."""
 
     @property
     def identity(self) -> str:
@@ -185,6 +189,32 @@ class QueryRequest(Request[bytes], frozen=True, tag="query"):
 
     def result_of(self, answer: ValueReply) -> bytes:
         return answer.payload
+
+
+class UpdateRequest(Request[UpdateReply], frozen=True, tag="update"):
+    """Send an update, and wait until the run has accepted or refused it. Needs format level 4."""
+
+    workflow_id: Id
+    ordinal: Ordinal | None
+    """A router replaces None before it sends this."""
+    name: Name
+    payload: Payload
+    update_id: Id | None
+    """The first transport that receives None generates an ID."""
+    result_type: ClassVar[Any] = UpdateReply
+
+    @property
+    def identity(self) -> str:
+        return self.update_id or ""
+
+
+class UpdateResultRequest(Request[UpdateReply], frozen=True, tag="update_result"):
+    """Wait for the end of an update that this run has accepted."""
+
+    workflow_id: Id
+    ordinal: Ordinal
+    update_id: Id
+    result_type: ClassVar[Any] = UpdateReply
 
 
 class DeleteRequest(Request[Deleted], frozen=True, tag="delete"):
@@ -296,6 +326,8 @@ ClientRequest = (
     StartRequest
     | SignalRequest
     | QueryRequest
+    | UpdateRequest
+    | UpdateResultRequest
     | DeleteRequest
     | ControlRequest
     | ResultRequest

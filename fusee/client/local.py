@@ -25,12 +25,15 @@ from fusee.engine import describe
 from fusee.engine.commands import delete, start
 from fusee.engine.commands import query as query_command
 from fusee.engine.commands import signal as signal_command
+from fusee.engine.commands import update as update_command
 from fusee.engine.commands.control import ControlResult, control
 from fusee.engine.commands.start import StartPolicy
+from fusee.engine.commands.with_start import start_with_message
 from fusee.engine.commit_log import Pressure
 from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import CommandRefusal, not_found
 from fusee.engine.run_state import FinishedRun, RunState
+from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import AnyRecord, Closed, Started, Status
 from fusee.wire.calls import StartReply
@@ -87,6 +90,8 @@ class LocalDispatcher:
             requests.StartRequest: self._start,
             requests.SignalRequest: self._signal,
             requests.QueryRequest: self._query,
+            requests.UpdateRequest: self._update,
+            requests.UpdateResultRequest: self._update_result,
             requests.DeleteRequest: self._delete,
             requests.ControlRequest: self._control,
             requests.ResultRequest: self._result,
@@ -247,9 +252,20 @@ class LocalDispatcher:
         if request.options is not None:
             request.options.check_level(started.format_level)
             following = (request.options.record(started.at_us),)
-        admitted = await self._call_or_refuse(
-            start.start, self.core, workflow_id, started, policy, following
-        )
+        if request.message is None:
+            admitted = await self._call_or_refuse(
+                start.start, self.core, workflow_id, started, policy, following
+            )
+        else:
+            admitted = await self._call_or_refuse(
+                start_with_message,
+                self.core,
+                workflow_id,
+                started,
+                policy,
+                following,
+                request.message,
+            )
         if admitted.warning:
             self._warn(admitted.warning)
         if admitted.input_differs:
@@ -298,6 +314,43 @@ class LocalDispatcher:
         if not result.has_changed:
             await self._confirmed()
         return result
+
+    async def _update(self, request: requests.UpdateRequest) -> UpdateReply:
+        workflow_id, ordinal, name, payload, update_id = astuple(request)
+        await self._admit()
+        if len(payload) > PAYLOAD_BYTES_WARN:
+            self._warn(large_payload(f"update {name!r} to {workflow_id!r}", len(payload)))
+        given = self.entropy(16).hex() if update_id is None else update_id
+        asked = UpdateEntry(check_id(given, what="update_id"), name, payload)
+        send = partial(update_command.update, self.core, workflow_id, ordinal, asked)
+        reply = await self._wait_for_update(send, wants_result=False)
+        if reply.input_differs:
+            self._warn(
+                f"update {given!r} of {workflow_id!r} came again with another name or value; the"
+                " caller gets the result of the first"
+            )
+        return reply
+
+    async def _update_result(self, request: requests.UpdateResultRequest) -> UpdateReply:
+        self._check_usable()
+        join = partial(update_command.await_result, self.core, *astuple(request))
+        return await self._wait_for_update(join, wants_result=True)
+
+    async def _wait_for_update(
+        self, attach: Callable[[UpdateCaller], None], *, wants_result: bool
+    ) -> UpdateReply:
+        future: asyncio.Future[UpdateReply | FuseeError] = self._loop.create_future()
+        caller = UpdateCaller(partial(self._answer, future), wants_result)
+        await self._call_or_refuse(attach, caller)
+        try:
+            answer = await self._wait_for(future)
+        finally:
+            caller.withdraw()
+        if isinstance(answer, FuseeError) or answer.stage is UpdateStage.REFUSED:
+            await self._confirmed()  # A refusal has no record that a quorum has committed.
+        if isinstance(answer, FuseeError):
+            raise answer
+        return answer
 
     async def _delete(self, request: requests.DeleteRequest) -> Deleted:
         workflow_id, ordinal = request.workflow_id, request.ordinal

@@ -27,6 +27,8 @@ from fusee.api.requests import (
     ResultRequest,
     SignalRequest,
     StartRequest,
+    UpdateRequest,
+    UpdateResultRequest,
 )
 from fusee.base.errors import (
     EngineError,
@@ -35,7 +37,9 @@ from fusee.base.errors import (
     OutcomeUnknown,
     Overloaded,
     RunNotFound,
+    UpgradeRequired,
 )
+from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.names import check_id
 from fusee.client.forwarding import PendingRequests, RequestLost, TooManyRequests, value_of
 from fusee.client.results import ResultWaiters, within
@@ -52,7 +56,8 @@ if TYPE_CHECKING:
     from fusee.client.forwarded_handler import ForwardedRequestHandler
     from fusee.client.local import LocalDispatcher
     from fusee.engine.roles import Roles
-    from fusee.wire.calls import CallTransport, StepOutcome
+    from fusee.engine.update_index import UpdateReply
+    from fusee.wire.calls import CallTransport, StartMessage, StepOutcome
 
 T = TypeVar("T")
 
@@ -89,6 +94,8 @@ class RequestRouter:
         self._routes: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
             StartRequest: self._start,
             SignalRequest: self._signal,
+            UpdateRequest: self._update,
+            UpdateResultRequest: self._update_result,
             DeleteRequest: self._delete,
             ControlRequest: self._control,
             ResultRequest: self._result,
@@ -151,7 +158,37 @@ class RequestRouter:
 
     def _start(self, request: StartRequest) -> Coroutine[Any, Any, StartReply]:
         # Always wait for the commit: the caller may ask a later primary for the result.
-        return self._execute(replace(request, is_acknowledged=True))
+        request = replace(request, is_acknowledged=True)
+        if request.message is not None:
+            return self._start_with_message(request, request.message)
+        return self._execute(request)
+
+    async def _start_with_message(self, request: StartRequest, message: StartMessage) -> StartReply:
+        # Note the newest run now, so that a retry cannot deliver the message to a second run.
+        try:
+            newest = await self._execute(NewestRequest(request.workflow_id))
+        except RunNotFound as error:
+            newest = error.gone or 1
+        # A primary of an earlier release would start the run and ignore the message (K-4).
+        self._check_updates_level("a start with a signal or an update")
+        again = replace(request, message=replace(message, since=newest))
+        return await self._execute(request, again=again)
+
+    async def _update(self, request: UpdateRequest) -> UpdateReply:
+        given = self._local.entropy(16).hex() if request.update_id is None else request.update_id
+        update_id = check_id(given, what="update_id")
+        # Fix the ordinal now, so that a retry cannot reach a later run that was started anew.
+        ordinal = request.ordinal or await self._execute(NewestRequest(request.workflow_id))
+        self._check_updates_level("an update")
+        return await self._execute(replace(request, ordinal=ordinal, update_id=update_id))
+
+    def _update_result(self, request: UpdateResultRequest) -> Coroutine[Any, Any, UpdateReply]:
+        # The update is durable, so its caller must not get `Overloaded` (CA-4).
+        return self._execute(request, wait_s=None, has_waited=True)
+
+    def _check_updates_level(self, feature: str) -> None:
+        if self.format_level < FormatLevel.UPDATES:
+            raise UpgradeRequired(level_needed(feature, FormatLevel.UPDATES))
 
     async def _signal(self, request: SignalRequest) -> bool:
         workflow_id, ordinal, signal_id = request.workflow_id, request.ordinal, request.signal_id

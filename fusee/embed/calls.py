@@ -6,10 +6,13 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
 
 from fusee.admin.run_tree import tree_of
 from fusee.api.requests import Caller, CountRunsRequest, DeleteRequest
+from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_ordinal
 from fusee.embed.run_handle import Run
 from fusee.embed.run_list import RunList, matching
 from fusee.record.codec.payload import codec_for
+from fusee.sdk.messages import SignalSender, UpdateSender, signal_of, update_of
+from fusee.wire.calls import StartMessage
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -24,10 +27,12 @@ if TYPE_CHECKING:
 
 P = ParamSpec("P")
 R = TypeVar("R")
+T = TypeVar("T")
+A = TypeVar("A")
 
 
 class EngineCalls:
-    """The calls of an engine. A subclass supplies `_start` and `_client`."""
+    """The calls of an engine. A subclass supplies `_start`, `_new_id` and `_client`."""
 
     _options: StartOptions
 
@@ -120,6 +125,74 @@ class EngineCalls:
         # The result waits for a later ticket than the start, so it acknowledges both.
         run = await self._start(workflow, workflow_id, args, kwargs, is_acknowledged=False)
         return await run.result()
+
+    async def signal_with_start(
+        self,
+        workflow: Workflow[P, R],
+        workflow_id: str,
+        signal: SignalSender[T] | str,
+        value: T,
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> Run[R]:
+        """Start a run and send it a signal. The two become durable together, or not at all.
+
+        With `options(on_conflict="use_existing")`, an open run of the ID gets the signal instead.
+        The `request_id` option is also the signal's ID, and makes the whole call safe to retry. The
+        errors are those of `start` and `Run.signal`.
+
+        Args:
+            workflow: A workflow that was passed to `Engine.open`.
+            workflow_id: The ID of the run.
+            signal: The signal's definition, or its name.
+            value: The signal's value, or None if it has none.
+            *args: The workflow's arguments after `ctx`.
+            **kwargs: The workflow's keyword arguments.
+        """
+        typed, request_id = signal_of(signal), self._options.request_id or self._new_id()
+        payload = call_at_level(self._client().format_level, typed.encode, value)
+        message = StartMessage(False, typed.name, payload, request_id)
+        return await self.options(request_id=request_id)._start(
+            workflow, workflow_id, args, kwargs, is_acknowledged=True, message=message
+        )
+
+    async def update_with_start(
+        self,
+        workflow: Workflow[P, R],
+        workflow_id: str,
+        update: UpdateSender[T, A] | str,
+        value: T,
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> tuple[Run[R], A]:
+        """Start a run and send it an update. The two become durable together, or not at all.
+
+        With `options(on_conflict="use_existing")`, an open run of the ID gets the update instead.
+        The `request_id` option is also the update's ID, and makes the whole call safe to retry. The
+        errors are those of `start` and `Run.update`. If the update is rejected, the run still
+        exists, and `UpdateRejected.run` is its handle.
+
+        Args:
+            workflow: A workflow that was passed to `Engine.open`.
+            workflow_id: The ID of the run.
+            update: The update's definition, or its name.
+            value: The handler's argument, or None if it takes none.
+            *args: The workflow's arguments after `ctx`.
+            **kwargs: The workflow's keyword arguments.
+
+        Returns:
+            The run's handle, and the handler's result.
+        """
+        typed, request_id = update_of(update), self._options.request_id or self._new_id()
+        payload = call_at_level(self._client().format_level, typed.encode_input, value)
+        message = StartMessage(True, typed.name, payload, request_id)
+        run = await self.options(request_id=request_id)._start(
+            workflow, workflow_id, args, kwargs, is_acknowledged=True, message=message
+        )
+        result: A = await run._send_update(typed, payload, request_id, None)
+        return run, result
 
     def get(self, workflow: Workflow[P, R] | str, workflow_id: str) -> Run[R]:
         """Return a handle for the newest run of an ID, without checking that there is one.
@@ -217,8 +290,13 @@ class EngineCalls:
         kwargs: dict[str, Any],
         *,
         is_acknowledged: bool,
+        message: StartMessage | None = None,
     ) -> Run[R]:
         """Start a run. Unless `is_acknowledged`, this may return before the start is durable."""
+        raise NotImplementedError
+
+    def _new_id(self) -> str:
+        """Return a random request ID."""
         raise NotImplementedError
 
     def _client(self) -> Caller:

@@ -33,6 +33,7 @@ from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import SyncEngine
+from fusee.embed.with_start import with_message
 from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.runtime.backends.standalone import (
@@ -53,6 +54,7 @@ if TYPE_CHECKING:
     from fusee.runtime.backends.bootstrap import PendingOpen
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.health import HealthMonitor
+    from fusee.wire.calls import StartMessage
 
 R = TypeVar("R")
 
@@ -363,6 +365,7 @@ class Engine(EngineCalls):
         kwargs: dict[str, Any],
         *,
         is_acknowledged: bool,
+        message: StartMessage | None = None,
     ) -> Run[R]:
         definition = self._registered(workflow)
         check_id(workflow_id, what="workflow ID")
@@ -398,6 +401,8 @@ class Engine(EngineCalls):
             is_acknowledged,
             options=self._options.sent_options,
         )
+        if message is not None:
+            request = with_message(request, message)
         codec = definition.signature.result_codec
         try:
             began = await runtime.client.call(request)
@@ -415,6 +420,9 @@ class Engine(EngineCalls):
             started_by_me=began.started_by_me,
             input_differs=began.input_differs,
         )
+
+    def _new_id(self) -> str:
+        return self._environment.entropy(16).hex()
 
     def _client(self) -> Caller:
         if self._state.pending_open is not None and not self._state.pending_open.is_over:

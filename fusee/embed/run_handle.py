@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.api.requests import (
@@ -12,12 +13,23 @@ from fusee.api.requests import (
     ResultRequest,
     ShowRequest,
     SignalRequest,
+    UpdateRequest,
 )
 from fusee.base.durations import seconds
+from fusee.base.errors import UpdateRejected
 from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_reason
 from fusee.client.results import outcome_of
-from fusee.sdk.messages import QueryCaller, SignalSender, query_of, signal_of
+from fusee.client.updates import result_of, send_update
+from fusee.sdk.messages import (
+    QueryCaller,
+    SignalSender,
+    Update,
+    UpdateSender,
+    query_of,
+    signal_of,
+    update_of,
+)
 
 if TYPE_CHECKING:
     from fusee.engine.describe import JournalEntry, RunInfo
@@ -187,6 +199,95 @@ class Run(Generic[R]):
 
     async def _control(self, verb: ControlVerb, reason: str) -> None:
         await self._client.call(ControlRequest(self.id, self.ordinal, verb, check_reason(reason)))
+
+    @overload
+    async def update(
+        self,
+        update: UpdateSender[None, O],
+        /,
+        *,
+        update_id: str | None = None,
+        timeout: Duration | None = None,
+    ) -> O: ...
+    @overload
+    async def update(
+        self,
+        update: UpdateSender[I, O],
+        value: I,
+        /,
+        *,
+        update_id: str | None = None,
+        timeout: Duration | None = None,
+    ) -> O: ...
+    @overload
+    async def update(
+        self,
+        update: str,
+        value: Any = None,
+        /,
+        *,
+        update_id: str | None = None,
+        timeout: Duration | None = None,
+    ) -> Any: ...
+    async def update(
+        self,
+        update: UpdateSender[Any, Any] | str,
+        value: Any = None,
+        /,
+        *,
+        update_id: str | None = None,
+        timeout: Duration | None = None,
+    ) -> Any:
+        """Send an update to the run, and return its handler's result once that is durable.
+
+        Args:
+            update: The update's definition, or its name.
+            value: The handler's argument.
+            update_id: Makes the call safe to retry: the handler runs once for this ID, and every
+                call with the ID gets its outcome, even after the run has ended.
+            timeout: How long to wait. The default is no limit.
+
+        Raises:
+            UpdateRejected: The validator refused the update, or the run is finishing.
+            UpdateFailed: The handler raised an exception, or the run was cancelled, failed or was
+                terminated before the handler returned. `__cause__` says which.
+            UnknownHandler: The run has registered no handler for this update.
+            WorkflowFinished: The run has ended.
+            RunNotFound: There is no such run.
+            Backlogged: The run has 256 updates in flight.
+            EncodeError: The value does not have the update's input type.
+            DecodeError: The value does not have the input type that the run's own code expects.
+            TimeoutError: `timeout` has passed. The update itself continues.
+        """
+        typed = update_of(update)
+        payload = call_at_level(self._client.format_level, typed.encode_input, value)
+        return await self._send_update(typed, payload, update_id, timeout)
+
+    async def _send_update(
+        self,
+        typed: Update[Any, Any],
+        payload: bytes,
+        update_id: str | None,
+        timeout: Duration | None,
+    ) -> Any:
+        request = UpdateRequest(self.id, self.ordinal, typed.name, payload, update_id)
+        if timeout is None:
+            reply = await send_update(self._client, request)
+        else:
+            timeout_s = seconds(timeout)
+            try:
+                async with asyncio.timeout(timeout_s):
+                    reply = await send_update(self._client, request)
+            except TimeoutError:
+                raise TimeoutError(
+                    f"update {typed.name!r} of {self.id!r} did not end within {timeout_s:g} s, and"
+                    " may still take effect; a call with the same update_id waits for it again"
+                ) from None
+        try:
+            return typed.decode_result(result_of(self.id, typed.name, reply))
+        except UpdateRejected as error:
+            error.run = self
+            raise
 
     async def describe(self) -> RunInfo:
         """Return the run's status and what it is waiting for.

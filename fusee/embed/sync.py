@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar, overload
 
 from fusee.base.durations import seconds
-from fusee.base.errors import AlreadyFinished, AlreadyRunning
+from fusee.base.errors import AlreadyFinished, AlreadyRunning, UpdateRejected
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from fusee.engine.describe import JournalEntry, RunInfo, RunListRow
     from fusee.engine.list_types import RunCount
     from fusee.engine.tree import RunTree
-    from fusee.sdk.messages import QueryCaller, SignalSender
+    from fusee.sdk.messages import QueryCaller, SignalSender, UpdateSender
     from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.retry import Duration
     from fusee.sdk.workflow import Workflow
@@ -104,6 +104,42 @@ class SyncEngine:
         """Start a run and wait for its result; see `Engine.run`."""
         return self._starting(lambda: self._engine.run(workflow, workflow_id, *args, **kwargs))
 
+    def signal_with_start(
+        self,
+        workflow: Workflow[P, R],
+        workflow_id: str,
+        signal: SignalSender[T] | str,
+        value: T,
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> SyncRun[R]:
+        """Start a run and send it a signal; see `Engine.signal_with_start`."""
+        run = self._starting(
+            lambda: self._engine.signal_with_start(
+                workflow, workflow_id, signal, value, *args, **kwargs
+            )
+        )
+        return SyncRun(run, self._bridge)
+
+    def update_with_start(
+        self,
+        workflow: Workflow[P, R],
+        workflow_id: str,
+        update: UpdateSender[T, A] | str,
+        value: T,
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> tuple[SyncRun[R], A]:
+        """Start a run and send it an update; see `Engine.update_with_start`."""
+        run, result = self._starting(
+            lambda: self._engine.update_with_start(
+                workflow, workflow_id, update, value, *args, **kwargs
+            )
+        )
+        return SyncRun(run, self._bridge), result
+
     def get(self, workflow: Workflow[P, R] | str, workflow_id: str) -> SyncRun[R]:
         """Return a handle of the newest run of an ID; see `Engine.get`."""
         return SyncRun(self._engine.get(workflow, workflow_id), self._bridge)
@@ -136,7 +172,7 @@ class SyncEngine:
     def _starting(self, start: Callable[[], Awaitable[T]]) -> T:
         try:
             return self._bridge.call(start)
-        except (AlreadyRunning, AlreadyFinished) as error:
+        except (AlreadyRunning, AlreadyFinished, UpdateRejected) as error:
             error.run = SyncRun[Any](error.run, self._bridge)
             raise
 
@@ -201,6 +237,54 @@ class SyncRun(Generic[R]):
     def resume(self, reason: str = "") -> None:
         """Let a paused run continue; see `Run.resume`."""
         self._bridge.call(lambda: self._run.resume(reason))
+
+    @overload
+    def update(
+        self,
+        update: UpdateSender[None, A],
+        /,
+        *,
+        update_id: str | None = None,
+        timeout: Duration | None = None,
+    ) -> A: ...
+    @overload
+    def update(
+        self,
+        update: UpdateSender[T, A],
+        value: T,
+        /,
+        *,
+        update_id: str | None = None,
+        timeout: Duration | None = None,
+    ) -> A: ...
+    @overload
+    def update(
+        self,
+        update: str,
+        value: Any = None,
+        /,
+        *,
+        update_id: str | None = None,
+        timeout: Duration | None = None,
+    ) -> Any: ...
+    def update(
+        self,
+        update: Any,
+        value: Any = None,
+        /,
+        *,
+        update_id: str | None = None,
+        timeout: Duration | None = None,
+    ) -> Any:
+        """Send an update and wait for its result; see `Run.update`."""
+        send: Callable[..., Awaitable[Any]] = self._run.update
+        try:
+            return self._bridge.call(
+                lambda: send(update, value, update_id=update_id, timeout=timeout)
+            )
+        except UpdateRejected as error:
+            error.run = self
+            raise
 
     def describe(self) -> RunInfo:
         """Return the state of the run; see `Run.describe`."""

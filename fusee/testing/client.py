@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
-from fusee.api.requests import ControlRequest, Request, ResultRequest, SignalRequest
+from fusee.api.requests import ControlRequest, Request, ResultRequest, SignalRequest, UpdateRequest
 from fusee.base.durations import to_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, QueryFailed
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from fusee.embed.engine import Engine
     from fusee.record.kinds import Closed
     from fusee.testing.world.world import World
+    from fusee.wire.calls import StartMessage
 
 R = TypeVar("R")
 T = TypeVar("T")
@@ -68,6 +69,7 @@ class SimEngine(EngineCalls):
         kwargs: dict[str, Any],
         *,
         is_acknowledged: bool,
+        message: StartMessage | None = None,
     ) -> Run[R]:
         check_outside(self._world, "sim.engine.start(...)")
         options, client = self._options, self._client()
@@ -82,6 +84,10 @@ class SimEngine(EngineCalls):
             if isinstance(registry, ColdRegistry) and isinstance(asked, Workflow):
                 given = registry.call(workflow, options.version, given)
             engine = engine._with_options(replace(options, request_id=request_id))
+            if message is not None:
+                return engine._start(
+                    workflow, workflow_id, given[0], given[1], is_acknowledged=True, message=message
+                )
             return engine.start(workflow, workflow_id, *given[0], **given[1])
 
         try:
@@ -90,6 +96,9 @@ class SimEngine(EngineCalls):
             error.run = _handle_for(client, error.run, workflow)
             raise
         return _handle_for(client, run, workflow)
+
+    def _new_id(self) -> str:
+        return self._world.random.randbytes(16).hex()
 
     def _client(self) -> SimClient:
         return SimClient(self._world)
@@ -132,6 +141,11 @@ class SimClient:
         if isinstance(asked, ControlRequest):
             world.trace.add(world.now_us, asked.verb, asked.workflow_id, asked.reason)
             asked = replace(asked, request_id=world.random.randbytes(16), is_retry=True)
+        if isinstance(asked, UpdateRequest):
+            shown = text_of(asked.payload)[:80]
+            world.trace.add(world.now_us, "update", asked.workflow_id, asked.name, shown)
+            if asked.update_id is None:
+                asked = replace(asked, update_id=world.random.randbytes(16).hex())
         return await self._ask(lambda: cast("Request[T]", asked))
 
     async def _ask(self, request: Callable[[], Request[T]]) -> T:

@@ -34,6 +34,17 @@ class CallStruct(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Base class of the structs in forwarded calls and their replies."""
 
 
+class StartMessage(CallStruct, frozen=True):
+    """A signal or an update that goes with a start. Needs format level 4 (K-4)."""
+
+    is_update: bool
+    name: Name
+    payload: Payload
+    message_id: Id
+    since: Annotated[int, Meta(ge=0, le=ORDINAL_MAX)] = 0
+    """In a retry, the ordinal of the newest run at the first attempt; otherwise 0 (CA-7)."""
+
+
 class StepAttempt(CallStruct, frozen=True):
     """Names one attempt of a step: its key, its number, and a digest of its name and input."""
 

@@ -29,6 +29,7 @@ from fusee.cli.runs.start import start
 from fusee.cli.runs.target import Target, target_options
 from fusee.cli.runs.tree import tree
 from fusee.cli.runs.unread_signals import describe_newest_run, warn_if_unread
+from fusee.cli.runs.update import update
 from fusee.cli.runs.watch import watch
 from fusee.cli.values import payload_of
 from fusee.engine.describe import RunInfo
@@ -40,7 +41,7 @@ def runs() -> None:
     """Start, inspect, signal, query and delete runs."""
 
 
-for command in (start, list_, count, watch, tree, delete):
+for command in (start, update, list_, count, watch, tree, delete):
     runs.add_command(command)
 
 

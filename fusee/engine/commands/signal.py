@@ -52,15 +52,15 @@ def signal(
     ordinal at the first send. If any run from there on has the signal, no later run gets it (CA-7).
     """
     if since and ordinal is None:
-        for earlier in _runs_since(core.table, workflow_id, since):
-            past = _was_received(earlier, signal_id, payload)
+        for earlier in runs_since(core.table, workflow_id, since):
+            past = was_received(earlier, signal_id, payload)
             if past is not None:
                 return SignalAccepted(ticket_of(core, earlier), input_differs=not past)
     try:
         run = find_open(core, workflow_id, ordinal)
     except CommandRefusal:
         ended = core.table.follow(workflow_id, ordinal)
-        past = None if ended is None else _was_received(ended, signal_id, payload)
+        past = None if ended is None else was_received(ended, signal_id, payload)
         if ended is None or past is None:
             raise
         return SignalAccepted(ticket_of(core, ended), input_differs=not past)
@@ -80,7 +80,7 @@ def signal(
     return SignalAccepted(ticket)
 
 
-def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunState | FinishedRun]:
+def runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunState | FinishedRun]:
     """Yield the runs of an ID before the newest, from that one back to `since`."""
     last = table.last_ordinal(workflow_id)
     for ordinal in range(last - 1, max(since, last - RUNS_SINCE_MAX) - 1, -1):
@@ -89,7 +89,7 @@ def _runs_since(table: RunTable, workflow_id: str, since: int) -> Iterator[RunSt
             yield run
 
 
-def _was_received(run: RunState | FinishedRun, signal_id: str, payload: bytes) -> bool | None:
+def was_received(run: RunState | FinishedRun, signal_id: str, payload: bytes) -> bool | None:
     """Return None if a run never got this signal ID, else whether the payload was equal."""
     for signal in signals_in(run)[0].values():
         if signal.signal_id == signal_id:

@@ -1,0 +1,54 @@
+"""The caller's side of an update: send it, wait for its end, and turn the reply into a result.
+
+An update takes up to two requests. The first is answered when the run has accepted or refused the
+update, and has the time limit of any other call. If the handler is still running then, the second
+waits for it without a limit, as a wait for a run's result does.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from fusee.api.requests import UpdateResultRequest
+from fusee.base.errors import UpdateFailed, WorkflowError
+from fusee.client.results import outcome_of
+from fusee.engine.update_index import UpdateStage
+from fusee.record.codec.payload import codec_for
+from fusee.record.failure.encode import decode_failure
+from fusee.record.failure.recorded import text_of
+
+if TYPE_CHECKING:
+    from fusee.api.requests import Caller, UpdateRequest
+    from fusee.engine.update_index import UpdateReply
+
+
+async def send_update(client: Caller, request: UpdateRequest) -> UpdateReply:
+    """Send an update, and return the reply once the update has ended or was refused."""
+    reply = await client.call(request)
+    if reply.stage is not UpdateStage.ACCEPTED:
+        return reply
+    return await client.call(
+        UpdateResultRequest(request.workflow_id, reply.ordinal, reply.update_id)
+    )
+
+
+def result_of(workflow_id: str, name: str, reply: UpdateReply) -> bytes:
+    """Return the payload of an update's result, or raise the error that says why it has none."""
+    if reply.stage is UpdateStage.COMPLETED:
+        return reply.payload
+    if reply.stage is UpdateStage.REFUSED:
+        raise decode_failure(reply.payload)
+    cause = _cause_of(f"{workflow_id}/{reply.ordinal}", reply)
+    raise UpdateFailed(
+        f"update {name!r} failed: {type(cause).__name__}: {text_of(cause)}"
+    ) from cause
+
+
+def _cause_of(run_key: str, reply: UpdateReply) -> BaseException:
+    if reply.closed is None:
+        return decode_failure(reply.payload)
+    try:
+        outcome_of(run_key, reply.closed, codec_for(Any, where=f"result of run {run_key}"))
+    except WorkflowError as error:
+        return error
+    return WorkflowError(f"run {run_key} ended before the handler did")

@@ -1,0 +1,73 @@
+"""Start a run together with a signal or an update, or send the message to the run that exists.
+
+The first message of a new run is in one group with its start, so a crash keeps both or neither
+(UP-6). The start's policies decide first; a start that they refuse sends nothing.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.engine.commands.signal import runs_since, signal, was_received
+from fusee.engine.commands.start import StartAdmission, start
+from fusee.engine.commands.update import check_level, find_update
+from fusee.engine.lookup import ticket_of
+from fusee.record.kinds import SignalReceived, UpdateRequested
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.engine.commands.start import StartPolicy
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.record.kinds import AnyRecord, Started
+    from fusee.wire.calls import StartMessage
+
+
+def start_with_message(
+    core: Core,
+    workflow_id: str,
+    started: Started,
+    policy: StartPolicy,
+    following: Sequence[AnyRecord],
+    message: StartMessage,
+) -> StartAdmission:
+    """Like `start`, with a message for the run. Raises `CommandRefusal`.
+
+    An existing run gets a signal here. It gets an update from the caller's next request, which
+    also fetches the result of a new run's update.
+    """
+    check_level(core, "a start with a signal or an update")
+    earlier = _run_with_message(core, workflow_id, message)
+    if earlier is not None:
+        is_mine = earlier.facts().request_id == started.request_id
+        return StartAdmission(earlier, ticket_of(core, earlier), is_mine)
+    name, message_id, payload = message.name, message.message_id, message.payload
+    first: AnyRecord
+    if message.is_update:
+        first = UpdateRequested(message_id, name, payload, started.at_us)
+    else:
+        first = SignalReceived(1, name, message_id, payload, started.at_us)
+    admitted = start(core, workflow_id, started, policy, [*following, first])
+    if not message.is_update:
+        # A new run already has the signal, and recognizes its ID.
+        sent = signal(core, workflow_id, admitted.run.ordinal, name, message_id, payload)
+        admitted.ticket = max(admitted.ticket, sent.ticket)
+    return admitted
+
+
+def _run_with_message(
+    core: Core, workflow_id: str, message: StartMessage
+) -> RunState | FinishedRun | None:
+    """Return the run that an earlier attempt of the same call has reached, if there is one."""
+    latest = core.table.latest(workflow_id)
+    runs = [] if latest is None else [latest]
+    if message.since:
+        runs.extend(runs_since(core.table, workflow_id, message.since))
+    for run in runs:
+        if message.is_update:
+            if find_update(core, run, message.message_id) is not None:
+                return run
+        elif was_received(run, message.message_id, message.payload) is not None:
+            return run
+    return None
