@@ -24,6 +24,7 @@ from fusee.base.errors import (
     StorageFull,
     UnknownHandler,
     UnknownWorkflow,
+    UpgradeRequired,
     WorkflowFinished,
 )
 from fusee.record.failure.recorded import text_of
@@ -36,6 +37,7 @@ _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
     (AlreadyRunning, RefusalKind.STILL_RUNNING),
     (AlreadyFinished, RefusalKind.FINISHED),
     (PayloadMismatch, RefusalKind.INVALID),
+    (UpgradeRequired, RefusalKind.INVALID),
     (StillRunning, RefusalKind.STILL_RUNNING),
     (Backlogged, RefusalKind.BACKLOGGED),
     (Overloaded, RefusalKind.OVERLOADED),

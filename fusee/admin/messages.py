@@ -113,6 +113,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     open_runs: int
     held_runs: int
     refused: dict[str, int] = {}
+    format_level: int = 0
+    """The level that the group has committed; 0 from a release that does not report it."""
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

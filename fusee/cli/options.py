@@ -11,7 +11,7 @@ import click
 
 from fusee.base import durations
 from fusee.base.limits import ORDINAL_MAX
-from fusee.base.names import check_id, check_name
+from fusee.base.names import check_id, check_name, check_reason
 from fusee.cli.host_config import configured_directory
 from fusee.cli.output import FORMATS, TABLE
 
@@ -117,6 +117,7 @@ TEXT = _Checked("text", _unicode)
 RUN_ID = _Checked("id", check_id)
 NAME = _Checked("name", check_name)
 SIGNAL_ID = _Checked("signal id", lambda value: check_id(value, what="signal's ID"))
+REASON = _Checked("reason", check_reason)
 ORDINAL = click.IntRange(1, ORDINAL_MAX)
 
 run_argument = click.argument("workflow_id", metavar="ID", type=RUN_ID)

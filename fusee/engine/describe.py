@@ -7,12 +7,13 @@ from __future__ import annotations
 
 from datetime import datetime
 from enum import StrEnum
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
 from fusee.base.durations import instant
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
+from fusee.engine.control_info import ControlEvent, control_fields
 from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.journal.history import build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of
@@ -115,6 +116,19 @@ class RunInfo(msgspec.Struct, frozen=True):
     deleted.
     """
     newest_unread_signal: UnreadSignal | None = None
+    memo: dict[str, Any] = {}
+    status_text: str | None = None
+    """The last text that the code passed to `ctx.set_status_text`."""
+    finishing: bool = False
+    """The code has ended, and the run waits for its steps. Known only while it is in memory."""
+    delayed_until: datetime | None = None
+    """The end of the start's `delay`, if it had one."""
+    deadline: datetime | None = None
+    """When the run times out, if it was started with a `timeout`."""
+    close_reason: str | None = None
+    """Why the run was cancelled, terminated or timed out."""
+    control_events: list[ControlEvent] = []
+    """The newest 20 requests that changed the run's state, oldest first."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -175,7 +189,8 @@ def row(run: RunState | FinishedRun) -> RunListRow:
 
 def describe(run: RunState | FinishedRun, limits: JournalLimits | None = None) -> RunInfo:
     """Return the description of one run."""
-    history = build_history(records_of(run))
+    turns = records_of(run)
+    history = build_history(turns)
     started = history.started
     held = run.held if isinstance(run, RunState) else None
     unread: dict[str, int] = {}
@@ -208,6 +223,8 @@ def describe(run: RunState | FinishedRun, limits: JournalLimits | None = None) -
         journal_bytes=size_bytes_in(history),
         journal_operations_max=None if limits is None else limits.operations,
         journal_bytes_max=None if limits is None else limits.size_bytes,
+        finishing=isinstance(run, RunState) and run.finishing,
+        **control_fields(history, turns),
     )
 
 

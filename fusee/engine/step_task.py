@@ -9,12 +9,12 @@ the step: the engine keeps the attempt's state, applies the retry policy and rec
 from __future__ import annotations
 
 from enum import Enum, auto
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 import msgspec
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Collection
     from contextvars import Context
 
     from fusee.record.kinds import Started
@@ -34,6 +34,10 @@ class RetryPolicy(Protocol):
     when: Callable[[Exception], bool] | None
 
 
+OnCancel = Literal["wait", "try", "abandon"]
+"""What the cancellation of a step does to its running attempt; see `fusee.step`."""
+
+
 class StepCall(Protocol):
     """A step's function, input and options, as the workflow code called it."""
 
@@ -46,6 +50,7 @@ class StepCall(Protocol):
     variables: Context
     """The context variables of the calling task."""
     read_only: bool
+    on_cancel: OnCancel
     retry: RetryPolicy | None
 
 
@@ -118,6 +123,10 @@ class StepExecutor(Protocol):
 
     def cancel(self, task: StepTask) -> None:
         """Ask the function of an attempt to stop. Its result is still reported."""
+        ...
+
+    def withdraw(self, tasks: Collection[StepTask]) -> list[StepTask]:
+        """Remove and return those of `tasks` that wait for room. Nothing is reported for them."""
         ...
 
     def cut_off(self) -> None:

@@ -21,7 +21,7 @@ from fusee.engine.inbox import release_weight
 from fusee.engine.lifecycle import hold, hold_for, unload
 from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
-from fusee.engine.ops.step import cancel_attempt
+from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import signal_arrival
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
@@ -341,13 +341,13 @@ def _warn_of_abandoned(core: Core, run: RunState, program: Program) -> None:
         program.said.append((WARNING, text))
 
 
-def closed(core: Core, run: RunState) -> None:
+def closed(core: Core, run: RunState, *, is_forced: bool = False) -> None:
     """Clean up after a run's last group was appended. Waiters are notified when it commits."""
     assert run.closed_status is not None, "the table knows of the end first"
     unload(core, run)
     cut_off, run.in_flight = run.in_flight, {}
     for attempt in cut_off.values():
-        cancel_attempt(core, attempt)  # It is no longer in flight, so its result is dropped.
+        release_attempt(core, attempt, is_forced=is_forced)  # Its result is dropped.
     if run.updates is not None:
         run_closed(core, run)
     waiting, run.queries = run.queries, []

@@ -16,7 +16,7 @@ import asyncio
 import functools
 import inspect
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import (
@@ -148,6 +148,17 @@ class StepRunner:
                     error = StepCancelled(f"step '{task.name}' was cancelled before it ran")
                     self._fail(attempt, error)
                     return
+
+    def withdraw(self, tasks: Collection[StepTask]) -> list[StepTask]:
+        """Remove and return those of `tasks` that wait for room. Nothing is reported for them."""
+        wanted = set(tasks).difference(self._attempts)
+        withdrawn: list[StepTask] = []
+        for waiting in self._queues if wanted else ():
+            withdrawn += (attempt.task for attempt in waiting if attempt.task in wanted)
+            kept = [attempt for attempt in waiting if attempt.task not in wanted]
+            waiting.clear()
+            waiting.extend(kept)
+        return withdrawn
 
     def _request_stop(self, attempt: Attempt, *, kills: bool) -> None:
         """Ask a function to stop. With `kills`, a worker process that does not is killed."""

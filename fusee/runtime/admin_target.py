@@ -47,6 +47,7 @@ class OwnerTarget:
             workflows=sorted(f"{w.name}@{w.version}" for w in runtime.registry),
             open_runs=runtime.core.table.open_count,
             held_runs=sum(run.held is not None for run in open_runs),
+            format_level=self.format_level,
         )
 
     @property

@@ -425,6 +425,7 @@ class Activation:
         if options is not NO_OPTIONS:
             op.read_only = read_only
             op.retry = options.retry or spec.retry
+            op.on_cancel = options.on_cancel or spec.on_cancel
             op.timeout_s = options.timeout_s or spec.timeout_s
         self.pending[position] = op
         self.called.append(op)

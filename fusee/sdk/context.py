@@ -25,11 +25,13 @@ from fusee.sdk.messages import (
 )
 from fusee.sdk.op import NO_DEFAULT, Op, WaitOp
 from fusee.sdk.ops.search import SearchChange, collect
+from fusee.sdk.ops.status_text import record_status_text
 from fusee.sdk.ops.updates import UpdateDecorator
 from fusee.sdk.retry import Duration, Retry
 from fusee.sdk.step import NO_OPTIONS, SPEC, StepOptions, make_options, spec_of
 
 if TYPE_CHECKING:
+    from fusee.engine.step_task import OnCancel
     from fusee.sdk.activation import Activation
     from fusee.sdk.run_log import RunLog
 
@@ -129,6 +131,7 @@ class Context:
         retry: Retry | None = None,
         timeout: Duration | None = None,
         read_only: bool | None = None,
+        on_cancel: OnCancel | None = None,
     ) -> Context:
         """Return a context whose steps use these options instead of those of `@step`.
 
@@ -137,11 +140,12 @@ class Context:
             retry: The retry policy.
             timeout: The time limit of one attempt.
             read_only: Whether the steps change nothing outside the process; see `fusee.step`.
+            on_cancel: What a cancellation does to a running step; see `fusee.step`.
 
         Returns:
             A new context for the same run. Options that are None keep their current values.
         """
-        options = make_options(name, retry, timeout, read_only).over(self._options)
+        options = make_options(name, retry, timeout, read_only, on_cancel).over(self._options)
         return Context(self._activation, self.info, options)
 
     # ------------------------------------------------------------ time
@@ -334,6 +338,20 @@ class Context:
             ValueError: If the run would have more than 64 attributes.
         """
         self._activation.search.change(collect(changes))
+
+    def set_status_text(self, text: str) -> None:
+        """Tell operators what the run is doing. `describe()` and `fusee runs show` display it.
+
+        The call takes no position in the journal, so you may add or change it while runs are open.
+        It has no effect in a run that started below format level 4.
+
+        Args:
+            text: The text, which is cut at 512 bytes. An empty one removes the status text.
+        """
+        if not isinstance(text, str):  # pyright: ignore[reportUnnecessaryIsInstance]
+            raise TypeError(f"a status text is a string, not a {type(text).__name__}")
+        if self._activation.check_may_record("set_status_text()"):
+            record_status_text(self._activation.machine, text)
 
     # ------------------------------------------------------------ changing the code
 

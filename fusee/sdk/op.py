@@ -12,6 +12,7 @@ from typing import Any, Protocol, Self, TypeVar, cast
 from fusee.base.errors import DecodeError, StepCancelled
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
 from fusee.engine.program import UNDECODED, OpResult
+from fusee.engine.step_task import OnCancel
 from fusee.journal.texts import operation_text
 from fusee.loop.tasks import WorkflowFuture, set_exception, set_result
 from fusee.loop.workflow_loop import WorkflowLoop
@@ -249,7 +250,7 @@ class WaitOp(Op[T]):
 class StepOp(Op[T]):
     """An operation that runs a step function."""
 
-    __slots__ = ("args", "kwargs", "retry", "spec", "timeout_s", "variables")
+    __slots__ = ("args", "kwargs", "on_cancel", "retry", "spec", "timeout_s", "variables")
 
     given: bytes | None = None
     """The input that the current code passes, if it differs from the recorded input."""
@@ -278,6 +279,7 @@ class StepOp(Op[T]):
         self.retry: Retry | None = spec.retry
         self.timeout_s: float | None = spec.timeout_s
         self.read_only = spec.read_only
+        self.on_cancel: OnCancel = spec.on_cancel
         self.due_us = 0
         self.cancel_requested = False
         self._waiters = ()

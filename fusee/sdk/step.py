@@ -12,12 +12,13 @@ import inspect
 import sys
 from collections.abc import Callable
 from types import FunctionType, MethodType
-from typing import Any, TypeVar, cast, overload
+from typing import Any, TypeVar, cast, get_args, overload
 
 import msgspec
 
 from fusee.base.durations import seconds
 from fusee.base.names import check_name
+from fusee.engine.step_task import OnCancel
 from fusee.record.codec.payload import Codec
 from fusee.record.codec.signature import (
     CallSignature,
@@ -42,6 +43,7 @@ class StepOptions(msgspec.Struct, frozen=True):
     retry: Retry | None = None
     timeout_s: float | None = None
     read_only: bool | None = None
+    on_cancel: OnCancel | None = None
 
     def over(self, below: StepOptions) -> StepOptions:
         """Return these options, with the unset ones taken from `below`."""
@@ -50,6 +52,7 @@ class StepOptions(msgspec.Struct, frozen=True):
             below.retry if self.retry is None else self.retry,
             below.timeout_s if self.timeout_s is None else self.timeout_s,
             below.read_only if self.read_only is None else self.read_only,
+            self.on_cancel or below.on_cancel,
         )
 
 
@@ -70,6 +73,7 @@ def make_options(
     retry: Retry | None = None,
     timeout: Duration | None = None,
     read_only: bool | None = None,
+    on_cancel: OnCancel | None = None,
 ) -> StepOptions:
     """Validate the options that a user has given, and convert the timeout to seconds."""
     if name is not None:
@@ -79,7 +83,9 @@ def make_options(
     timeout_s = None if timeout is None else seconds(timeout)
     if timeout_s == 0:
         raise ValueError(f"timeout={timeout!r}: a step needs time; leave it out for no limit")
-    return StepOptions(name, retry, timeout_s, read_only)
+    if on_cancel is not None and on_cancel not in get_args(OnCancel):
+        raise ValueError(f"on_cancel={on_cancel!r}: one of 'wait', 'try', 'abandon'")
+    return StepOptions(name, retry, timeout_s, read_only, on_cancel)
 
 
 @overload
@@ -91,6 +97,7 @@ def step(
     retry: Retry | None = None,
     timeout: Duration | None = None,
     read_only: bool | None = None,
+    on_cancel: OnCancel | None = None,
     process: bool = False,
 ) -> Callable[[F], F]: ...
 def step(
@@ -101,6 +108,7 @@ def step(
     retry: Retry | None = None,
     timeout: Duration | None = None,
     read_only: bool | None = None,
+    on_cancel: OnCancel | None = None,
     process: bool = False,
 ) -> F | Callable[[F], F]:
     """Set the options of a step function, as `@fusee.step(retry=fusee.Retry(5))`.
@@ -116,6 +124,9 @@ def step(
             limit.
         read_only: Whether the function changes nothing outside the process. It may then run before
             earlier records are durable, and run again with other inputs after a crash.
+        on_cancel: What happens to a running attempt if the step is cancelled. With "wait" (the
+            default) the function is asked to stop, and the run stays open for its outcome. With
+            "try" it is asked to stop, but the run may end first. With "abandon" it is left running.
         process: Whether to run the function in a worker process, so that its computation does not
             slow the engine. It must be a plain `def` at the top level of a module.
 
@@ -131,7 +142,7 @@ def step(
         raise TypeError(
             f"process={process!r}: give True or False; Engine.open(step_processes=) sets how many"
         )
-    options = make_options(name, retry, timeout, read_only)
+    options = make_options(name, retry, timeout, read_only, on_cancel)
 
     def decorate(target: F) -> F:
         # Attribute access returns the function inside these two, so it must carry the options.
@@ -189,6 +200,7 @@ class StepSpec:
         "in_process",
         "is_async",
         "name",
+        "on_cancel",
         "read_only",
         "result",
         "retry",
@@ -210,6 +222,7 @@ class StepSpec:
         self.retry = options.retry
         self.timeout_s = options.timeout_s
         self.read_only = bool(options.read_only)
+        self.on_cancel: OnCancel = options.on_cancel or "wait"
         self.signature = LegacySignature(fn) if is_legacy else _signature_of(fn)
         self.result: Codec = self.signature.result_codec
         self._legacy: StepSpec | None = None

@@ -19,6 +19,7 @@ from fusee.cli.options import (
     run_option,
 )
 from fusee.cli.output import JSON, TSV, print_json, print_json_cell, print_note, print_tsv
+from fusee.cli.runs import control
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.runs.delete import delete
 from fusee.cli.runs.list import combined, count, list_, print_files_notes
@@ -41,7 +42,7 @@ def runs() -> None:
     """Start, inspect, signal, query and delete runs."""
 
 
-for command in (start, update, list_, count, watch, tree, delete):
+for command in (start, update, list_, count, watch, tree, delete, *control.COMMANDS):
     runs.add_command(command)
 
 

@@ -12,8 +12,16 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 import msgspec
 
-from fusee.admin.messages import DeleteReply, DeleteRun, RunReply, SendSignal, SignalAck, TreeReply
-from fusee.api.requests import Caller, DeleteRequest, ShowRequest, SignalRequest
+from fusee.admin.messages import (
+    CallResult,
+    DeleteReply,
+    DeleteRun,
+    RunReply,
+    SendSignal,
+    SignalAck,
+    TreeReply,
+)
+from fusee.api.requests import Caller, DeleteRequest, Request, ShowRequest, SignalRequest
 from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.embed.engine import Engine
@@ -141,6 +149,12 @@ def delete_files(directory: Path, request: DeleteRun) -> DeleteReply:
     """Open the directory without any code, delete a run, close it."""
     delete = DeleteRequest(request.id, request.ordinal)
     return DeleteReply(_with_temporary_engine(directory, lambda client: client.call(delete)))
+
+
+def call_files(directory: Path, request: Request[A]) -> CallResult:
+    """Open the directory without any code, execute a request that needs none, and close it."""
+    result = _with_temporary_engine(directory, lambda client: client.call(request))
+    return CallResult(request.answer_of(result))
 
 
 def _with_temporary_engine(directory: Path, act: Callable[[Caller], Awaitable[A]]) -> A:

@@ -100,10 +100,34 @@ def _print_head(info: RunInfo) -> None:
             click.echo(visible(line))
     closed = f"   closed {timestamp(info.closed_at)}" if info.closed_at else ""
     click.echo(f"started {timestamp(info.started_at)}{closed}")
+    _print_control(info)
     if info.error is not None:
         click.echo(f"error: {visible(info.error)}")
     if info.waits_for_nothing is not None:
         click.echo(f"nothing can wake it: {visible(info.waits_for_nothing)}")
+
+
+def _print_control(info: RunInfo) -> None:
+    """Print the run's flags, its start options and the requests that have changed its state."""
+    flags = {
+        "paused": info.paused,
+        "cancel requested": info.cancel_requested and info.closed_at is None,
+        "finishing": info.finishing,
+    }
+    lines = {
+        "state": ", ".join(name for name, is_set in flags.items() if is_set),
+        "status text": info.status_text,
+        "memo": info.memo and msgspec.json.encode(info.memo).decode(),
+        "delayed until": info.delayed_until and timestamp(info.delayed_until),
+        "deadline": info.deadline and timestamp(info.deadline),
+        "reason": info.close_reason,
+    }
+    for label, text in lines.items():
+        if text:
+            click.echo(f"{label}: {visible(text)}")
+    for event in info.control_events:
+        reason = f": {visible(event.reason)}" if event.reason else ""
+        click.echo(f"{event.action.replace('_', ' ')} at {timestamp(event.at)}{reason}")
 
 
 def _entry_cells(entry: JournalEntry, day: date) -> tuple[str, ...]:

@@ -8,18 +8,20 @@ from typing import TYPE_CHECKING, NoReturn, get_args
 
 import click
 
-from fusee.admin.messages import CallResult, SendCall
+from fusee.admin.messages import AskInfo, CallResult, OwnerInfo, SendCall
 from fusee.api.requests import StartRequest
 from fusee.base.checksum import hash128
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import NAME, SIGNAL_ID, TEXT, output_option, run_argument
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
+from fusee.cli.runs.start_options import run_options
 from fusee.cli.runs.target import target_options
 from fusee.cli.values import payload_of
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
+    from fusee.api.run_options import RunOptions
     from fusee.cli.runs.target import Target
 
 
@@ -47,6 +49,7 @@ if TYPE_CHECKING:
     metavar="REQUEST_ID",
     help="The request's ID. Repeating a start with the same ID starts one run. [default: a new ID]",
 )
+@run_options
 @target_options
 @output_option
 @click.pass_context
@@ -58,6 +61,7 @@ def start(
     on_conflict: OnConflict,
     reuse: Reuse,
     request_id: str | None,
+    options: RunOptions | None,
     target: Target,
     output: str,
 ) -> None:
@@ -85,7 +89,10 @@ def start(
         hash128(unique.encode()),
         on_conflict,
         reuse,
+        options=options,
     )
+    if options is not None:  # An engine of an earlier release would ignore them.
+        options.check_level(target.ask(AskInfo(), OwnerInfo, no_owner).format_level)
     advice = f"repeat the command with --request-id {unique}, and at most one run starts"
     try:
         answered = target.change(SendCall(request), CallResult, no_owner, advice)

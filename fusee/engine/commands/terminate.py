@@ -61,5 +61,5 @@ def begin_termination(
 
 def finish_termination(core: Core, run: RunState) -> None:
     """Unload the run, stop its step functions, and notify its waiters once the end is durable."""
-    closed(core, run)
+    closed(core, run, is_forced=True)
     core.wake()

@@ -7,7 +7,7 @@ failed attempt.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import call_at_level
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp
     from fusee.engine.run_state import RunState
-    from fusee.engine.step_task import StepResult, StepTask
+    from fusee.engine.step_task import StepCall, StepResult, StepTask
 
 
 _RETURNED, _VALUE = AttemptStatus.RETURNED, Outcome.VALUE
@@ -56,8 +56,13 @@ class StepHandler(OpHandler):
         core.disarm_timer(run, op.position)
         attempt = run.in_flight.get(op.position)
         if attempt is not None:
-            cancel_attempt(core, attempt)
-            return
+            if attempt.call.on_cancel != "abandon":
+                if not attempt.cancel_requested:  # A replay must not interrupt its cleanup.
+                    cancel_attempt(core, attempt)
+                return
+            if not core.steps.withdraw([attempt]):
+                return
+            del run.in_flight[op.position]
         program = run.program
         if program is None:
             return
@@ -72,6 +77,8 @@ class StepHandler(OpHandler):
 
     def blocks_close(self, op: PendingOp) -> bool:
         """Return whether the step has effects, whose outcome the journal should record."""
+        if op.cancel_requested and cast("StepCall", op).on_cancel != "wait":
+            return False
         return not op.read_only
 
     def may_park(self, run: RunState, op: PendingOp) -> bool:
@@ -124,6 +131,15 @@ def cancel_attempt(core: Core, attempt: AttemptState) -> None:
     """Ask the executor to stop an attempt. If the attempt then fails, it is not retried."""
     attempt.cancel_requested = True
     core.steps.cancel(attempt)
+
+
+def release_attempt(core: Core, attempt: AttemptState, *, is_forced: bool) -> None:
+    """Stop an attempt whose run has ended. Its `on_cancel` counts unless the end was forced."""
+    on_cancel = "wait" if is_forced else attempt.call.on_cancel
+    if on_cancel == "abandon":
+        core.steps.withdraw([attempt])
+    elif on_cancel == "wait" or not attempt.cancel_requested:
+        cancel_attempt(core, attempt)
 
 
 def is_lost(task: StepTask) -> bool:

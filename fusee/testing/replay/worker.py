@@ -31,7 +31,7 @@ from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Collection, Iterable
 
     from fusee.engine.program import Program
     from fusee.engine.run_table import RunTable
@@ -67,6 +67,10 @@ class NoSteps:
 
     def cancel(self, task: StepTask) -> None:
         """Do nothing, because no step was started."""
+
+    def withdraw(self, tasks: Collection[StepTask]) -> list[StepTask]:
+        """Return no task, because none waits."""
+        return []
 
     def cut_off(self) -> None:
         """Do nothing, because no step was started."""

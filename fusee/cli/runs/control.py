@@ -1,0 +1,191 @@
+"""`fusee runs cancel`, `terminate`, `pause` and `resume`: by ID, or for all runs of a query."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING, NamedTuple
+
+import click
+
+from fusee.admin.messages import CallResult, SendCall
+from fusee.api.requests import ControlRequest
+from fusee.cli.options import REASON, RUN_ID, output_option, run_option
+from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
+from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
+from fusee.cli.runs.list import combined
+from fusee.cli.runs.offline_target import call_files
+from fusee.cli.runs.run_ref import resolve_and_ask
+from fusee.cli.runs.target import target_options
+from fusee.engine.list_types import NO_CODE
+
+if TYPE_CHECKING:
+    from fusee.api.requests import ControlVerb
+    from fusee.cli.runs.target import Target
+    from fusee.engine.commands.control import ControlResult
+
+_ADVICE = "the request may or may not be durable. Check with `fusee runs show`, or repeat it"
+
+
+class _Verb(NamedTuple):
+    """One of the four commands, with the texts in which they differ."""
+
+    name: ControlVerb
+    help: str
+    question: str
+    """Completes "add --yes to ..."."""
+    done: str
+    unchanged: str
+
+
+_VERBS = (
+    _Verb(
+        "cancel",
+        "Ask runs (ID or ID/N) to stop, and let their code clean up.\n\nReturns once the request is"
+        " durable. The code gets CancelledError where it waits. A held or paused run gets it when"
+        " its code runs again.",
+        "cancel them",
+        "requested the cancellation of",
+        "was already asked to cancel",
+    ),
+    _Verb(
+        "terminate",
+        "End runs (ID or ID/N) at once, without running their code.\n\nReturns once the end is"
+        " durable. No cleanup runs, and the results of running steps are dropped.",
+        "terminate them without cleanup",
+        "terminated",
+        "",
+    ),
+    _Verb(
+        "pause",
+        "Stop runs (ID or ID/N) from advancing until they are resumed.\n\nRunning steps finish, but"
+        " no step starts. Signals are buffered, and a run's timeout still applies.",
+        "pause them",
+        "paused",
+        "was already paused",
+    ),
+    _Verb(
+        "resume",
+        "Let paused runs (ID or ID/N) continue.",
+        "resume them",
+        "resumed",
+        "is not paused",
+    ),
+)
+
+
+def _make_command(verb: _Verb) -> click.Command:
+    @click.command(verb.name, help=verb.help)
+    @click.argument("names", metavar="[ID]...", type=RUN_ID, nargs=-1)
+    @click.option(
+        "--reason", type=REASON, default="", metavar="TEXT", help="Why; `runs show` displays it."
+    )
+    @bulk_options("running")
+    @run_option
+    @target_options
+    @output_option
+    @click.pass_context
+    def command(
+        ctx: click.Context,
+        names: tuple[str, ...],
+        reason: str,
+        query: str | None,
+        pause_s: float,
+        is_agreed: bool,
+        ordinal: int | None,
+        target: Target,
+        output: str,
+    ) -> None:
+        if bool(names) is (query is not None):
+            ctx.fail("expected IDs, or --query")
+        if ordinal is not None and len(names) != 1:
+            ctx.fail(
+                "--run names a run of one ID; write ID/N for several, and run = 2 with --query"
+            )
+        if query is None:
+            _apply_to_named(target, verb, reason, names, ordinal, output)
+        else:
+            bulk = BulkOptions(combined(query, "running", None), pause_s, is_agreed)
+            _apply_to_matching(target, verb, reason, bulk, output)
+
+    return command
+
+
+COMMANDS = tuple(map(_make_command, _VERBS))
+
+
+def _send(
+    target: Target, verb: _Verb, reason: str, workflow_id: str, ordinal: int | None
+) -> ControlResult:
+    request = ControlRequest(workflow_id, ordinal, verb.name, reason, os.urandom(16))
+    reply = target.change(
+        SendCall(request), CallResult, lambda: call_files(target.directory, request), _ADVICE
+    )
+    return request.result_of(reply.answer)
+
+
+def _apply_to_named(
+    target: Target,
+    verb: _Verb,
+    reason: str,
+    names: tuple[str, ...],
+    ordinal: int | None,
+    output: str,
+) -> None:
+    results: list[tuple[str, ControlResult]] = []
+
+    def send(workflow_id: str, number: int | None) -> None:
+        results.append((workflow_id, _send(target, verb, reason, workflow_id, number)))
+
+    def act(text: str) -> None:
+        resolve_and_ask(target, text, ordinal, send)
+
+    try:
+        if len(names) == 1:
+            act(names[0])
+        else:
+            each(((name, name) for name in names), act)
+    finally:
+        if results:
+            _print_results(verb, results, output)
+
+
+def _print_results(verb: _Verb, results: list[tuple[str, ControlResult]], output: str) -> None:
+    if output == JSON:
+        runs = [{"id": name, "run": r.ordinal, "changed": r.has_changed} for name, r in results]
+        print_json({"action": verb.name, "runs": runs})
+    elif output == TSV:
+        rows = [(name, str(r.ordinal), str(r.has_changed).lower()) for name, r in results]
+        print_tsv(("ID", "RUN", "CHANGED"), rows)
+    for name, result in results:
+        run = f"{visible(name)}/{result.ordinal}"
+        if output not in (JSON, TSV):
+            done = f"{verb.done} {run} (durable)"
+            click.echo(done if result.has_changed else f"{run} {verb.unchanged}")
+        if verb.name == "cancel" and result.is_paused:
+            print_note(f"{run} is paused, so it cleans up only after `fusee runs resume`")
+        elif verb.name == "cancel" and result.held is not None:
+            cause = "its code is not loaded" if result.held == NO_CODE else f"held ({result.held})"
+            print_note(
+                f"{run}: {cause}, so it cleans up only when its code runs again;"
+                " `fusee runs terminate` ends it without cleanup"
+            )
+
+
+def _apply_to_matching(
+    target: Target, verb: _Verb, reason: str, bulk: BulkOptions, output: str
+) -> None:
+    changed = 0
+
+    def act(run: tuple[str, int]) -> None:
+        nonlocal changed
+        changed += _send(target, verb, reason, *run).has_changed
+
+    hint = "; to continue, repeat the command"
+    unchanged = for_each(target, bulk, verb.question, act, hint, follows_chains=True) - changed
+    if output == JSON:
+        print_json({"action": verb.name, "changed": changed, "unchanged": unchanged})
+    elif output == TSV:
+        print_tsv(("CHANGED", "UNCHANGED"), [(str(changed), str(unchanged))])
+    else:
+        rest = f"; {unchanged} needed no change" if unchanged else ""
+        click.echo(f"{verb.done} {changed} runs (durable){rest}")
