@@ -1,0 +1,29 @@
+"""The primary's answer to a question about its backup."""
+
+from __future__ import annotations
+
+import msgspec
+
+
+class ArchiveReport(msgspec.Struct, frozen=True):
+    """How far the primary has archived its log. Times are microseconds of group time."""
+
+    group_id: bytes
+    now_us: int
+    committed_op: int
+    is_paused: bool
+    """Whether the engine was restored from a backup and has not been resumed."""
+    url: str = ""
+    """The location of the archive. Empty if the primary has no backup configured."""
+    archived_op: int = 0
+    lag_s: float = 0.0
+    """The age of the oldest committed batch that is not in the archive."""
+    base_op: int = 0
+    base_us: int = 0
+    """When the newest base was begun, or 0 if there is none."""
+    base_bytes: int = 0
+    base_percent: int | None = None
+    """The progress of the base that is being uploaded, if there is one."""
+    error: str = ""
+    """The error of the last attempt to archive, if it failed."""
+    error_us: int = 0

@@ -1,0 +1,397 @@
+"""Keep the archive of a running engine up to date, in rounds on a background thread.
+
+A round reads the head, uploads the buffered batches as segments, and moves the head. It also
+starts and publishes bases, and expires old ones. Nothing is assumed about earlier rounds: a failed
+or repeated request, a restart and a failover all lead to the same next round.
+
+Only the primary writes. The other replicas read the head now and then, to learn how much of their
+log they must keep. The engine never waits for a round, except briefly when it closes (AR-1).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from threading import Event
+from typing import TYPE_CHECKING, NamedTuple, Protocol
+
+from msgspec.structs import replace
+
+from fusee.archive.base_upload import BaseUpload
+from fusee.archive.errors import ArchiveError, ArchiveForked, ArchiveUnavailable
+from fusee.archive.head import Base, Head, Position
+from fusee.archive.layout import Archive
+from fusee.archive.objects import open_objects
+from fusee.base.limits import ARCHIVE_SEGMENT_BYTES, SHARD_COUNT
+from fusee.base.logging import logger
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.archive.buffer import BatchBuffer
+    from fusee.archive.objects import StoreAddress
+    from fusee.base.measurements import ArchiveMeasurements
+    from fusee.io.host.environment import Environment
+    from fusee.log.archive_hold import ArchiveHold
+    from fusee.store.location import DatabaseLocation
+
+LOGGER = logger("fusee.backup")
+IDLE_ROUND_S = 15.0
+"""The pause between two rounds that have nothing to upload."""
+BASE_RETRY_S_MAX = 300.0
+LOG_AGAIN_S = 300.0
+"""How often a lasting failure is logged."""
+
+
+@dataclass(frozen=True, slots=True)
+class ArchivePolicy:
+    """How often to upload, and how long to keep it. See `BackupConfig` for the fields."""
+
+    interval_s: float
+    base_interval_s: float
+    retention_s: float
+
+
+class EngineView(NamedTuple):
+    """The state of the engine at one moment, for the archiver's thread."""
+
+    leads: bool
+    committed_op: int
+    format_level: int
+    now_us: int
+
+
+class ArchiveSource(Protocol):
+    """What the archiver needs from its engine. It uses all of this from its own threads."""
+
+    @property
+    def view(self) -> EngineView:
+        """The engine's latest published state."""
+        ...
+
+    def store(self) -> DatabaseLocation:
+        """Return the location of the current run store."""
+        ...
+
+    def request_batches(self) -> None:
+        """Ask the engine to fill the buffer, which has room again or begins at another op."""
+        ...
+
+
+class Archiver:
+    """Writes the archive of one group. Other threads may read its public attributes."""
+
+    def __init__(
+        self,
+        address: StoreAddress,
+        group_id: bytes,
+        policy: ArchivePolicy,
+        source: ArchiveSource,
+        buffer: BatchBuffer,
+        hold: ArchiveHold,
+        measurements: ArchiveMeasurements,
+        environment: Environment,
+    ) -> None:
+        self.head: Head | None = None
+        """The newest head that was read or written."""
+        self.upload: BaseUpload | None = None
+        """The base that is being uploaded, or that waits to be published."""
+        self.has_ended = Event()
+        self._address = address
+        self._group_id = group_id
+        self._policy = policy
+        self._source = source
+        self._buffer = buffer
+        self._hold = hold
+        self._measurements = measurements
+        self._start_job = environment.start_long_job
+        self._monotonic_ns = environment.clock.monotonic_ns
+        self._archive: Archive | None = None
+        self._is_checked = False
+        """Whether the store has passed the test of conditional writes."""
+        self._errors: dict[str, tuple[str, int]] = {}
+        """The last error of a round ("log") and of a base ("base"), each with its time."""
+        self._log_due_s: dict[str, float] = {}
+        self._wanted_base = 0, 0
+        """An operator wants a base that was begun at this time or later, and includes this op."""
+        self._base_due_s = self._base_retry_s = self._idle_due_s = 0.0
+        self._swept: tuple[Base, ...] = ()
+        """The bases of the head when unreferenced objects were last deleted."""
+        self._is_sweeping = self._is_closing = self._is_aborted = False
+        self._wakeup = Event()
+
+    # ------------------------------------------------------------ called by the engine
+
+    @property
+    def error(self) -> tuple[str, int]:
+        """The latest error that has not been overcome, and its time; or ("", 0)."""
+        return max(self._errors.values(), key=lambda error: error[1], default=("", 0))
+
+    def start(self) -> None:
+        """Start the thread."""
+        self._start_job(self._run, "fusee-backup")
+
+    def wake(self) -> None:
+        """Begin the next round now."""
+        self._wakeup.set()
+
+    def request_base(self, since_us: int, op: int) -> None:
+        """Upload a base that includes `op`, unless one was begun at `since_us` or later."""
+        if since_us > self._wanted_base[0]:
+            self._wanted_base, self._base_due_s = (since_us, op), 0.0
+            self.wake()
+
+    def finish(self) -> None:
+        """Upload what is buffered, and then set `has_ended`. A failure is not retried."""
+        self._is_closing = True
+        self.wake()
+
+    def abort(self) -> None:
+        """Stop after the current request, and release the run store at once."""
+        self._is_aborted = True
+        self.wake()
+        if (upload := self.upload) is not None:
+            upload.abort()
+
+    # ------------------------------------------------------------ the thread
+
+    def _run(self) -> None:
+        is_woken = True
+        while not self._is_aborted:
+            self._wakeup.clear()
+            began_s, is_last = self._now_s(), self._is_closing
+            if is_last and not self._has_work():
+                break
+            if is_woken or self._has_work() or began_s >= self._idle_due_s:
+                self._idle_due_s = began_s + IDLE_ROUND_S
+                try:
+                    self._round()
+                except Exception as error:  # Not even a bug may end this thread silently.
+                    self._record("log", error)
+                else:
+                    self._record("log", None)
+            if is_last and (self._errors or not self._has_work()):
+                break
+            pause_s = min(self._policy.interval_s, IDLE_ROUND_S) - (self._now_s() - began_s)
+            if "log" in self._errors:
+                pause_s = max(pause_s, min(self._policy.interval_s, 1.0))
+            is_woken = self._wakeup.wait(0.02 if is_last else max(pause_s, 0.0))
+        self.abort()
+        self.has_ended.set()
+
+    def _has_work(self) -> bool:
+        view = self._source.view
+        if self.head is None:
+            return view.leads
+        if self._is_closing:
+            # A primary that closes has already handed over, but its successor may be closing too.
+            is_behind = view.leads and view.committed_op > self.head.end.op
+            return is_behind or self._buffer.first() is not None
+        return view.leads and (
+            view.committed_op != self.head.end.op
+            or bool(self._errors.keys() & {"log", "base"})
+            or self.upload is not None
+        )
+
+    def _round(self) -> None:
+        if self._archive is None or "log" in self._errors:  # The credentials may have changed.
+            self._archive = Archive(open_objects(self._address, for_writing=True), self._group_id)
+        archive = self._archive
+        head = self._note(archive.read_head())
+        if not (self._source.view.leads or self._is_closing):
+            self._drop_upload()
+            return
+        if not self._is_checked:
+            archive.check_conditional_writes()
+            self._is_checked = True
+        if head is not None:
+            head = self._upload_segments(archive, head)
+        head = self._publish_base(archive, head)
+        self._start_base(archive, head)
+        if head is not None and not self._is_closing:
+            self._expire(archive, head)
+
+    def _note(self, head: Head | None) -> Head | None:
+        """Release the batches that a head includes, from the buffer and from the log."""
+        if head is not None:
+            self._buffer.seek(head.end.op)
+            self._hold.op = head.end.op
+            self._source.request_batches()
+        self.head = head
+        return head
+
+    def _update(self, archive: Archive, change: Callable[[Head], Head]) -> Head:
+        def changed(head: Head | None) -> Head:
+            if head is None:
+                raise ArchiveError(f"the head of {archive.url} was deleted during an upload")
+            level = max(head.format_level, self._source.view.format_level)
+            return replace(change(head), format_level=level)
+
+        head = archive.update_head(changed)
+        self._note(head)
+        return head
+
+    # ------------------------------------------------------------ segments
+
+    def _upload_segments(self, archive: Archive, head: Head) -> Head:
+        """Upload one segment, and more while the buffer holds full ones."""
+        view = self._source.view
+        if view.leads and head.end.op > view.committed_op:
+            raise self._forked(archive, head.end)
+        while not self._is_aborted and (batches := self._buffer.next_segment()):
+            if batches[0].prev != head.end.hash:
+                raise self._forked(archive, head.end)
+            number = head.segment + 1
+            if archive.write_segment(number, batches):
+                self._measurements.uploaded_bytes += sum(len(batch.data) for batch in batches)
+            else:
+                # An earlier attempt or another primary wrote it, and did not move the head (AR-2).
+                batches = archive.read_segment(number, head.end)
+                self.wake()
+            end = Position.of(batches[-1]) if batches else head.end
+            head = self._update(archive, partial(_with_segment, head, end))
+            self._measurements.last_success_s = self._source.view.now_us / 1e6
+            if self.upload is not None and self.upload.outcome is not None:
+                break
+            if self._buffer.size_bytes < ARCHIVE_SEGMENT_BYTES:
+                break
+        return head
+
+    def _forked(self, archive: Archive, end: Position) -> ArchiveForked:
+        return ArchiveForked(
+            f"{archive.url} ends with {end}, which is not in this engine's log. Either this"
+            " replica is no longer the primary, or its directory is a copy of another one. Give a"
+            " copy its own identity with `fusee cluster new-id`"
+        )
+
+    # ------------------------------------------------------------ bases
+
+    def _is_cut_off(self, head: Head) -> bool:
+        """Whether the log no longer has the batch that the archive needs next."""
+        return self._buffer.lost_op == head.end.op + 1
+
+    def _start_base(self, archive: Archive, head: Head | None) -> None:
+        view = self._source.view
+        if self.upload is not None or not view.leads or self._now_s() < self._base_due_s:
+            return
+        wanted_us, wanted_op = self._wanted_base
+        if head is None:
+            # Do not collide with segments whose head was deleted.
+            op_min, segment = wanted_op, archive.last_segment_number() + 1
+        else:
+            newest = head.bases[-1]
+            is_old = view.now_us - newest.begun_us >= self._policy.base_interval_s * 1e6
+            is_due = (is_old and head.end.op > newest.at.op) or newest.begun_us < wanted_us
+            is_cut_off = self._is_cut_off(head)
+            if not is_cut_off and (self._is_closing or not is_due):
+                return
+            op_min, segment = max(head.end.op + is_cut_off, wanted_op), head.segment + 1
+        begun_us = max(view.now_us, wanted_us)
+        upload = BaseUpload(
+            archive, self._source.store, op_min=op_min, segment=segment, begun_us=begun_us
+        )
+        self._start_job(partial(upload.run, self.wake), "fusee-backup-base")
+        self.upload = upload
+        if self._is_aborted:
+            upload.abort()
+
+    def _publish_base(self, archive: Archive, head: Head | None) -> Head | None:
+        """Add a completed base to the head, once the segments have reached it or never will."""
+        base = None if self.upload is None else self.upload.outcome
+        if isinstance(base, Exception):
+            self.upload = None
+            self._base_retry_s = min(max(1.0, 2 * self._base_retry_s), BASE_RETRY_S_MAX)
+            self._base_due_s = self._now_s() + self._base_retry_s
+            self._record("base", base)
+            return head
+        if base is None or not (head is None or base.at.op <= head.end.op or self._is_cut_off(head)):
+            return head
+        if head is None:
+            level = self._source.view.format_level
+            first = Head(self._group_id, SHARD_COUNT, level, (base,), base.at, base.segment - 1)
+            head = self._note(archive.update_head(lambda found: found or first))
+        else:
+            head = self._update(archive, partial(_with_base, base))
+            if base.at == head.end and (gap_after := head.bases[-1].gap_after) is not None:
+                LOGGER.warning(
+                    "the backup has a gap between %s and %s, because the log no longer had those"
+                    " batches. It continues with a new base; no point in the gap can be restored",
+                    gap_after,
+                    base.at,
+                )
+        self.upload, self._base_retry_s = None, 0.0
+        self._measurements.uploaded_bytes += base.size_bytes
+        self._measurements.last_success_s = self._source.view.now_us / 1e6
+        self._record("base", None)
+        return head
+
+    def _drop_upload(self) -> None:
+        """Abandon the base of a replica that is no longer the primary."""
+        upload, self.upload = self.upload, None
+        if upload is not None:
+            upload.abort()
+        self._errors = {name: error for name, error in self._errors.items() if name == "log"}
+
+    # ------------------------------------------------------------ expiry
+
+    def _expire(self, archive: Archive, head: Head) -> None:
+        """Remove old bases from the head first, and only then delete their objects (AR-6)."""
+        oldest_us = self._source.view.now_us - int(self._policy.retention_s * 1e6)
+        if head.without_expired(oldest_us) != head:
+            head = self._update(archive, lambda found: found.without_expired(oldest_us))
+        if head.bases != self._swept and not self._is_sweeping:
+            self._swept, self._is_sweeping = head.bases, True
+            try:
+                self._start_job(partial(self._sweep, archive, head), "fusee-backup-expiry")
+            except RuntimeError:
+                self._is_sweeping = False
+                raise
+
+    def _sweep(self, archive: Archive, head: Head) -> None:
+        """Runs in its own thread. What it fails to delete is deleted after the next base."""
+        try:
+            archive.delete_unreferenced(head, lambda: self._is_closing or self._is_aborted)
+        except ArchiveUnavailable as error:
+            self._measurements.failures[error.operation] += 1
+            LOGGER.warning("expired backups could not be deleted: %s", error)
+        finally:
+            self._is_sweeping = False
+
+    # ------------------------------------------------------------ failures
+
+    def _record(self, activity: str, error: Exception | None) -> None:
+        """Count, log and publish the outcome of an attempt."""
+        others = {name: known for name, known in self._errors.items() if name != activity}
+        if error is None:
+            if self._log_due_s.pop(activity, None) is not None and not others:
+                LOGGER.warning("the backup works again")
+            self._errors = others
+            return
+        is_expected = isinstance(error, ArchiveError)
+        text = str(error) if is_expected else repr(error)
+        self._errors = {**others, activity: (text, self._source.view.now_us)}
+        operation = error.operation if isinstance(error, ArchiveUnavailable) else "other"
+        self._measurements.failures[operation] += 1
+        if self._now_s() >= self._log_due_s.get(activity, 0.0) and not self._is_aborted:
+            self._log_due_s[activity] = self._now_s() + LOG_AGAIN_S
+            LOGGER.error(
+                "the backup has failed and will be retried; commits continue: %s",
+                text,
+                exc_info=None if is_expected else error,
+            )
+
+    def _now_s(self) -> float:
+        return self._monotonic_ns() / 1e9
+
+
+def _with_segment(before: Head, end: Position, found: Head) -> Head:
+    """Add the segment that follows `before`, unless another writer has moved the head since."""
+    if (found.segment, found.end) != (before.segment, before.end):
+        return found
+    return replace(found, segment=found.segment + 1, end=end)
+
+
+def _with_base(base: Base, found: Head) -> Head:
+    """Add a base, unless it is there already or another writer has added a later one."""
+    is_known = any(other.name == base.name for other in found.bases)
+    return found if is_known or base.at.op < found.bases[-1].at.op else found.with_base(base)

@@ -1,0 +1,168 @@
+"""Restore an archive into a new directory.
+
+The run store is built from a base, and the batches after that base are applied to it up to the
+requested point. The directory gets a new group ID and an empty log, and starts paused (AR-8). Only
+a few objects are in memory at a time.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from contextlib import closing
+from itertools import takewhile
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.archive.errors import ArchiveDamaged
+from fusee.archive.head import Position, RestorePoint, choose_span
+from fusee.archive.progress import Progress, no_progress
+from fusee.archive.repeated_steps import RepeatedSteps, write_repeated_steps
+from fusee.base.checksum import shard_of
+from fusee.base.errors import RunStoreDamaged
+from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.ids import OpNumber
+from fusee.base.limits import STORE_TRANSACTION_BYTES
+from fusee.engine.commands.restore_pause import PAUSE_ID, RESTORED, means_paused, pause_groups
+from fusee.log.batch import build_batch
+from fusee.log.superblock import Origin
+from fusee.offline.clone import create_from_store
+from fusee.record.group import encode_section
+from fusee.store.checkpoint.export import StoreBuilder
+from fusee.store.location import FileLocation
+from fusee.store.reader import Reader
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from fusee.archive.head import Base, Head, Span
+    from fusee.archive.layout import Archive
+    from fusee.log.batch import Batch
+    from fusee.store.database import Database
+
+
+class Restored(msgspec.Struct):
+    """What a restore has done."""
+
+    base: Base
+    at: Position
+    """The last batch that the directory includes."""
+    read_bytes: int = 0
+    runs: int = 0
+    open_runs: int = 0
+    group_id: bytes = b""
+    """The directory's new group ID."""
+    steps: RepeatedSteps = msgspec.field(default_factory=RepeatedSteps)
+
+
+def restore(
+    archive: Archive,
+    head: Head,
+    path: Path,
+    point: RestorePoint,
+    *,
+    now_us: int,
+    base_op: int | None = None,
+    progress: Progress = no_progress,
+) -> Restored:
+    """Create the directory `path` with the state at `point`.
+
+    Raises `ArchiveError`, and the errors of `create_directory`. The directory does not exist then.
+    """
+    span = choose_span(head, point, base_op)
+    restored = Restored(span.base, span.base.at, span.base.size_bytes)
+
+    def build(directory: Path) -> Database:
+        builder = StoreBuilder(FileLocation(directory))
+        try:
+            store = _load_base(archive, span.base, builder, progress)
+            segment = _apply_log(archive, head, span, point, store, restored, progress)
+            (restored.runs,) = store.connection.execute("SELECT count(*) FROM runs").fetchone()
+            restored.open_runs = store.state.open_count
+            restored.steps = write_repeated_steps(
+                directory, store, archive, head, segment, restored.at, progress
+            )
+            _pause(store, head.shard_count)
+        except BaseException as error:
+            builder.close()
+            if isinstance(error, sqlite3.OperationalError):
+                raise OSError(error) from error  # The target disk has failed, not the archive.
+            if isinstance(error, RunStoreDamaged | sqlite3.DatabaseError):
+                name = f"{archive.url}/bases/{span.base.name}"
+                raise ArchiveDamaged(f"{name} does not give a valid run store: {error}") from error
+            raise
+        return store
+
+    origin = Origin(RESTORED, now_us, head.group_id)
+    # Use the newest level: a release that does not know the pause must refuse the directory.
+    created = create_from_store(path, build, origin, head.shard_count, format_level=NEWEST_LEVEL)
+    restored.group_id = created.group_id
+    return restored
+
+
+def _load_base(archive: Archive, base: Base, builder: StoreBuilder, progress: Progress) -> Database:
+    with closing(archive.read_chunks(base)) as chunks:
+        for done, data in enumerate(chunks, 1):
+            builder.add(data)
+            progress("base", done, base.chunk_count)
+    store = builder.finish()
+    if (store.state.applied_hash, store.state.content) != (base.at.hash, base.content):
+        raise RunStoreDamaged("its rows differ from those that the head describes")
+    return store
+
+
+def _apply_log(
+    archive: Archive,
+    head: Head,
+    span: Span,
+    point: RestorePoint,
+    store: Database,
+    restored: Restored,
+    progress: Progress,
+) -> int:
+    """Apply the batches up to `point`. Return the first segment that may hold later ones."""
+    base, end = span
+    segment, total = base.segment, (end.op if point.op is None else point.op) - base.at.op
+    if not point.is_after(base.at):
+        return segment
+    waiting: list[Batch] = []
+    waiting_bytes = 0
+    with closing(archive.read_log(segment, head.segment, base.at, end)) as log:
+        for segment, batches in log:  # noqa: B007
+            wanted = list(takewhile(point.includes, batches))
+            for batch in wanted:
+                waiting.append(batch)
+                waiting_bytes += len(batch.data)
+                if waiting_bytes >= STORE_TRANSACTION_BYTES:
+                    store.apply(waiting)
+                    restored.read_bytes += waiting_bytes
+                    waiting, waiting_bytes = [], 0
+            if wanted:
+                restored.at = Position.of(wanted[-1])
+                progress("log", restored.at.op - base.at.op, total)
+            if len(wanted) < len(batches) or not point.is_after(restored.at):
+                break
+    store.apply(waiting)
+    restored.read_bytes += waiting_bytes
+    return segment
+
+
+def _pause(store: Database, shard_count: int) -> None:
+    """Apply one more batch, which pauses the directory, unless it is paused already."""
+    state = store.state
+    last_ordinal = Reader(store.connection, state).last_ordinal(PAUSE_ID)
+    if means_paused(last_ordinal):
+        return
+    section = encode_section(pause_groups(last_ordinal, state.ts_us))
+    batch = build_batch(
+        state.group_id,
+        epoch=state.epoch,
+        view=0,
+        op=OpNumber(state.applied_op + 1),
+        prev=state.applied_hash,
+        commit_op=state.applied_op,
+        ts_us=state.ts_us,
+        sections=[(shard_of(PAUSE_ID, shard_count), section)],
+        group_count=1,
+    )
+    store.apply([batch])

@@ -1,0 +1,1 @@
+"""`fusee backup`: inspect, take, verify and restore backups."""

@@ -1,0 +1,33 @@
+"""Progress bars on stderr. Where that is not a terminal, each stage prints one line instead."""
+
+from __future__ import annotations
+
+import sys
+from contextlib import ExitStack, contextmanager
+from typing import TYPE_CHECKING, Any
+
+import click
+
+if TYPE_CHECKING:
+    from collections.abc import Generator
+
+    from fusee.archive.progress import Progress
+
+
+@contextmanager
+def progress_bars(verb: str) -> Generator[Progress, None, None]:
+    """Yield a function that shows a bar for each stage, labelled with `verb` and its name."""
+    with ExitStack() as current:
+        shown = ""
+        bar: Any = None
+
+        def report(stage: str, done: int, total: int) -> None:
+            nonlocal shown, bar
+            if stage != shown:
+                current.close()
+                label = f"{verb} {stage}"
+                bar = click.progressbar(length=total, label=label, file=sys.stderr)
+                shown, bar = stage, current.enter_context(bar)
+            bar.update(done - bar.pos)
+
+        yield report
