@@ -109,6 +109,8 @@ class Archiver:
         self._archive: Archive | None = None
         self._is_checked = False
         """Whether the store has passed the test of conditional writes."""
+        self._is_ahead = False
+        """Whether the last round found the archive ahead of this engine's log."""
         self._errors: dict[str, tuple[str, int]] = {}
         """The last error of a round ("log") and of a base ("base"), each with its time."""
         self._log_due_s: dict[str, float] = {}
@@ -201,6 +203,12 @@ class Archiver:
         if not (self._source.view.leads or self._is_closing):
             self._drop_upload()
             return
+        view, was_ahead = self._source.view, self._is_ahead
+        self._is_ahead = head is not None and view.leads and head.end.op > view.committed_op
+        if head is not None and self._is_ahead:
+            if was_ahead:  # The first time, the engine's view may merely be a moment old.
+                raise self._forked(archive, head.end)
+            return
         if not self._is_checked:
             archive.check_conditional_writes()
             self._is_checked = True
@@ -235,9 +243,6 @@ class Archiver:
 
     def _upload_segments(self, archive: Archive, head: Head) -> Head:
         """Upload one segment, and more while the buffer holds full ones."""
-        view = self._source.view
-        if view.leads and head.end.op > view.committed_op:
-            raise self._forked(archive, head.end)
         while not self._is_aborted and (batches := self._buffer.next_segment()):
             if batches[0].prev != head.end.hash:
                 raise self._forked(archive, head.end)
@@ -304,7 +309,9 @@ class Archiver:
             self._base_due_s = self._now_s() + self._base_retry_s
             self._record("base", base)
             return head
-        if base is None or not (head is None or base.at.op <= head.end.op or self._is_cut_off(head)):
+        if base is None or not (
+            head is None or base.at.op <= head.end.op or self._is_cut_off(head)
+        ):
             return head
         if head is None:
             level = self._source.view.format_level

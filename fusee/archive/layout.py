@@ -235,7 +235,7 @@ class Archive:
 
 
 def _checksum(key: str, body: bytes | memoryview) -> bytes:
-    return hash128(key.encode() + hash128(body))
+    return hash128(key.encode(), b"\0", body)
 
 
 def _number_in(key: str) -> int | None:

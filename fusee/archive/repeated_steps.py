@@ -7,7 +7,6 @@ its key again, possibly for another input or another step. Read-only steps are l
 
 from __future__ import annotations
 
-import os
 from contextlib import closing
 from itertools import chain
 from typing import TYPE_CHECKING, Literal
@@ -15,6 +14,7 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 
 from fusee.archive.errors import ArchiveDamaged
+from fusee.io.disk.write_methods import sync_file
 from fusee.log.batch import DATA, sections
 from fusee.record.group import decode_journal, decode_records, decode_section, join_journal
 from fusee.record.kinds import SCHEDULED_READ_ONLY, Completed, OpKind, Scheduled
@@ -79,7 +79,7 @@ def write_repeated_steps(
         except ArchiveDamaged as error:  # The damage may be the very reason for this point.
             summary.damage = str(error)
         file.flush()
-        os.fsync(file.fileno())
+        sync_file(file.fileno())
     return summary
 
 

@@ -13,6 +13,13 @@ SEGMENT_SIZE = 64 * MIB
 LOG_KEPT_BYTES = 512 * MIB
 STORAGE_RESERVE_BYTES = 2 * SEGMENT_SIZE + 64 * MIB
 """With less free space, new work is refused so that runs in progress can finish."""
+ARCHIVE_BACKLOG_BYTES = 4096 * MIB
+"""By default, the most log that is kept because it is not archived yet."""
+ARCHIVE_SEGMENT_BYTES = 4 * MIB
+"""An archive's segment ends with the batch that reaches this size."""
+ARCHIVE_BUFFER_BYTES_MAX = 3 * ARCHIVE_SEGMENT_BYTES
+ARCHIVE_BASES_MAX = 1000
+"""The most scheduled bases within the retention. The archive's head lists them all."""
 BATCH_CLOSE_BYTES = 1 * MIB
 """A batch is closed before it exceeds this size. A larger record group gets its own batch."""
 GROUP_BYTES_MAX = 6 * MIB

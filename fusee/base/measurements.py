@@ -26,6 +26,7 @@ WRITE_SAMPLES_MAX = 32
 WORKFLOW_LABELS_MAX = 200
 OTHER_WORKFLOW = "_other"
 """The label of workflows that are not registered, and of those beyond the first 200 (MX-3)."""
+ARCHIVE_OPERATIONS = ("get", "put", "list", "delete", "other")
 RUN_OUTCOMES = ("completed", "failed", "cancelled", "terminated", "timed_out", "continued")
 
 
@@ -83,6 +84,20 @@ class DiskUsage:
     size_bytes: int
     free_bytes: int
     log_bytes: int
+
+
+@dataclass(slots=True)
+class ArchiveMeasurements:
+    """The state of an engine's backup. Times are Unix seconds, and None means not known."""
+
+    lag_s: float | None = None
+    archived_op: int | None = None
+    last_success_s: float | None = None
+    base_s: float | None = None
+    verified_s: float | None = None
+    gaps: int | None = None
+    uploaded_bytes: int = 0
+    failures: dict[str, int] = field(default_factory=lambda: dict.fromkeys(ARCHIVE_OPERATIONS, 0))
 
 
 class Measurements:

@@ -7,9 +7,11 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.limits import STORAGE_RESERVE_BYTES
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
+    from collections.abc import Mapping, Sequence
 
+    from fusee.log.archive_hold import ArchiveHold
     from fusee.log.segment import SegmentHeader
+    from fusee.log.superblock import LogBase
 
 AWAITED_FACTOR: Final = 16
 """While a peer is catching up, this many times more log is kept: 4 GiB."""
@@ -38,3 +40,23 @@ def first_kept(
             break
     is_short = free_bytes < STORAGE_RESERVE_BYTES
     return first if is_short else min(first, min(headers) + GO_AT_ONCE_MAX)
+
+
+def first_held(
+    hold: ArchiveHold,
+    headers: Mapping[int, SegmentHeader],
+    starts: Sequence[LogBase],
+    free_bytes: int,
+) -> int:
+    """Return the number of the oldest segment to keep for the archive (AR-4).
+
+    `starts` are the places at which the log could begin after a trim.
+    """
+    length_bytes = sum(header.size_bytes for header in headers.values())
+    left_bytes = hold.allowance_bytes(length_bytes, free_bytes)
+    needed = max((start.segment for start in starts if start.op <= hold.op), default=0)
+    for number in sorted(headers, reverse=True):
+        left_bytes -= headers[number].size_bytes
+        if left_bytes <= 0:
+            return max(needed, number)
+    return needed

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.vr.tail import LogTail
 
-READERS_MAX = 3
-"""The engine's run table, the run store's feeder, and a run store that is catching up."""
+READERS_MAX = 4
+"""The run table, the run store's feeder, a run store that is catching up, and the archiver."""
 
 
 class CommittedBatchCache:

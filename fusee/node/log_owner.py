@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from fusee.base.measurements import Measurements
     from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
+    from fusee.log.archive_hold import ArchiveHold
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
 
@@ -46,6 +47,7 @@ class ReplicaLogOwner:
         make_submitter: MakeSubmitter = _idle_owner_submitter,
         reads_ahead: bool = True,
         limits: Limits | None = None,
+        archive_hold: ArchiveHold | None = None,
     ) -> None:
         """Recover the log. `on_space` is called on this thread, with whether space is low.
 
@@ -62,6 +64,9 @@ class ReplicaLogOwner:
             reads_ahead=reads_ahead,
             life=environment.entropy(8),
         )
+        if archive_hold is not None:
+            log = opened.log
+            log.archive_hold, archive_hold.begin_op = archive_hold, lambda: log.superblock.base.op
         self.reports = opened.reports
         self.storage = opened.log
         self.state = opened.replica_state(environment.timing or ProtocolTiming(), limits)

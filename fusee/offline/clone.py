@@ -31,14 +31,14 @@ from fusee.store.read_only_copy import open_copy
 from fusee.store.validation import doubt
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable
+    from collections.abc import Callable, Collection, Iterable
     from pathlib import Path
 
     from fusee.engine.projection.fold import RunKey
     from fusee.io.disk.file_device import FileDevice
     from fusee.io.wal.read_only import ReadOnlyLog, WholeLog
     from fusee.log.batch import Batch
-    from fusee.log.superblock import Checkpoint, Origin
+    from fusee.log.superblock import Origin
     from fusee.store.database import Database
 
 
@@ -107,11 +107,34 @@ def copy_store(
     """
     if not store.state.applied_op:  # A log cannot begin after an empty store.
         return copy_log(path, (), origin, shard_count, format_level=format_level)
+    build = partial(_build, store, keys)
+    return create_from_store(path, build, origin, shard_count, format_level=format_level)
+
+
+def create_from_store(
+    path: Path,
+    build: Callable[[Path], Database],
+    origin: Origin,
+    shard_count: int,
+    *,
+    format_level: int,
+) -> CloneResult:
+    """Create a directory with the run store that `build` writes into it, under a new group ID.
+
+    The store must have applied at least one batch. Raises the errors of `create_directory`.
+    """
     new = _new_group(origin, shard_count, format_level)
 
     def fill(device: FileDevice) -> None:
-        begins_at = _build(device.directory, store, new.group_id, keys)
-        write_log(device, msgspec.structs.replace(new, begins_at=begins_at), ())
+        with closing(build(device.directory)) as built:
+            # Give the last batch a new hash, like every copied batch (L-4).
+            applied_hash = hash128(new.group_id + built.state.applied_hash)
+            built.state = msgspec.structs.replace(
+                built.state, group_id=new.group_id, epoch=0, applied_hash=applied_hash
+            )
+            built.apply((), is_savepoint=True)
+        sync_directory(device.directory)
+        write_log(device, msgspec.structs.replace(new, begins_at=checkpoint_at(built.state)), ())
 
     create_directory(path, fill)
     return CloneResult(path, new.group_id)
@@ -127,10 +150,8 @@ def _new_group(origin: Origin, shard_count: int, format_level: int) -> NewGroup:
     )
 
 
-def _build(
-    directory: Path, store: Database, group_id: bytes, keys: Collection[RunKey] | None
-) -> Checkpoint:
-    """Durably build a copy of the run store for a new group ID, and return its checkpoint."""
+def _build(store: Database, keys: Collection[RunKey] | None, directory: Path) -> Database:
+    """Build a copy of the run store in a directory."""
     builder = StoreBuilder(FileLocation(directory))
     try:
         for data in read_chunks(store.connection):
@@ -142,12 +163,4 @@ def _build(
         raise RunStoreDamaged(str(error)) from error
     if keys is None and built.state.content != store.state.content:
         raise RunStoreDamaged("rows are missing or duplicated")
-    # Give the last batch a new hash, like every copied batch (L-4).
-    applied_hash = hash128(group_id + built.state.applied_hash)
-    built.state = msgspec.structs.replace(
-        built.state, group_id=group_id, epoch=0, applied_hash=applied_hash
-    )
-    built.apply((), is_savepoint=True)
-    built.close()
-    sync_directory(directory)
-    return checkpoint_at(built.state)
+    return built

@@ -161,12 +161,14 @@ class ArchiveService(Service):
         op = buffer.next_op
         if op > committed_op or op == buffer.lost_op or not buffer.has_room:
             return False
-        if op <= self._runtime.backend.log_begin_op:
+        if op <= self._runtime.backend.archive_hold.begin_op():
             self._give_up(op)
             return False
         is_cached = committed_op - op < CACHED_BATCHES_MAX
         try:
-            found = self._node.read(OpNumber(op), CACHED_READ_BYTES if is_cached else DISK_READ_BYTES)
+            found = self._node.read(
+                OpNumber(op), CACHED_READ_BYTES if is_cached else DISK_READ_BYTES
+            )
         except (OSError, AcknowledgedDataLost):
             found = ()
         if not found:  # A replica reads in the background, and ticks again when it is done.
@@ -248,4 +250,6 @@ class ArchiveService(Service):
         if head is None:
             return report
         base = head.bases[-1]
-        return replace(report, base_op=base.at.op, base_us=base.begun_us, base_bytes=base.size_bytes)
+        return replace(
+            report, base_op=base.at.op, base_us=base.begun_us, base_bytes=base.size_bytes
+        )

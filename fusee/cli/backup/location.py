@@ -34,7 +34,7 @@ _OPTIONS = (
     click.option(
         "--group-id",
         metavar="ID",
-        help="The ID, or its first digits, of the group whose backup to read, if there are several.",
+        help="The ID of the group whose backup to read, or its first digits.",
     ),
 )
 _EXIT_CODES = {

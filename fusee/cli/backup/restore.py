@@ -28,7 +28,9 @@ def _microseconds(context: click.Context, option: click.Parameter, text: str | N
         # A time without a zone raises TypeError. Guessing the zone could lose hours of work.
         return (datetime.fromisoformat(text) - _EPOCH) // timedelta(microseconds=1)
     except (ValueError, TypeError):
-        raise click.BadParameter("give a time with its zone, such as 2026-06-02T14:00:00Z") from None
+        raise click.BadParameter(
+            "give a time with its zone, such as 2026-06-02T14:00:00Z"
+        ) from None
 
 
 @click.command()

@@ -95,7 +95,10 @@ def _text(url: str, head: Head, report: ArchiveReport | None) -> str:
     lines = [
         ("backup", url),
         *(("restorable", f"from {base.at} to {end}") for base, end in head.ranges()),
-        ("bases", f"{len(head.bases)}; the newest has {size_of(newest.size_bytes)}, at {newest.at}"),
+        (
+            "bases",
+            f"{len(head.bases)}; the newest has {size_of(newest.size_bytes)}, at {newest.at}",
+        ),
         ("verified", time_of(head.verified_us) or "never"),
     ]
     if report is not None:

@@ -62,7 +62,7 @@ def verify(
     }
     text = (
         f"verified {archive.url}\nrestored {restored.runs:,} runs up to {restored.at}; checked"
-        f" {size_of(verified.read_bytes)} in {verified.bases} of {len(head.bases)} bases and the log"
-        " after them"
+        f" {size_of(verified.read_bytes)} in {verified.bases} of {len(head.bases)} bases and"
+        " the log after them"
     )
     print_fields(output, fields, text)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from fusee.base.errors import EngineStopped, StorageFull
 from fusee.io.wal.files import is_storage_low, make_segment
+from fusee.log.archive_hold import ArchiveHold
 from fusee.log.segment_writer import SegmentWriter
 from fusee.log.superblock import FILE as SUPERBLOCK
 
@@ -36,6 +37,7 @@ class WriteAheadLog(Generic[W]):
         self._stored = stored
         self._lacks_space = False
         """Whether the last segment failed for lack of space, whatever the file system reports."""
+        self.archive_hold = ArchiveHold()
         self.failed: BaseException | None = None
         """The error that stopped the log, or None."""
         self.on_segment_due: Callable[[], object] = lambda: None

@@ -31,7 +31,7 @@ from fusee.log.replica_writer import (
     commit_frame,
     seal_frame,
 )
-from fusee.log.retained_length import first_kept
+from fusee.log.retained_length import first_held, first_kept
 from fusee.log.start_points import enter_segment
 from fusee.log.superblock import BatchId, LogBase, Role
 from fusee.vr.catch_up import fit_in_message
@@ -379,6 +379,9 @@ class ReplicaLog(QueuedLog):
         if content.log_gen == superblock.log_gen:
             kept_bytes, free_bytes = self._writer.kept_bytes, self._device.free_bytes()
             first = first_kept(self._headers, kept_bytes, free_bytes, is_awaited=duty.is_awaited)
+            first = min(
+                first, first_held(self.archive_hold, self._headers, content.starts, free_bytes)
+            )
             base = content.trim(duty.floor_op, first)
         if base is not None:
             superblock = msgspec.structs.replace(superblock, base=base)

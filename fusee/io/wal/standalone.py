@@ -97,6 +97,7 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         self._held: _Held | None = None
         self._writing_seq = 0
         self._on_done: Done = _no_write
+        self.archive_hold.begin_op = lambda: self.begin.op
 
     @classmethod
     def open(
@@ -382,11 +383,22 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         The next open skips the segments that are covered (RS-12).
         """
         self._check_running()
-        covered = self._writer.plan_trim(op + 1)
+        before_op = min(op, self._released_op(op)) + 1
+        covered = self._writer.plan_trim(before_op)
         if covered is None or covered.base == self.superblock.resume:
             return
         self.save_superblock(self.superblock.settled(covered.base, Checkpoint(op, batch_hash)))
-        self.trim(op + 1, kept_bytes=self._kept_bytes)
+        self.trim(before_op, kept_bytes=self._kept_bytes)
+
+    def _released_op(self, stored_op: int) -> int:
+        """Return the last batch that is archived, or that is too old to be kept for that (AR-4)."""
+        hold = self.archive_hold
+        if not hold.bytes_max or hold.op >= stored_op:
+            return stored_op
+        length_bytes = sum(start.header.size_bytes for start in self._writer.starts)
+        allowance_bytes = hold.allowance_bytes(length_bytes, self._device.free_bytes())
+        beyond = self._writer.plan_trim(stored_op + 1, allowance_bytes)
+        return max(hold.op, 0 if beyond is None else beyond.base.op)
 
     # ------------------------------------------------------------ reading and the superblock
 

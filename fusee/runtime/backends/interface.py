@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from fusee.engine.commit_log import Stopped
     from fusee.engine.run_table import RunTable
     from fusee.io.disk.directory import Directory
+    from fusee.log.archive_hold import ArchiveHold
     from fusee.log.batch import Batch
     from fusee.log.device import Device
     from fusee.runtime.lifecycle import Runtime
@@ -35,6 +36,11 @@ class Backend(Protocol):
     @property
     def node(self) -> EngineNode:
         """The commit log to which the core appends."""
+        ...
+
+    @property
+    def archive_hold(self) -> ArchiveHold:
+        """Keeps the log from being trimmed past what is archived."""
         ...
 
     table: RunTable

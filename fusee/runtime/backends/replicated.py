@@ -28,6 +28,7 @@ from fusee.io.disk.file_device import FileDevice
 from fusee.io.host.background import StillWorking, run_in_background
 from fusee.io.wal.files import read_superblock
 from fusee.io.wal.replica_open import NoPeerHasBatch
+from fusee.log.archive_hold import ArchiveHold
 from fusee.node.admin.bootstrap import ReplicaIdentity, wait_for_init
 from fusee.node.admin.initial_checkpoint import make_initial_checkpoint
 from fusee.node.history_file import HistoryFile
@@ -83,8 +84,12 @@ async def open_replicated_backend(
     opening: OpenProgress,
     clock: Clock,
     wake: Wake,
+    *,
+    backlog_bytes: int = 0,
 ) -> ReplicatedBackend:
     """Open the directory of a replica, start its node, and return its backend.
+
+    `backlog_bytes` is the most log to keep for an archive. The node may trim as soon as it starts.
 
     Raises `DirectoryLocked`, `DirectoryRefused`, `AcknowledgedDataLost`, `TlsRefused`, or OSError
     if the address cannot be bound. Everything is released in those cases.
@@ -96,7 +101,7 @@ async def open_replicated_backend(
     path = directory.path  # Absolute, in case the application changes its working directory.
     device: FileDevice | None = None
     thread: NodeThread | None = None
-    space = DiskSpace(wake)
+    space, hold = DiskSpace(wake), ArchiveHold(backlog_bytes)
     try:
         measure = partial(calibrate, path)
         calibration = await run_in_background(
@@ -107,7 +112,9 @@ async def open_replicated_backend(
         stores = StoreFiles(path)
         superblock = await await_group(device, stores, cluster, environment, tls, opening)
         me, opening.group_id = check_identity(superblock, cluster), superblock.group_id
-        open_log = partial(ReplicaLogOwner, device, environment, on_space=space.report)
+        open_log = partial(
+            ReplicaLogOwner, device, environment, on_space=space.report, archive_hold=hold
+        )
         store = ReplicaStore(stores, superblock, wake)
         history = HistoryFile(path, superblock.group_id)
         thread = NodeThread(
@@ -124,7 +131,7 @@ async def open_replicated_backend(
         if is_refused and not isinstance(error, NoPeerHasBatch):
             error.add_note(_NO_BACKUP)
         raise
-    backend.directory, backend.device = directory, device
+    backend.directory, backend.device, backend.archive_hold = directory, device, hold
     return backend
 
 
@@ -179,6 +186,7 @@ class ReplicatedBackend:
         name: str,
         mark_bytes: int,
     ) -> None:
+        self.archive_hold = ArchiveHold()
         self.node = node
         self.thread = thread
         self.store = store

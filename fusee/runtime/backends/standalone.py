@@ -52,6 +52,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.net.tls import Tls
+    from fusee.log.archive_hold import ArchiveHold
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
     from fusee.runtime.backends.interface import Controller, EngineNode
@@ -105,6 +106,12 @@ class StandaloneBackend:
     log: StandaloneLog | None = None
     """None in memory, like `device` and `submitter`."""
     yield_gil: Callable[[], None] | None = None
+
+    @property
+    def archive_hold(self) -> ArchiveHold:
+        """See `Backend.archive_hold`."""
+        assert self.log is not None, "an engine in memory has no archive"
+        return self.log.archive_hold
 
     def create_controller(self, runtime: Runtime) -> Controller:
         """See `Backend.create_controller`."""

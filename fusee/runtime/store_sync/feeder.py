@@ -97,6 +97,7 @@ class StoreFeeder:
         core, loop, node = runtime.core, runtime.loop, runtime.backend.node
         environment, wake = runtime.environment, runtime.wake_loop
         self._core, self._read, self._known_op = core, node.read, link.known_op
+        self.stored = stored
         self._parking = runtime.scheduler.parking
         self._is_ours = runtime.is_ours
         """False in a forked child, which must not write to the store (DR-7)."""

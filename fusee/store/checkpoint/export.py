@@ -158,6 +158,11 @@ class StoreBuilder:
             raise RunStoreDamaged(f"the journal of run {row.id}/{row.ordinal} is damaged")
         return Change(row, digest, start, piece)
 
+    def close(self) -> None:
+        """Close the database, finished or not."""
+        if self._database is not None:
+            self._database.close()
+
     def finish(self) -> Database:
         """Flush and return the database. The caller must verify its `content_id`."""
         if self._database is None or self._rest is not None:
