@@ -78,7 +78,7 @@ if TYPE_CHECKING:
     from fusee.record.failure.encode import is_error
     from fusee.record.failure.snapshot import Snapshot
     from fusee.runtime.cluster import Cluster
-    from fusee.runtime.config import ClusterConfig, EngineConfig
+    from fusee.runtime.config import BackupConfig, ClusterConfig, EngineConfig
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
     from fusee.sdk.messages import Query, Signal, Update
@@ -94,6 +94,7 @@ __all__ = [
     "AlreadyFinished",
     "AlreadyRunning",
     "Backlogged",
+    "BackupConfig",
     "BadQuery",
     "Cluster",
     "ClusterConfig",
@@ -184,7 +185,7 @@ _HOMES = {
     "fusee.record.failure.encode": ("is_error",),
     "fusee.record.codec.payload": ("register_type",),
     "fusee.record.failure.snapshot": ("Snapshot",),
-    "fusee.runtime.config": ("ClusterConfig", "EngineConfig"),
+    "fusee.runtime.config": ("BackupConfig", "ClusterConfig", "EngineConfig"),
     "fusee.sdk.context": ("Context",),
     "fusee.sdk.current": ("StepContext", "current_step"),
     "fusee.sdk.messages": ("Query", "Signal", "Update"),

@@ -8,11 +8,11 @@ import msgspec
 class ArchiveReport(msgspec.Struct, frozen=True):
     """How far the primary has archived its log. Times are microseconds of group time."""
 
-    group_id: bytes
     now_us: int
     committed_op: int
     is_paused: bool
     """Whether the engine was restored from a backup and has not been resumed."""
+    group_id: bytes = b""
     url: str = ""
     """The location of the archive. Empty if the primary has no backup configured."""
     archived_op: int = 0

@@ -28,6 +28,7 @@ import msgspec
 from msgspec import Meta
 from msgspec.structs import replace
 
+from fusee.api.archive_report import ArchiveReport
 from fusee.api.run_options import RunOptions
 from fusee.base.errors import EngineError, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
@@ -315,6 +316,24 @@ class CountRunsRequest(Request[RunCount], frozen=True, tag="count"):
     result_type: ClassVar[Any] = RunCount
 
 
+class BackupRequest(Request[ArchiveReport], frozen=True, tag="backup"):
+    """Report how far the log is archived. Needs format level 4 (K-4)."""
+
+    base_since_us: Annotated[int, Meta(ge=0)] = 0
+    """Unless this is 0, also begin a base if none was begun at this group time or later."""
+    result_type: ClassVar[Any] = ArchiveReport
+
+
+class EndRestorePauseRequest(Request[bool], frozen=True, tag="end-restore-pause"):
+    """Let a restored engine run. The result says whether it was paused. Needs level 4 (K-4)."""
+
+    result_type: ClassVar[Any] = bool
+
+    @property
+    def identity(self) -> str:
+        return "end-restore-pause"
+
+
 class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):
     """Record the outcomes of steps that ran on an earlier primary. Needs format level 2 (K-4)."""
 
@@ -335,5 +354,7 @@ ClientRequest = (
     | NewestRequest
     | ListRunsRequest
     | CountRunsRequest
+    | BackupRequest
+    | EndRestorePauseRequest
 )
 AnyRequest = ClientRequest | OutcomesRequest

@@ -61,6 +61,8 @@ class FormatLevel(IntEnum):
     """The size of a limit can be changed at run time."""
     SCHEDULES = 4
     """Schedules start runs."""
+    BACKUP_CALLS = 4
+    """The primary reports on its archive, and a restored group is paused until it is resumed."""
     ENCRYPTION = 4
     """Payloads may be encrypted."""
 

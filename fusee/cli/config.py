@@ -16,7 +16,7 @@ from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
 from fusee.embed.arguments import cluster_of
 from fusee.io.net.tls import TlsRefused
-from fusee.runtime.config import CLUSTER, SETTINGS, json_schema
+from fusee.runtime.config import SETTINGS, check_backup, json_schema
 from fusee.runtime.config_loader import DEFAULT_ORIGIN
 
 if TYPE_CHECKING:
@@ -42,6 +42,7 @@ def check() -> None:
     for warning in loaded.warnings:
         click.echo(f"fusee: warning: {warning}", err=True)
     _check_directory(loaded)
+    check_backup(loaded.config)
     cluster = cluster_of(loaded)
     role = "a standalone engine"
     if cluster is not None:
@@ -80,7 +81,7 @@ def show(shows_origin: bool, output: str) -> None:
     values = {
         key: setting.value_in(loaded.config)
         for key, setting in SETTINGS.items()
-        if loaded.config.cluster is not None or not key.startswith(f"{CLUSTER}.")
+        if "." not in key or getattr(loaded.config, key.partition(".")[0]) is not None
     }
     origins = {key: loaded.origins.get(key, DEFAULT_ORIGIN) for key in values}
     if output == JSON:

@@ -17,6 +17,7 @@ from fusee.cli.output import prepare_streams
 
 MODULES = {
     "check": "fusee.cli.check",
+    "backup": "fusee.cli.backup.commands",
     "cluster": "fusee.cli.cluster.commands",
     "config": "fusee.cli.config",
     "dev": "fusee.cli.dev.command",

@@ -14,7 +14,15 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 from msgspec.structs import astuple
 
 from fusee.api import requests
-from fusee.base.errors import EngineStopped, FuseeError, NotPrimary, Overloaded, RunStoreDamaged
+from fusee.api.archive_report import ArchiveReport
+from fusee.base.errors import (
+    EngineStopped,
+    FuseeError,
+    NotPrimary,
+    Overloaded,
+    RunHeld,
+    RunStoreDamaged,
+)
 from fusee.base.ids import Ticket
 from fusee.base.limits import PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
 from fusee.base.names import check_id
@@ -22,7 +30,7 @@ from fusee.base.version import __version__
 from fusee.client.results import UnobservedFailures, within
 from fusee.client.waiters import fail_in_batches
 from fusee.engine import describe
-from fusee.engine.commands import delete, start
+from fusee.engine.commands import delete, restore_pause, start
 from fusee.engine.commands import query as query_command
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands import update as update_command
@@ -80,6 +88,8 @@ class LocalDispatcher:
         """Asks a quorum whether this engine is still the primary; None if it is standalone."""
         self.search: SearchService | None = None
         """Answers lists and counts; None if there is no run store."""
+        self.report_archive: Callable[[ArchiveReport, int], ArchiveReport] | None = None
+        """Completes the answer to a `BackupRequest`; None if there is no backup."""
         self._waiters: set[asyncio.Future[Any]] = set()
         self._unobserved = UnobservedFailures(core, loop)
         self.waiting_for_room = 0
@@ -99,6 +109,8 @@ class LocalDispatcher:
             requests.NewestRequest: self._newest,
             requests.ListRunsRequest: self._runs,
             requests.CountRunsRequest: self._count,
+            requests.BackupRequest: self._backup,
+            requests.EndRestorePauseRequest: self._end_restore_pause,
             requests.OutcomesRequest: self._accept_outcomes,
         }
 
@@ -361,6 +373,22 @@ class LocalDispatcher:
             await self._confirmed()
         return deleted
 
+    async def _backup(self, request: requests.BackupRequest) -> ArchiveReport:
+        self._check_usable()
+        await self._confirmed()
+        log = self.core.log
+        report = ArchiveReport(log.recent_us, log.committed_op, self.core.is_paused)
+        if self.report_archive is None:
+            return report
+        return self.report_archive(report, request.base_since_us)
+
+    async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:
+        await self._admit()
+        was_paused, ticket = self._guarded(restore_pause.resume, self.core)
+        await self.committed(ticket)
+        await self._confirmed()
+        return was_paused
+
     async def _accept_outcomes(self, request: requests.OutcomesRequest) -> None:
         """Record the step outcomes of an earlier primary, for the steps that are still pending.
 
@@ -377,6 +405,8 @@ class LocalDispatcher:
     async def _query(self, request: requests.QueryRequest) -> bytes:
         """Call a query handler; the answer waits until the state that it read is durable."""
         self._check_usable()
+        if self.core.is_paused:  # A query needs the run's code to run.
+            raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
         workflow_id, ordinal, name, payload = astuple(request)
         answer = await self._wait(
             lambda take: query_command.query(self.core, workflow_id, ordinal, name, payload, take)

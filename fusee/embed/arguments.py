@@ -12,7 +12,7 @@ from msgspec import UNSET
 
 from fusee.base.errors import ConfigError, EngineError
 from fusee.base.logging import logger
-from fusee.runtime.config import CLUSTER, MEMORY, EngineConfig, check_config
+from fusee.runtime.config import CLUSTER, MEMORY, BackupConfig, EngineConfig, check_config
 
 if TYPE_CHECKING:
     from fusee.runtime.cluster import Cluster
@@ -34,6 +34,8 @@ def resolve_config(
     given = {name: value for name, value in arguments.items() if value is not UNSET}
     if "dir" in given and not os.fspath(given["dir"]):
         raise ValueError("the path of the engine's directory is empty")
+    if isinstance(given.get("backup"), str | os.PathLike):
+        given["backup"] = BackupConfig(url=given["backup"])
     if isinstance(source, EngineConfig) or (source is None and "dir" in given):
         config = replace(source or EngineConfig(), **given)
         check_config(config)

@@ -41,7 +41,7 @@ from fusee.runtime.backends.standalone import (
     open_directory_backend,
     open_memory_backend,
 )
-from fusee.runtime.config import MEMORY, EngineConfig, OnStop, StrPath, Wait
+from fusee.runtime.config import MEMORY, BackupConfig, EngineConfig, OnStop, StrPath, Wait
 from fusee.runtime.lifecycle import OpenBackend, Runtime
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import Registry
@@ -122,6 +122,7 @@ class Engine(EngineCalls):
         systemd_notify: bool | UnsetType = UNSET,
         accept_unknown_workflows: bool | UnsetType = UNSET,
         telemetry: bool | UnsetType = UNSET,
+        backup: StrPath | BackupConfig | UnsetType | None = UNSET,
     ) -> Engine:
         """Create an engine. It opens its directory when you enter it with `async with` or `with`.
 
@@ -161,6 +162,8 @@ class Engine(EngineCalls):
             accept_unknown_workflows: During a rolling deploy, accept a start of a workflow that
                 only another replica has, and hold the run until such a replica is the primary
                 (docs/cluster.md).
+            backup: Where to keep a continuous backup: a URL such as "s3://bucket/prefix", a
+                directory, or a `BackupConfig` (docs/backup.md). None turns it off.
             telemetry: False stops the engine from reporting to the application's OpenTelemetry
                 provider.
 
@@ -189,11 +192,12 @@ class Engine(EngineCalls):
             wait=wait,
             systemd_notify=systemd_notify,
             telemetry=telemetry,
+            backup=backup,
             accept_unknown_workflows=accept_unknown_workflows,
         )
         environment, opening = Environment(), OpenProgress()
         return Engine(
-            _open_backend(os.fspath(settings.dir), cluster, environment, opening),
+            _open_backend(settings, cluster, environment, opening),
             Registry(workflows),
             settings,
             environment=environment,
@@ -452,8 +456,9 @@ class Engine(EngineCalls):
 
 
 def _open_backend(
-    path: str, cluster: Cluster | None, environment: Environment, opening: OpenProgress
+    config: EngineConfig, cluster: Cluster | None, environment: Environment, opening: OpenProgress
 ) -> OpenBackend:
+    path = os.fspath(config.dir)
     if cluster is None:
         if path == MEMORY:
             return open_memory_backend
@@ -461,4 +466,12 @@ def _open_backend(
     # Imported here because a standalone engine needs neither sockets nor TLS.
     from fusee.runtime.backends.replicated import open_replicated_backend
 
-    return functools.partial(open_replicated_backend, Path(path), cluster, environment, opening)
+    backlog_bytes = 0 if config.backup is None else config.backup.backlog_bytes
+    return functools.partial(
+        open_replicated_backend,
+        Path(path),
+        cluster,
+        environment,
+        opening,
+        backlog_bytes=backlog_bytes,
+    )

@@ -57,6 +57,7 @@ class Core:
         "held_until_us",
         "holds_logged",
         "is_awake",
+        "is_paused",
         "journal_limits",
         "leaked_tasks",
         "load_program",
@@ -113,6 +114,8 @@ class Core:
         """No turn runs and no step starts, because the engine is closing or is not the primary."""
         self.closing = False
         """The engine is closing. No change of role ends `draining` any more."""
+        self.is_paused = False
+        """The directory was restored. No turn runs and no timer fires until a resume (AR-8)."""
         self.is_awake = False
         """The runtime is running turns or is about to, so `wake` is not needed."""
         self.has_answered = False

@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCKED_TURNS_MAX
+from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.deadline import control_timer_fired
 from fusee.engine.lifecycle import hold, hold_woken
 from fusee.engine.residency.park import RunParker
@@ -49,7 +50,7 @@ class RunScheduler:
         """
         core = self.core
         ready = core.ready
-        if not ready:
+        if not ready or core.is_paused:
             return 0
         core.log.now_us()  # All turns of this call share one time.
         turns = 0
@@ -87,6 +88,8 @@ class RunScheduler:
     def fire_timers(self, timers_max: int) -> None:
         """Fire at most `timers_max` due timers, earliest first."""
         core, parking, takeover = self.core, self.parking, self.takeover
+        if core.is_paused:
+            return
         now_us = core.log.now_us()
         for _ in range(timers_max):
             key = core.timers.pop_due(now_us)
@@ -132,6 +135,7 @@ class RunScheduler:
 
     def begin_reign(self, dues: TimerIndex | None) -> None:
         """Start to replay the open runs. `dues` is None for a standalone engine."""
+        load_pause(self.core)
         self.takeover = TakeoverReplay(self.core, self.parking, self._loader, dues)
         self.parking.begin()
         self.advance_takeover()

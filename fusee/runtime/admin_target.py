@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from fusee.admin.handler import answer_request, encode_answer
 from fusee.admin.messages import OwnerInfo, Refusal, RefusalKind, decode_request
-from fusee.api.requests import Request, StartRequest
-from fusee.base.errors import UnknownWorkflow
-from fusee.base.format_levels import call_at_level
+from fusee.api.requests import BackupRequest, EndRestorePauseRequest, Request, StartRequest
+from fusee.base.errors import UnknownWorkflow, UpgradeRequired
+from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
 from fusee.base.logging import logger
 from fusee.base.names import check_id
 from fusee.base.version import __version__
@@ -59,6 +59,9 @@ class OwnerTarget:
         """Execute a request, on the primary if this engine is a backup."""
         if isinstance(request, StartRequest):
             request = cast("Request[R]", self._checked_start(request))
+        is_about_backup = isinstance(request, BackupRequest | EndRestorePauseRequest)
+        if is_about_backup and self.format_level < FormatLevel.BACKUP_CALLS:
+            raise UpgradeRequired(level_needed("this command", FormatLevel.BACKUP_CALLS))
         return await self._runtime.client.call(request)
 
     async def answer(self, body: bytes) -> bytes:

@@ -54,6 +54,9 @@ class ArchiveService(Service):
     """Implements `ArchiveSource`. Its own methods run on the application's loop."""
 
     view: EngineView
+    _archiver: Archiver
+    _buffer: BatchBuffer
+    _group_id: bytes
     _timer: asyncio.TimerHandle
 
     def __init__(self, runtime: Runtime, config: BackupConfig) -> None:
@@ -68,8 +71,15 @@ class ArchiveService(Service):
         self._behind_us: int | None = None
         """The time of the oldest committed batch that is not archived, as far as it is known."""
         self._is_closed = False
+        self._config = config
+
+    # ------------------------------------------------------------ Service
+
+    def start(self) -> None:
+        runtime, config = self._runtime, self._config
         assert runtime.feeder is not None, "the run store's service has started"
         state = runtime.feeder.stored.index.state
+        self._group_id = state.group_id
         self._buffer = BatchBuffer(state.applied_op)
         hold = runtime.backend.archive_hold
         hold.bytes_max = config.backlog_bytes
@@ -86,11 +96,6 @@ class ArchiveService(Service):
             self._measurements,
             runtime.environment,
         )
-
-    # ------------------------------------------------------------ Service
-
-    def start(self) -> None:
-        runtime = self._runtime
         self._publish_view()
         self._archiver.start()
         runtime.archive_measurements = self._measurements
@@ -240,6 +245,7 @@ class ArchiveService(Service):
         report = replace(
             report,
             now_us=self.view.now_us,
+            group_id=self._group_id,
             url=self._address.url,
             archived_op=self._archived_op(),
             lag_s=self._lag_s(),

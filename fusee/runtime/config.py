@@ -12,8 +12,11 @@ from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any, Literal
 
+from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError
 from fusee.base.limits import (
+    ARCHIVE_BACKLOG_BYTES,
+    ARCHIVE_BASES_MAX,
     ASYNC_STEPS_MAX,
     BLOCKED_AFTER_S,
     BLOCKED_AFTER_S_MIN,
@@ -30,6 +33,8 @@ from fusee.sdk.retry import Duration
 
 CLUSTER = "cluster"
 """The table of a file that holds `ClusterConfig`."""
+BACKUP = "backup"
+"""The table that holds `BackupConfig`."""
 MEMORY = ":memory:"
 StrPath = str | os.PathLike[str]
 OnStop = Literal["raise", "exit"]
@@ -141,6 +146,45 @@ class WebConfig:
 
 
 @dataclass(frozen=True, kw_only=True)
+class BackupConfig:
+    """The `[backup]` table of a configuration: continuous backup to an object store.
+
+    docs/backup.md describes the settings. Give every replica of a group the same ones.
+    """
+
+    url: StrPath = _setting(
+        types.STORE_URL, "s3://bucket/prefix, gs://bucket/prefix, az://container/prefix or a path."
+    )
+    endpoint: str | None = _setting(
+        types.HTTP_URL, "The object store's URL, if it is not the cloud provider's own.", None
+    )
+    region: str | None = _setting(types.TEXT, "The region of an S3 bucket.", None)
+    path_style: bool = _setting(
+        types.BOOLEAN, "Name an S3 bucket in the path of a request, not in its host name.", True
+    )
+    credentials_file: StrPath | None = _setting(
+        types.PATH, "A TOML file with the store's credentials, if not from the environment.", None
+    )
+    ca_file: StrPath | None = _setting(
+        types.PATH, "A certificate authority to trust for the endpoint (PEM).", None
+    )
+    interval: Duration = _setting(
+        types.duration(0.01), "How often newly committed batches are uploaded.", "2s"
+    )
+    base_interval: Duration = _setting(
+        types.duration(1.0), "How often a complete copy of the run store is uploaded.", "1d"
+    )
+    retention: Duration = _setting(
+        types.duration(1.0), "How far back a restore can go. Older backups are deleted.", "7d"
+    )
+    backlog_bytes: int = _setting(
+        types.size(1),
+        "The most log that is kept on disk because it is not uploaded yet.",
+        ARCHIVE_BACKLOG_BYTES,
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
 class EngineConfig:
     """The settings of an engine; docs/configuration.md describes each one.
 
@@ -214,11 +258,13 @@ class EngineConfig:
     )
     cluster: ClusterConfig | None = None
     """Makes the engine one replica of a group."""
+    backup: BackupConfig | None = None
+    """Turns continuous backup on."""
     web: WebConfig = WebConfig()
     """The settings of the web UI and the HTTP API."""
 
 
-TABLES: dict[str, type[Any]] = {CLUSTER: ClusterConfig, "web": WebConfig}
+TABLES: dict[str, type[Any]] = {CLUSTER: ClusterConfig, BACKUP: BackupConfig, "web": WebConfig}
 """The tables of a file. Each is a field of `EngineConfig` and an argument of `Engine.open`."""
 
 
@@ -281,6 +327,27 @@ def check_config(config: EngineConfig) -> None:
         value = setting.value_in(config)
         if value is not MISSING:
             setting.check(value)
+    check_backup(config)
+
+
+def check_backup(config: EngineConfig) -> None:
+    """Raise `ConfigError` if the backup's settings do not fit each other or the directory."""
+    backup = config.backup
+    if backup is None:
+        return
+    if os.fspath(config.dir) == MEMORY:
+        raise ConfigError("an engine in memory cannot be backed up; give it a directory")
+    url = os.fspath(backup.url).removeprefix("file://")
+    if "://" not in url and Path(url).resolve().is_relative_to(Path(config.dir).resolve()):
+        raise ConfigError(
+            f"backup.url ({url}) is inside the data directory, and would be lost with it; choose"
+            " a path on another disk"
+        )
+    if seconds(backup.retention) > ARCHIVE_BASES_MAX * seconds(backup.base_interval):
+        raise ConfigError(
+            f"the backup would keep more than {ARCHIVE_BASES_MAX:,} bases; shorten"
+            " backup.retention or lengthen backup.base_interval"
+        )
 
 
 def json_schema() -> dict[str, Any]:

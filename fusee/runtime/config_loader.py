@@ -80,6 +80,7 @@ def load_config(
     values = {key: entry.value for key, entry in winners.items() if "." not in key}
     for name, table in TABLES.items():
         if name != CLUSTER and (own := _values_of_table(winners, name)):
+            _check_required(name, winners)
             values[name] = table(**own)
     config = EngineConfig(**values, cluster=_cluster_of(winners, for_client))
     origins = {key: entry.origin for key, entry in winners.items()}
@@ -100,14 +101,20 @@ def _cluster_of(entries: Mapping[str, _Entry], for_client: bool) -> ClusterConfi
     if for_client:
         me = SETTINGS[f"{CLUSTER}.me"]
         own.setdefault(me.key, _Entry(me, "", DEFAULT_ORIGIN))
+    _check_required(CLUSTER, own)
+    return ClusterConfig(**_values_of_table(own, CLUSTER))
+
+
+def _check_required(table: str, entries: Mapping[str, _Entry]) -> None:
+    """Raise `ConfigError` if a table that is used lacks a setting that has no default."""
+    own = {key: entry for key, entry in entries.items() if key.startswith(f"{table}.")}
     for setting in SETTINGS.values():
-        if setting.is_required and setting.key not in own:
+        if setting.is_required and setting.key.startswith(f"{table}.") and setting.key not in own:
             first = next(iter(own.values()))
             raise ConfigError(
                 f"{first.origin} sets {first.setting.key}, so {setting.key} is needed too: add it"
-                f" to the table [{CLUSTER}], or set {setting.variable}"
+                f" to the table [{table}], or set {setting.variable}"
             )
-    return ClusterConfig(**_values_of_table(own, CLUSTER))
 
 
 def _values_of_table(entries: Mapping[str, _Entry], table: str) -> dict[str, Any]:
@@ -119,7 +126,7 @@ def _converted(setting: Setting, value: object, base: Path | None) -> Any:
     """Return a value in the type of its field. `base` is where relative paths start."""
     if not isinstance(value, str):
         return value
-    if setting.type.is_path and value and value != MEMORY:
+    if setting.type.is_path and value and value != MEMORY and ":/" not in value:
         path = os.path.expanduser(value)
         return path if base is None else str(base / path)
     return setting.type.parse(value.strip())

@@ -43,7 +43,7 @@ from fusee.sdk.run_log import emit
 if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.base.clock import Clock
-    from fusee.base.measurements import Measurements
+    from fusee.base.measurements import ArchiveMeasurements, Measurements
     from fusee.client.local import LocalDispatcher
     from fusee.io.host.environment import Environment
     from fusee.runtime.backends.interface import Backend, Controller, EngineNode
@@ -102,6 +102,8 @@ class Runtime:
         self.wants_metrics = False
         self.measurements: Measurements | None = None
         """What the engine has measured; None until it is open and has a health endpoint."""
+        self.archive_measurements: ArchiveMeasurements | None = None
+        """The state of the backup; None if there is none."""
         self._closed = False
         self._generation = fork.generation
         self._end: asyncio.Future[None] = loop.create_future()

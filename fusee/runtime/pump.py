@@ -195,9 +195,11 @@ class Pump:
             if not has_next_round or core.draining:
                 break
         core.is_awake = self._scheduled = False
-        if timers.live:
+        if timers.live and not core.is_paused:
             self._arm_timer()
-        if ((ready or due) and not (core.draining or node.is_full)) or node.can_flush:
+        if (
+            (ready or due) and not (core.draining or core.is_paused or node.is_full)
+        ) or node.can_flush:
             self.wake()
         elif self._seal is None and not node.is_instant and node.needs_seal:
             self._arm_seal(self._seal_delay_s)
@@ -205,7 +207,7 @@ class Pump:
 
     def _should_defer_flush(self, coalescer: FlushCoalescer, turns_left: int) -> bool:
         """Return whether to leave this round's groups to the next flush (GN-11)."""
-        can_turn = not (self._core.draining or self._node.is_full)
+        can_turn = not (self._core.draining or self._core.is_paused or self._node.is_full)
         turns_ahead = len(self._core.ready) if can_turn else 0
         return coalescer.should_defer(self.turns_max - turns_left, turns_ahead)
 

@@ -30,6 +30,11 @@ def services_of(runtime: Runtime) -> list[Service]:
     """Return the services of an engine whose core is wired, in the order in which they start."""
     backend, config = runtime.backend, runtime.config
     services = [WorkerProcessService(runtime.runner), *backend.create_services(runtime)]
+    if config.backup is not None:
+        # Imported here because most engines have no backup.
+        from fusee.runtime.archive_service import ArchiveService
+
+        services.append(ArchiveService(runtime, config.backup))
     if config.blocked_after is not None:
         services.append(WatchdogService(runtime, seconds(config.blocked_after)))
     if backend.directory is not None and runtime.has_admin:

@@ -109,6 +109,21 @@ def _check_path(value: object) -> None:
     _require(value != "", "the path is empty")
 
 
+def _check_store_url(value: object) -> None:
+    _check_path(value)
+    text = str(value)
+    is_bucket = re.fullmatch(r"(s3|gs|az)://[\w.-]+(/[^\s?#]*)?", text) is not None
+    _require(
+        is_bucket or text.startswith("file:///") or not re.match(r"\w+:/", text),
+        'a URL such as "s3://bucket/prefix" (or gs://, az://), or the path of a directory',
+    )
+
+
+def _check_http_url(value: object) -> None:
+    is_url = isinstance(value, str) and re.fullmatch(r"https?://[^\s@?#]+", value) is not None
+    _require(is_url, 'a URL such as "https://s3.example.com", without credentials')
+
+
 def whole_number(least: int) -> SettingType:
     """Return the type of a count."""
     expected = f"a whole number of at least {least:,}"
@@ -167,6 +182,8 @@ TEXT = SettingType(
     "text", {"type": "string"}, lambda value: _require(isinstance(value, str), "text, in quotes")
 )
 PATH = SettingType("path", {"type": "string"}, _check_path, is_path=True)
+STORE_URL = SettingType("URL or path", {"type": "string"}, _check_store_url, is_path=True)
+HTTP_URL = SettingType("URL", {"type": "string"}, _check_http_url)
 ADDRESS = SettingType("address", {"type": "string"}, _check_address)
 SERVER_ADDRESS = SettingType(
     "boolean or address", {"type": ["boolean", "string"]}, _check_server_address, _parse_boolean

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.base.measurements import Measurements
+from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.vr.status import Condition, NodeStatus
 
 if TYPE_CHECKING:
@@ -73,6 +73,10 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """The connections that the health port has refused, by reason. Only that port sets it."""
     measurements: Measurements | None = None
     """The live counters of an open engine. Only the metrics page shows them."""
+    archive: ArchiveMeasurements | None = None
+    """The state of the backup, if there is one. Only the metrics page shows it."""
+    is_paused: bool = False
+    """The engine was restored from a backup, and waits for an operator to resume it."""
 
 
 class Check(StrEnum):

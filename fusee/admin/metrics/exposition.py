@@ -12,6 +12,7 @@ from prometheus_client import CollectorRegistry, ProcessCollector, generate_late
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily
 from prometheus_client.registry import Collector
 
+from fusee.admin.metrics.archive import ARCHIVE_METRICS
 from fusee.admin.metrics.replica import CATALOGUE
 from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
 
@@ -44,7 +45,7 @@ class _VitalsCollector(Collector):
 
     def _numbers(self) -> Iterator[Metric]:
         who = self._who
-        for metric in (*CATALOGUE, *WORK_METRICS):
+        for metric in (*CATALOGUE, *WORK_METRICS, *ARCHIVE_METRICS):
             family = _FAMILIES[metric.kind](metric.name, metric.help, labels=[*who, *metric.labels])
             for labels, value in metric.samples(self._vitals).items():
                 family.add_metric([*who.values(), *labels], value)

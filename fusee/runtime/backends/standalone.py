@@ -24,6 +24,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
+from fusee.engine.commands.restore_pause import RESTORED
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
@@ -131,6 +132,8 @@ class StandaloneBackend:
         """Report commits to the pump, and resume the open runs at once."""
         if self.submitter is not None:
             self.submitter.report_through(runtime.pump.run_after)
+        if self.log is not None and (origin := self.log.superblock.origin) is not None:
+            runtime.core.is_paused = origin.cause == RESTORED  # In case its store is unreadable.
         runtime.scheduler.begin_reign(None)
 
     def measure(self, measurements: Measurements) -> None:
