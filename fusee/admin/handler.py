@@ -8,25 +8,39 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 from msgspec.structs import astuple
 
 from fusee.admin import messages
+from fusee.admin.encryption import KeylessTarget
 from fusee.admin.error_mapping import refusal_of
 from fusee.admin.messages import Refusal, RefusalKind
 from fusee.admin.run_tree import tree_of
 from fusee.api import requests
+from fusee.api.encryption import decrypt_call, encrypt_reply
 from fusee.api.requests import Caller
-from fusee.base.errors import FuseeError
+from fusee.base.errors import FuseeError, KeyMissing
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
 from fusee.base.logging import logger
 from fusee.base.names import check_id, check_name
 from fusee.engine.describe import RunStatus
+from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:
     from fusee.admin.messages import Answer, OwnerInfo, Request
+    from fusee.record.encryption.cipher import Cipher
 
 LOGGER = logger("fusee.admin")
 
 
 class AdminTarget(Caller, Protocol):
     """The interface of an engine that operator requests need."""
+
+    @property
+    def cipher(self) -> Cipher | None:
+        """The engine's keys for payload encryption, if it has any."""
+        ...
+
+    @property
+    def is_confidential(self) -> bool:
+        """Whether only a command that has the key may send or see user data."""
+        ...
 
     def check_usable(self) -> None:
         """Raise `FuseeError` if the engine does not accept calls."""
@@ -44,12 +58,34 @@ async def answer_request(target: AdminTarget, request: Request) -> Answer:
     except FuseeError as error:
         return Refusal(RefusalKind.CLOSING, f"process {os.getpid()}: {error}")
     try:
+        if isinstance(request, messages.EncryptedMessage):
+            return await _answer_encrypted(target, request.data)
+        if target.is_confidential:
+            target = KeylessTarget(target)
         return await _carry_out(target, request)
     except Exception as error:
-        refused = refusal_of(error)
-        if refused.kind == RefusalKind.INTERNAL:
-            LOGGER.exception("admin: a request failed")
-        return refused
+        return _refusal(error)
+
+
+async def _answer_encrypted(target: AdminTarget, call: bytes) -> Answer:
+    """Execute an encrypted request. A refusal may quote data, so it is encrypted too."""
+    cipher = target.cipher
+    body = decrypt_call(cipher, call, "the engine")
+    assert cipher is not None, "it has decrypted the request"
+    try:
+        answer = await _carry_out(target, messages.decode_request(body))
+    except BadFrame as bad:
+        answer = Refusal(RefusalKind.BAD_FRAME, str(bad))
+    except Exception as error:
+        answer = _refusal(error)
+    return messages.EncryptedMessage(encrypt_reply(cipher, encode_answer(answer), call))
+
+
+def _refusal(error: Exception) -> Refusal:
+    refused = refusal_of(error)
+    if refused.kind == RefusalKind.INTERNAL:
+        LOGGER.error("admin: a request failed", exc_info=error)
+    return refused
 
 
 def encode_answer(answer: Answer) -> bytes:
@@ -66,7 +102,10 @@ async def _describe_run(target: AdminTarget, request: messages.AskRun) -> messag
     info, journal = await target.call(show)
     if not request.with_result or info.status != RunStatus.COMPLETED:
         return messages.RunReply(info, journal)
-    _, closed = await target.call(requests.ResultRequest(info.id, info.ordinal))
+    try:
+        _, closed = await target.call(requests.ResultRequest(info.id, info.ordinal))
+    except KeyMissing:
+        return messages.RunReply(info, journal, b'"<encrypted>"')
     return messages.RunReply(info, journal, closed.payload)
 
 
@@ -77,6 +116,8 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
         case messages.SendCall():
             inner = cast("requests.Request[Any]", request.request)
             return messages.CallResult(inner.answer_of(await call(inner)))
+        case messages.EncryptedMessage():
+            return Refusal(RefusalKind.BAD_FRAME, "the request is encrypted twice")
         case messages.AskInfo():
             return target.info()
         case messages.AskRuns(wanted):

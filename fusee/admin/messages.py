@@ -97,8 +97,23 @@ class SendCall(OwnerMessage, frozen=True, tag="call"):
     request: ClientRequest
 
 
+class EncryptedMessage(OwnerMessage, frozen=True, tag="encrypted"):
+    """Another request, or the answer to it, encrypted; see `fusee.admin.encryption`."""
+
+    data: bytes
+
+
 Request = (
-    AskInfo | AskRuns | AskCount | AskRun | SendSignal | AskQuery | DeleteRun | AskTree | SendCall
+    AskInfo
+    | AskRuns
+    | AskCount
+    | AskRun
+    | SendSignal
+    | AskQuery
+    | DeleteRun
+    | AskTree
+    | SendCall
+    | EncryptedMessage
 )
 
 # ---------------------------------------------------------------- answers
@@ -184,6 +199,7 @@ class RefusalKind(StrEnum):
     INVALID = "invalid"
     BAD_QUERY = "bad_query"
     HELD = "held"
+    KEY_MISSING = "key_missing"
     UNKNOWN_HANDLER = "unknown_handler"
     FAILED = "failed"
     """The query handler raised."""
@@ -217,6 +233,7 @@ Answer = (
     | DeleteReply
     | TreeReply
     | CallResult
+    | EncryptedMessage
     | Refusal
 )
 

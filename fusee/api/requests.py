@@ -288,6 +288,8 @@ class ShowRequest(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag=
     with_journal: bool = False
     full_inputs: bool = True
     """False abbreviates the inputs that are stored as deltas."""
+    hides_data: bool = False
+    """Leave out the encrypted data, because the caller has no key."""
     result_type: ClassVar[Any] = tuple[RunInfo, list[JournalEntry]]
 
 
@@ -341,6 +343,15 @@ class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):
     result_type: ClassVar[Any] = None
 
 
+class EncryptedRequest(Request[bytes], frozen=True, tag="encrypted"):
+    """Another request, encrypted; the reply is a `ValueReply` with its encrypted reply (EN-6).
+
+    Needs format level 4 (K-4).
+    """
+
+    call: bytes
+
+
 ClientRequest = (
     StartRequest
     | SignalRequest
@@ -357,4 +368,4 @@ ClientRequest = (
     | BackupRequest
     | EndRestorePauseRequest
 )
-AnyRequest = ClientRequest | OutcomesRequest
+AnyRequest = ClientRequest | OutcomesRequest | EncryptedRequest

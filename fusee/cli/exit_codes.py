@@ -78,6 +78,7 @@ _OF_KIND = {
     RefusalKind.TOO_LARGE: ExitCode.REFUSED,
     RefusalKind.BAD_FRAME: ExitCode.REFUSED,
     RefusalKind.HELD: ExitCode.UNAVAILABLE,
+    RefusalKind.KEY_MISSING: ExitCode.NOT_AUTHORISED,
     RefusalKind.CLOSING: ExitCode.UNAVAILABLE,
     RefusalKind.UNKNOWN_HANDLER: ExitCode.NOT_FOUND,
     RefusalKind.FAILED: ExitCode.FAILED,

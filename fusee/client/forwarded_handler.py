@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
+from fusee.api.encryption import encrypt_reply, without_key
 from fusee.api.envelopes import Answer, Part, Unread, encode
-from fusee.api.requests import StartRequest
+from fusee.api.requests import EncryptedRequest, StartRequest
 from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
@@ -34,9 +35,11 @@ from fusee.base.limits import (
 )
 from fusee.base.names import check_id
 from fusee.base.version import __version__
+from fusee.client.encryption import decrypt_request, encode_message
 from fusee.client.forwarding import SEND_AGAIN_S
+from fusee.engine.encryption import is_confidential
 from fusee.record.failure.encode import encode_failure
-from fusee.wire.calls import ErrorReply, NotPrimaryReply
+from fusee.wire.calls import ErrorReply, NotPrimaryReply, ValueReply
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -129,7 +132,7 @@ class ForwardedRequestHandler:
         reply: CallReply
         try:
             async with limit:
-                reply = await self._execute(call.asked)
+                reply = await self._reply_to(call.asked)
         except (NotPrimary, EngineStopped):
             reply = NotPrimaryReply(may_have_begun=True)
         except Exception as error:
@@ -182,6 +185,27 @@ class ForwardedRequestHandler:
                 )  # One part at a time, so that one answer cannot fill the connection.
         finally:
             self._more_requests.pop(key, None)
+
+    async def _reply_to(self, sent: Request[Any] | Unread) -> CallReply:
+        if isinstance(sent, EncryptedRequest):
+            return await self._reply_to_encrypted(sent.call)
+        if not isinstance(sent, Unread) and is_confidential(self._local.core):
+            sent = without_key(sent)
+        return await self._execute(sent)
+
+    async def _reply_to_encrypted(self, call: bytes) -> CallReply:
+        """Execute an encrypted request. Its errors may quote data, so they are encrypted too."""
+        core = self._local.core
+        cipher = core.table.codec.cipher
+        request = decrypt_request(cipher, call, f"the primary, replica {self._replica},")
+        assert cipher is not None, "it has decrypted the request"
+        try:
+            reply = await self._execute(request)
+        except Exception as error:
+            if isinstance(error, NotPrimary | EngineStopped) or core.closing:
+                raise
+            reply = _error_reply(error, self._local.format_level)
+        return ValueReply(encrypt_reply(cipher, encode_message(reply), call))
 
     async def _execute(self, sent: Request[Any] | Unread) -> CallReply:
         if isinstance(sent, Unread):

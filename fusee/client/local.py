@@ -27,6 +27,7 @@ from fusee.base.ids import Ticket
 from fusee.base.limits import PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
 from fusee.base.names import check_id
 from fusee.base.version import __version__
+from fusee.client.encryption import check_call
 from fusee.client.results import UnobservedFailures, within
 from fusee.client.waiters import fail_in_batches
 from fusee.engine import describe
@@ -38,6 +39,7 @@ from fusee.engine.commands.control import ControlResult, control
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commands.with_start import start_with_message
 from fusee.engine.commit_log import Pressure
+from fusee.engine.encryption import check_readable, without_data
 from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import CommandRefusal, not_found
 from fusee.engine.run_state import FinishedRun, RunState
@@ -121,6 +123,8 @@ class LocalDispatcher:
 
     def call(self, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
         """Execute a request on this engine; see `Caller.call`."""
+        if self.core.refuses_data:
+            check_call(self.core, request)
         return self._handlers[type(request)](request)
 
     # ------------------------------------------------------------ waiting
@@ -430,6 +434,8 @@ class LocalDispatcher:
         def read(
             found: RunState | FinishedRun,
         ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
+            if request.hides_data:
+                found = without_data(found)
             info = describe.describe(found, self.core.journal_limits)
             if not request.with_journal:
                 return info, []
@@ -523,7 +529,10 @@ class LocalDispatcher:
             found, following = following, None
         if found.closed_status is _FAILED:
             self._unobserved.observe(f"{found.workflow_id}/{found.ordinal}")
-        return ordinal, found.closed()
+        closed = found.closed()
+        if self.core.encrypts:
+            check_readable(found, [closed])
+        return ordinal, closed
 
 
 def _ticket_of(found: RunState | FinishedRun) -> Ticket:

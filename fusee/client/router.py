@@ -14,6 +14,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from msgspec.structs import replace
@@ -41,7 +42,8 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.names import check_id
-from fusee.client.forwarding import PendingRequests, RequestLost, TooManyRequests, value_of
+from fusee.client.encryption import forward
+from fusee.client.forwarding import PendingRequests, RequestLost, TooManyRequests
 from fusee.client.results import ResultWaiters, within
 from fusee.client.retry_queue import RetryQueue
 from fusee.engine.commands.control import ControlResult
@@ -315,7 +317,8 @@ class RequestRouter:
             raise RequestLost(may_have_begun=False)
         left_s = None if until_s is None else max(0, until_s - self._loop.time())
         sent = request.at_level(self._local.core.log.format_level)
-        return request.result_of(value_of(await self._pending.send_request(primary, sent, left_s)))
+        send = partial(self._pending.send_request, primary, timeout_s=left_s)
+        return request.result_of(await forward(self._local.core, sent, send))
 
 
 def _no_answer(identity: str, is_replaced: bool) -> EngineError:

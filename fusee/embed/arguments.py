@@ -12,9 +12,12 @@ from msgspec import UNSET
 
 from fusee.base.errors import ConfigError, EngineError
 from fusee.base.logging import logger
+from fusee.io.encryption.keys import cipher_of, load_keys, read_key_file
 from fusee.runtime.config import CLUSTER, MEMORY, BackupConfig, EngineConfig, check_config
 
 if TYPE_CHECKING:
+    from fusee.io.encryption.keys import KeySource
+    from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.config import StrPath
     from fusee.runtime.config_loader import LoadedConfig
@@ -49,6 +52,15 @@ def resolve_config(
     config = replace(loaded.config, **given)
     check_config(config)
     return config, _checked_cluster(config, cluster or cluster_of(replace(loaded, config=config)))
+
+
+def resolve_cipher(key: KeySource | None, config: EngineConfig) -> Cipher | None:
+    """Return the cipher for `key` or else for the configured key file. Raises `ConfigError`."""
+    if key is not None:
+        return cipher_of(load_keys(key))
+    if config.encryption_key_file is not None:
+        return cipher_of(read_key_file(config.encryption_key_file))
+    return None
 
 
 def cluster_of(loaded: LoadedConfig) -> Cluster | None:

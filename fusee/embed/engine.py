@@ -27,13 +27,14 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_level
 from fusee.base.names import check_id
-from fusee.embed.arguments import resolve_config
+from fusee.embed.arguments import resolve_cipher, resolve_config
 from fusee.embed.calls import EngineCalls
 from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import SyncEngine
 from fusee.embed.with_start import with_message
+from fusee.io.encryption.keys import KeySource
 from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
 from fusee.runtime.backends.standalone import (
@@ -51,6 +52,7 @@ from fusee.sdk.workflow import Workflow
 if TYPE_CHECKING:
     from fusee.admin.health.asgi import HealthApp
     from fusee.admin.health.server import HealthServer
+    from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.backends.bootstrap import PendingOpen
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.health import HealthMonitor
@@ -88,6 +90,7 @@ class Engine(EngineCalls):
         environment: Environment | None = None,
         opening: OpenProgress | None = None,
         joins_group: bool = False,
+        cipher: Cipher | None = None,
     ) -> None:
         self.config = config or EngineConfig()
         """The settings in force, from the arguments, the environment, the file and the defaults."""
@@ -100,6 +103,7 @@ class Engine(EngineCalls):
         self._has_health_app = False
         self._options = StartOptions()
         self._joins_group = joins_group
+        self._cipher = cipher
 
     @staticmethod
     def open(
@@ -122,6 +126,8 @@ class Engine(EngineCalls):
         systemd_notify: bool | UnsetType = UNSET,
         accept_unknown_workflows: bool | UnsetType = UNSET,
         telemetry: bool | UnsetType = UNSET,
+        key: KeySource | None = None,
+        defer_encryption: bool | UnsetType = UNSET,
         backup: StrPath | BackupConfig | UnsetType | None = UNSET,
     ) -> Engine:
         """Create an engine. It opens its directory when you enter it with `async with` or `with`.
@@ -166,10 +172,17 @@ class Engine(EngineCalls):
                 directory, or a `BackupConfig` (docs/backup.md). None turns it off.
             telemetry: False stops the engine from reporting to the application's OpenTelemetry
                 provider.
+            key: Encrypts payloads (docs/encryption.md). It is 32 random bytes, those bytes in
+                base64 or hexadecimal, the path of a key file, a list of these, or a function that
+                returns them. The first key encrypts, and all keys decrypt. The default is the
+                setting `encryption_key_file`. Once a directory has been opened with a key, it
+                always needs one.
+            defer_encryption: Use `key` only if the group already uses encryption. Set it while you
+                give the key to the replicas of a running group.
 
         Raises:
             ValueError: An argument is invalid.
-            ConfigError: The file or a variable is invalid.
+            ConfigError: The file, a variable or a key is invalid.
             DirectoryLocked: On entering: another engine has the directory open.
             DirectoryRefused: On entering: the directory cannot be used; the message says why.
             AcknowledgedDataLost: On entering: the log is corrupt, or committed data is missing.
@@ -192,6 +205,7 @@ class Engine(EngineCalls):
             wait=wait,
             systemd_notify=systemd_notify,
             telemetry=telemetry,
+            defer_encryption=defer_encryption,
             backup=backup,
             accept_unknown_workflows=accept_unknown_workflows,
         )
@@ -203,6 +217,7 @@ class Engine(EngineCalls):
             environment=environment,
             opening=opening,
             joins_group=cluster is not None,
+            cipher=resolve_cipher(key, settings),
         )
 
     # ------------------------------------------------------------ opening and closing
@@ -222,6 +237,7 @@ class Engine(EngineCalls):
             self.config,
             self._environment,
             has_admin=self._has_admin,
+            cipher=self._cipher,
         )
         if self._has_health_app or self.config.health is not False:
             self._state.runtime.enable_metrics()

@@ -50,8 +50,10 @@ class Core:
 
     __slots__ = (
         "closing",
+        "defers_encryption",
         "detached",
         "draining",
+        "encrypts",
         "gate",
         "has_answered",
         "held_until_us",
@@ -67,6 +69,7 @@ class Core:
         "on_unobserved_failure",
         "random",
         "ready",
+        "refuses_data",
         "say",
         "starting",
         "steps",
@@ -122,6 +125,12 @@ class Core:
         """A caller got its answer since the runtime last reset this, and needs the event loop."""
         self.watch = TurnMonitor()
         self.storage_full = False
+        self.encrypts = False
+        """The user data in appended records is encrypted. `engine.encryption` sets this."""
+        self.refuses_data = False
+        """The engine should encrypt and cannot: it has no key, or the format level is too low."""
+        self.defers_encryption = False
+        """The engine uses its key only if the directory already uses encryption."""
         self.holds_logged = self.held_until_us = 0
         """How many runs were held in the hour that ends at `held_until_us`."""
         self.detached: deque[tuple[RunState, Program]] = deque()
@@ -133,7 +142,11 @@ class Core:
 
     def append(self, run: RunState, records: Sequence[AnyRecord], marks: int = 0) -> Ticket:
         """Append one group of a run's records. It is durable when the returned ticket commits."""
-        data: bytes | memoryview = encode_records(records)
+        data: bytes | memoryview = (
+            self.table.codec.encrypt(run.head, records)
+            if self.encrypts
+            else encode_records(records)
+        )
         is_large = len(data) >= WEIGHED_BYTES_MIN
         if is_large and len(data) > CHUNK_BYTES_MAX and len(records) > 1:
             return self.append_split(run, records, marks, {})
@@ -155,7 +168,11 @@ class Core:
         """Append groups of several runs under one ticket. A crash keeps all or none."""
         groups: list[tuple[ShardId, bytes]] = []
         for run, records, marks in parts:
-            data = encode_records(records)
+            data = (
+                self.table.codec.encrypt(run.head, records)
+                if self.encrypts
+                else encode_records(records)
+            )
             run.groups.append(data)
             groups.append((run.shard, run.head + ENCODED_MARKS[marks] + data))
         ticket = self.log.append_together(groups)

@@ -19,6 +19,7 @@ from fusee.journal.history import build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of
 from fusee.record.attributes import Attributes
 from fusee.record.codec.exact import plain_payload
+from fusee.record.encryption.turns import Unreadable, unreadable_in
 from fusee.record.failure.encode import describe_failure
 from fusee.record.kinds import (
     OP_TRAITS,
@@ -289,6 +290,8 @@ def _failed(closed: Closed) -> bool:
 
 
 def _failure_text(payload: bytes) -> str:
+    if type(payload) is Unreadable:
+        return payload.text
     kind, message = describe_failure(payload)
     return f"{kind}: {message}"
 
@@ -361,9 +364,13 @@ def _delta_texts(
     """Return `input` and `input_base` for each position whose input is stored as a delta."""
     texts: dict[int, tuple[str, int | None]] = {}
     to_rebuild: list[Scheduled] = []
+    if unreadable_in(list(operations.values())):
+        rebuilt_bytes_max = 0  # The base of a delta may be among the inputs whose key is missing.
     size_bytes = 0
     for record in reversed(operations.values()):
         if isinstance(record, Scheduled) and record.flags & SCHEDULED_INPUT_DELTA:
+            if type(record.input) is Unreadable:
+                continue
             delta = delta_of(record)
             size_bytes += delta.size_bytes
             if size_bytes <= rebuilt_bytes_max:
@@ -389,9 +396,9 @@ def _entry(
     kind = OP_TRAITS[record.op].label.removesuffix("()")
     at = instant(record.at_us)
     if isinstance(record, Immediate):
-        return JournalEntry(
-            record.position, kind, record.name, "", record.text(), "value", True, at, 0, 1
-        )
+        unreadable = unreadable_in([record])
+        value = record.text() if unreadable is None else text_of(unreadable)
+        return JournalEntry(record.position, kind, record.name, "", value, "value", True, at, 0, 1)
     done = completed.get(record.position)
     failed = errors.get(record.position, [])
     outcome = None if done is None else _outcome_text(done, signals)

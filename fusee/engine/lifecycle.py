@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import NonDeterminism, PayloadError, RunHeld
 from fusee.engine.control import arm_control_timer
 from fusee.engine.core import WARNING
+from fusee.engine.encryption import hold_text_without_data
 from fusee.engine.inbox import clear_inbox, record_inbox
 from fusee.engine.run_state import Hold
 from fusee.journal.history import DamagedJournal
@@ -146,7 +147,8 @@ def _log_hold(core: Core, run: RunState, held: Hold) -> None:
     core.holds_logged += 1
     if core.holds_logged > HOLDS_LOGGED_MAX:
         return
-    text = f"run {run.key} is held ({held.reason}): {held.text}"
+    details = hold_text_without_data(held) if core.encrypts else held.text
+    text = f"run {run.key} is held ({held.reason}): {details}"
     if core.holds_logged == HOLDS_LOGGED_MAX:
         text += "\n  If more runs are held, `fusee runs list --status held` lists them"
     core.gate.when(run.last_ticket, core.say, [(WARNING, text)])

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged, StepCancelled
+from fusee.engine.encryption import has_no_key
 from fusee.engine.inbox import has_arrived, record_undelivered
 from fusee.engine.lifecycle import reload
 from fusee.engine.ops.step import cancel_attempt, schedule_retry
@@ -24,7 +25,7 @@ from fusee.engine.program import OpResult
 from fusee.engine.run_state import AttemptState, RunState
 from fusee.record.failure.encode import describe_failure
 from fusee.record.failure.recorded import name_of_class
-from fusee.record.group import DELETES, decode_group, decode_records
+from fusee.record.group import DELETES, decode_group
 from fusee.record.kinds import AttemptFailed, Completed, OpKind, Outcome, Scheduled
 from fusee.wire.calls import NextAttempt, StepAttempt, StepOutcome
 
@@ -51,7 +52,7 @@ def pending_attempts(run: RunState, positions: Collection[int]) -> dict[int, Ste
     wanted, first = set(positions), min(positions)
     failures: dict[int, int] = {}
     for group in reversed(run.groups):
-        for record in reversed(decode_records(group)):
+        for record in reversed(run.codec.decode(run.head, group)):
             if isinstance(record, Completed):
                 wanted.discard(record.position)
             elif isinstance(record, AttemptFailed):
@@ -104,7 +105,7 @@ def _in_records(
                 continue
             run = core.table.find(group.workflow_id, group.ordinal)
             assert isinstance(run, RunState), "a run stays whole until its end is committed"
-            for record in decode_records(bytes(group.records)):
+            for record in run.codec.decode(run.head, bytes(group.records)):
                 if isinstance(record, Completed | AttemptFailed):
                     yield run, record
 
@@ -164,6 +165,8 @@ def forward_late_results(tasks: Iterable[StepTask], send: Callable[[StepOutcome]
 
 def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
     """Record the outcomes that are still wanted, and ignore the others. The engine must lead."""
+    if has_no_key(core):
+        return
     by_run: dict[tuple[str, int], list[StepOutcome]] = defaultdict(list)
     for outcome in outcomes:
         by_run[outcome.step.workflow_id, outcome.step.ordinal].append(outcome)

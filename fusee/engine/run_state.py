@@ -10,8 +10,8 @@ import msgspec
 from fusee.base.ids import Ordinal, ShardId, Ticket
 from fusee.engine.step_task import StepTask
 from fusee.engine.timers import TimerKey
+from fusee.record.encryption.turns import NO_KEYS, TurnCodec
 from fusee.record.group import (
-    decode_journal,
     decode_records,
     encode_journal,
     first_and_last,
@@ -21,6 +21,7 @@ from fusee.record.kinds import (
     AnyRecord,
     Closed,
     Continues,
+    Encrypted,
     Parked,
     SignalReceived,
     Started,
@@ -53,15 +54,21 @@ class FinishedRun(msgspec.Struct, frozen=True, gc=False):
     workflow: str
     closed_status: Status
     journal: bytes
+    codec: TurnCodec = NO_KEYS
+
+    @property
+    def head(self) -> bytes:
+        """The start of each of the run's groups; see `group_head`."""
+        return group_head(self.workflow_id, self.ordinal)
 
     def facts(self) -> Started:
         """Return the record that began the run."""
-        return _start_records(first_and_last(self.journal)[0])[0]
+        return _start_records(self, first_and_last(self.journal)[0])[0]
 
     @property
     def continues(self) -> Continues | None:
         """The record that links this run to its predecessor, if it continues one."""
-        return _start_records(first_and_last(self.journal)[0])[1]
+        return _start_records(self, first_and_last(self.journal)[0])[1]
 
     @property
     def first_ordinal(self) -> int:
@@ -71,14 +78,16 @@ class FinishedRun(msgspec.Struct, frozen=True, gc=False):
 
     def closed(self) -> Closed:
         """Return the record that ended the run."""
-        record = decode_records(first_and_last(self.journal)[1])[-1]
+        record = self.codec.decode(self.head, first_and_last(self.journal)[1])[-1]
         assert isinstance(record, Closed)
         return record
 
 
-def _start_records(group: bytes | memoryview) -> tuple[Started, Continues | None]:
+def _start_records(
+    run: RunState | FinishedRun, group: bytes | memoryview
+) -> tuple[Started, Continues | None]:
     """Return the records that began a run."""
-    started, *more = decode_records(group)
+    started, *more = run.codec.decode(run.head, group)
     assert isinstance(started, Started), f"a run begins with {started!r}"
     continues = more[0] if more else None
     return started, continues if isinstance(continues, Continues) else None
@@ -195,6 +204,7 @@ class RunState:
         "attempts",
         "blocked_turns",
         "closed_status",
+        "codec",
         "control",
         "finishing",
         "groups",
@@ -223,8 +233,14 @@ class RunState:
     )
 
     def __init__(
-        self, workflow_id: str, ordinal: Ordinal, shard: ShardId, started: Started | None
+        self,
+        workflow_id: str,
+        ordinal: Ordinal,
+        shard: ShardId,
+        started: Started | None,
+        codec: TurnCodec = NO_KEYS,
     ) -> None:
+        self.codec = codec
         self.workflow_id = workflow_id
         self.ordinal = ordinal
         self.shard = shard
@@ -283,6 +299,10 @@ class RunState:
         """Whether the run's last record is `Parked`."""
         return 0 < self.parked_turns == len(self.groups)
 
+    def turn(self, index: int) -> list[AnyRecord]:
+        """Return the records of one item of `groups`, decrypted; see `TurnCodec.decode`."""
+        return self.codec.decode(self.head, self.groups[index])
+
     def read_parked(self) -> None:
         """Set `parked_turns` from the run's last group."""
         is_parked = isinstance(decode_records(self.groups[-1])[0], Parked)
@@ -296,14 +316,15 @@ class RunState:
 
     def closed(self) -> Closed:
         """Return the run's `Closed` record. The run must have ended."""
-        record = decode_records(self.groups[-1])[-1]
+        records = decode_records(self.groups[-1])
+        record = self.turn(-1)[-1] if Encrypted in map(type, records) else records[-1]
         assert isinstance(record, Closed), f"run {self.key} ends with {record!r}"
         return record
 
     def facts(self) -> Started:
         """Return the run's `Started` record, decoding it on first use."""
         if self.started is None:
-            self.started, self._continues = _start_records(self.groups[0])
+            self.started, self._continues = _start_records(self, self.groups[0])
         return self.started
 
     @property
@@ -325,8 +346,11 @@ class RunState:
         return self.ordinal if continues is None else continues.first
 
 
-def records_of(run: RunState | FinishedRun) -> list[list[AnyRecord]]:
-    """Return all records of a run, turn by turn."""
-    if isinstance(run, FinishedRun):
-        return decode_journal(run.journal)
-    return decode_journal(encode_journal(run.groups))
+def records_of(run: RunState | FinishedRun, *, strict: bool = False) -> list[list[AnyRecord]]:
+    """Return all records of a run, turn by turn.
+
+    A value that cannot be decrypted is an `Unreadable`, which is fit only for display. A caller
+    that passes values on must use `strict`, which raises `UnreadableTurn` instead (EN-5).
+    """
+    journal = run.journal if isinstance(run, FinishedRun) else encode_journal(run.groups)
+    return run.codec.decode_journal(run.head, journal, strict=strict)

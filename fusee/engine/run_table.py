@@ -17,6 +17,7 @@ from fusee.base.ids import Ordinal, ShardId
 from fusee.engine.run_index import NothingStored
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.engine.timers import PARKED_POSITION, TimerKey
+from fusee.record.encryption.turns import TurnCodec
 from fusee.record.group import encode_journal, split_journal
 from fusee.record.kinds import Status
 
@@ -29,6 +30,8 @@ if TYPE_CHECKING:
 
 PAGE_RUNS = 200
 """How many stored runs `RunTable.all` reads at a time."""
+ENCRYPTION_MARKER = "\0encryption"
+"""The ID of the deleted run that says that a directory uses encryption. No user can choose it."""
 
 
 class DamagedTable(Exception):
@@ -42,11 +45,13 @@ class RunTable:
         "_absent",
         "_gone",
         "_gone_ops",
+        "_is_encrypted",
         "_latest",
         "_leaving",
         "_older",
         "_requests",
         "awaited",
+        "codec",
         "index",
         "on_recalled",
         "on_released",
@@ -58,6 +63,9 @@ class RunTable:
         self.shard_count = shard_count
         self.index: RunIndex = index or NothingStored()
         self.open_count = self.index.open_count
+        self.codec = TurnCodec()
+        """Encrypts and decrypts the turns of all runs."""
+        self._is_encrypted: bool | None = None
         self.on_recalled: Callable[[RunState], None] = _ignore_run
         """Called when an open run is read from the store into memory."""
         self.on_released: Callable[[RunState], None] = _ignore_run
@@ -92,6 +100,14 @@ class RunTable:
         self._leaving.clear()
         self._gone_ops.clear()
         self._absent = "", 0
+        self._is_encrypted = None
+
+    @property
+    def is_encrypted(self) -> bool:
+        """Whether the directory's encryption marker is committed (EN-4)."""
+        if self._is_encrypted is None:
+            self._is_encrypted = self.index.last_ordinal(ENCRYPTION_MARKER) > 0
+        return self._is_encrypted
 
     # ------------------------------------------------------------ finding
 
@@ -209,10 +225,15 @@ class RunTable:
         ordinal = Ordinal(stored.ordinal)
         if stored.closed_status is not None:
             return FinishedRun(
-                stored.workflow_id, ordinal, stored.workflow, stored.closed_status, stored.journal
+                stored.workflow_id,
+                ordinal,
+                stored.workflow,
+                stored.closed_status,
+                stored.journal,
+                self.codec,
             )
         shard = ShardId(shard_of(stored.workflow_id, self.shard_count))
-        run = RunState(stored.workflow_id, ordinal, shard, None)
+        run = RunState(stored.workflow_id, ordinal, shard, None, self.codec)
         run.groups.extend(split_journal(stored.journal))
         run.read_parked()
         if run.is_parked and (due_us := run.parked().due_us):
@@ -243,7 +264,7 @@ class RunTable:
             for _, stored in page:
                 key = stored.workflow_id, stored.ordinal
                 if key not in known and not self.is_gone(*key):
-                    yield _copy(stored, self.shard_count)
+                    yield _copy(stored, self)
         yield from in_memory
 
     # ------------------------------------------------------------ changes
@@ -261,7 +282,9 @@ class RunTable:
                 chain = self._requests.setdefault((workflow_id, before.facts().request_id), {})
                 chain[before.ordinal] = None
         shard = ShardId(shard_of(workflow_id, self.shard_count))
-        run = self._latest[workflow_id] = RunState(workflow_id, Ordinal(ordinal), shard, started)
+        run = self._latest[workflow_id] = RunState(
+            workflow_id, Ordinal(ordinal), shard, started, self.codec
+        )
         self._absent = "", 0
         self.open_count += 1
         return run
@@ -304,6 +327,7 @@ class RunTable:
             run.facts().workflow,
             run.closed_status,
             encode_journal(run.groups),
+            self.codec,
         )
         if self._latest.get(run.workflow_id) is run:
             self._latest[run.workflow_id] = finished
@@ -326,6 +350,8 @@ class RunTable:
                     f"the log deletes run {workflow_id}/{ordinal}, which has not ended"
                 )
             self._drop(run)
+        if workflow_id == ENCRYPTION_MARKER:
+            self._is_encrypted = True
         self._gone.setdefault(workflow_id, set()).add(ordinal)
         self._gone_ops.append((op, workflow_id, ordinal))
 
@@ -378,6 +404,8 @@ def _ignore_run(run: RunState) -> None:
     """Do nothing: the default for `on_recalled` and `on_released`."""
 
 
-def _copy(stored: StoredRun, shard_count: int) -> RunState | FinishedRun:
+def _copy(stored: StoredRun, table: RunTable) -> RunState | FinishedRun:
     """Return a copy of a stored run that belongs to no table, for reading only."""
-    return RunTable(shard_count)._recall(stored)
+    scratch = RunTable(table.shard_count)
+    scratch.codec = table.codec
+    return scratch._recall(stored)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from fusee.base.limits import BLOCKED_TURNS_MAX
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.deadline import control_timer_fired
+from fusee.engine.encryption import begin_encryption
 from fusee.engine.lifecycle import hold, hold_woken
 from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.resume import ActiveRunLoader
@@ -136,6 +137,7 @@ class RunScheduler:
     def begin_reign(self, dues: TimerIndex | None) -> None:
         """Start to replay the open runs. `dues` is None for a standalone engine."""
         load_pause(self.core)
+        begin_encryption(self.core)
         self.takeover = TakeoverReplay(self.core, self.parking, self._loader, dues)
         self.parking.begin()
         self.advance_takeover()

@@ -17,6 +17,7 @@ from fusee.engine import control
 from fusee.engine.commands.query import answer_queries, answer_suspended, query
 from fusee.engine.commands.update import UPDATE_TURN, index_of, inherited_updates, run_closed
 from fusee.engine.core import WARNING
+from fusee.engine.encryption import has_no_key, no_key_hold, unreadable_hold
 from fusee.engine.inbox import release_weight
 from fusee.engine.lifecycle import hold, hold_for, unload
 from fusee.engine.ops import HANDLERS, continue_as_new, update
@@ -29,6 +30,7 @@ from fusee.engine.timers import PARKED_POSITION
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.texts import RunFacts
+from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.group import CLOSES, ONE_RECORD
 from fusee.record.kinds import (
     CANCEL_POSITION,
@@ -61,6 +63,9 @@ def load(core: Core, run: RunState) -> None:
         return  # It is still suspended, so its journal need not be read again.
     if run.parked_turns:
         run.parked_for_us = core.log.recent_us - run.parked().at_us
+    if core.refuses_data and has_no_key(core):
+        hold(core, run, no_key_hold(run))
+        return
     started = run.facts()
     facts = RunFacts(
         run.workflow_id,
@@ -76,11 +81,15 @@ def load(core: Core, run: RunState) -> None:
     first_turn_us = started.at_us
     if len(run.groups) > 1 or run.groups[0][0] != ONE_RECORD:
         try:
-            history = build_history(records_of(run))
+            history = build_history(records_of(run, strict=True))
+            is_inheriting = continue_as_new.inherit(core, run, history.signals)
         except DamagedJournal as error:
             hold(core, run, Hold("damaged-journal", str(error)))
             return
-        if continue_as_new.inherit(core, run, history.signals):
+        except UnreadableTurn as error:
+            hold(core, run, unreadable_hold(run, error.unreadable))
+            return
+        if is_inheriting:
             core.queue(run)
             return
         if history.control is not None:
@@ -328,7 +337,8 @@ def close(core: Core, run: RunState, program: Program) -> None:
     if program.said:
         core.gate.when(run.last_ticket, core.say, program.take_log_lines())
     if ending.status is FAILED and (run.workflow_id, run.ordinal) not in core.table.awaited:
-        core.gate.when(run.last_ticket, core.on_unobserved_failure, (run.key, ending.text))
+        how = "raised an error, which is encrypted" if core.encrypts else ending.text
+        core.gate.when(run.last_ticket, core.on_unobserved_failure, (run.key, how))
     closed(core, run)
 
 

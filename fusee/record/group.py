@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
-from fusee.record.kinds import AnyRecord, Described
+from fusee.record.kinds import Described, StoredRecord
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -64,15 +64,18 @@ _decode_group = msgspec.msgpack.Decoder(Group).decode
 _decode_section = msgspec.msgpack.Decoder(list[Group]).decode
 _decode_sections = msgspec.msgpack.Decoder(list[list[Group]]).decode
 _split_journal = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
-_decode_journal = msgspec.msgpack.Decoder(list[list[AnyRecord]]).decode
+_decode_journal = msgspec.msgpack.Decoder(list[list[StoredRecord]]).decode
 
 encode_records = _encode
 """Return a list of records as one msgpack array."""
 ENCODED_MARKS = tuple(map(_encode, range(MARKS_MAX + 1)))
 """The encoding of each value of marks, which goes between a group's head and its records."""
-decode_records: Callable[[bytes | memoryview | msgspec.Raw], list[AnyRecord]]
-decode_records = msgspec.msgpack.Decoder(list[AnyRecord]).decode
-"""Return the records of a group. Raises `msgspec.MsgspecError` if the data is invalid."""
+decode_records: Callable[[bytes | memoryview | msgspec.Raw], list[StoredRecord]]
+decode_records = msgspec.msgpack.Decoder(list[StoredRecord]).decode
+"""Return the records of a group without decrypting them; `RunState.turn` also decrypts.
+
+Raises `msgspec.MsgspecError` if the data is invalid.
+"""
 
 
 def group_head(workflow_id: str, ordinal: int) -> bytes:
@@ -137,7 +140,7 @@ def decode_sections(count: int, joined: bytes | memoryview) -> list[list[Group]]
     return _decode_sections(b"".join((_ARRAY32, count.to_bytes(4, "big"), joined)))
 
 
-def decode_journal(data: bytes | memoryview) -> list[list[AnyRecord]]:
+def decode_journal(data: bytes | memoryview) -> list[list[StoredRecord]]:
     """Return what `encode_journal` was given. Raises `msgspec.MsgspecError` if invalid."""
     return _decode_journal(data)
 

@@ -385,6 +385,15 @@ class StatusText(Record, frozen=True, tag=14):
     text: bytes
 
 
+class Encrypted(Record, frozen=True, tag=38):
+    """The user data of the other records of its turn. From format level 4 on (K-4).
+
+    It exists only in stored turns: `record.encryption.turns` adds it and removes it.
+    """
+
+    ciphertext: bytes
+
+
 Immediate = Drawn | Described
 """Records that hold a whole operation: the call and its outcome.
 
@@ -416,6 +425,9 @@ AnyRecord = (
     | Resumed
     | Reset
 )
+StoredRecord = AnyRecord | Encrypted
+"""A record as it is stored. In a turn with an `Encrypted` record, the others lack their user data.
+"""
 
 
 SCHEDULED_READ_ONLY = 1

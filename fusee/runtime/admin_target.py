@@ -15,12 +15,14 @@ from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
 from fusee.base.logging import logger
 from fusee.base.names import check_id
 from fusee.base.version import __version__
+from fusee.engine.encryption import is_confidential
 from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.admin.socket.server import AdminServer
+    from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.lifecycle import Runtime
 
 R = TypeVar("R")
@@ -32,6 +34,16 @@ class OwnerTarget:
 
     def __init__(self, runtime: Runtime) -> None:
         self._runtime = runtime
+
+    @property
+    def cipher(self) -> Cipher | None:
+        """See `AdminTarget.cipher`."""
+        return self._runtime.cipher
+
+    @property
+    def is_confidential(self) -> bool:
+        """See `AdminTarget.is_confidential`."""
+        return is_confidential(self._runtime.core)
 
     def check_usable(self) -> None:
         """Raise `EngineStopped` once the engine takes no calls."""

@@ -256,6 +256,14 @@ class EngineConfig:
         "How long code may block the event loop before a warning shows its stack.",
         BLOCKED_AFTER_S,
     )
+    encryption_key_file: StrPath | None = _setting(
+        types.PATH, "The keys that encrypt payloads, one on each line; the first is active.", None
+    )
+    defer_encryption: bool = _setting(
+        types.BOOLEAN,
+        "Use the keys only if encryption is already on, while other replicas still lack them.",
+        False,
+    )
     cluster: ClusterConfig | None = None
     """Makes the engine one replica of a group."""
     backup: BackupConfig | None = None

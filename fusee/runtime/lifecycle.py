@@ -46,6 +46,7 @@ if TYPE_CHECKING:
     from fusee.base.measurements import ArchiveMeasurements, Measurements
     from fusee.client.local import LocalDispatcher
     from fusee.io.host.environment import Environment
+    from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.backends.interface import Backend, Controller, EngineNode
     from fusee.runtime.config import EngineConfig
     from fusee.runtime.service import Service
@@ -87,7 +88,9 @@ class Runtime:
         environment: Environment,
         *,
         has_admin: bool,
+        cipher: Cipher | None = None,
     ) -> None:
+        self.cipher = cipher
         self.loop = loop
         self.wake_loop = wake_loop(loop)
         self.registry = registry
@@ -168,6 +171,8 @@ class Runtime:
             wake=lambda: None,  # The pump, once there is one.
             journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
         )
+        self.core.table.codec.cipher = self.cipher
+        self.core.defers_encryption = self.config.defer_encryption
         self.scheduler = RunScheduler(self.core)
         self.runner.bind(self.core)
         self._wire_pump()

@@ -94,6 +94,9 @@ def live(directory, workflows=None):
 class ScriptedTarget:
     """An admin target whose calls do what the test specifies."""
 
+    cipher = None
+    is_confidential = False
+
     def __init__(self, act, check_usable=lambda: None):
         self._act = act
         self.check_usable = check_usable

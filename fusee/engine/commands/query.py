@@ -14,7 +14,7 @@ from fusee.engine.control import stay_suspended
 from fusee.engine.lifecycle import hold_woken, reload, unload
 from fusee.engine.lookup import not_found
 from fusee.engine.run_state import FinishedRun, RunState
-from fusee.record.group import decode_journal, encode_records
+from fusee.record.group import split_journal
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -53,10 +53,10 @@ def query(
 
 def view_of(core: Core, closed: RunState | FinishedRun) -> RunState:
     """Return a copy of a closed run that can be replayed to answer a query."""
-    view = RunState(closed.workflow_id, closed.ordinal, ShardId(0), None)
+    view = RunState(closed.workflow_id, closed.ordinal, ShardId(0), None, closed.codec)
     view.closed_status = closed.closed_status
     if isinstance(closed, FinishedRun):
-        view.groups = [encode_records(turn) for turn in decode_journal(closed.journal)]
+        view.groups = list(split_journal(closed.journal))
         view.last_ticket = core.gate.committed
     else:
         view.groups = list(closed.groups)

@@ -20,6 +20,7 @@ from fusee.base.limits import BATCH_CLOSE_BYTES, SIGNALS_KNOWN_MAX
 from fusee.engine.control import inherited_records
 from fusee.engine.run_state import records_of
 from fusee.record.codec.exact import plain_payload
+from fusee.record.encryption.turns import UnreadableTurn, unreadable_in
 from fusee.record.group import CLOSES, INHERITED, STARTS
 from fusee.record.kinds import (
     AnyRecord,
@@ -84,9 +85,14 @@ def withheld_text(run: RunState, name: str, site: str) -> str:
 
 
 def inherit(core: Core, run: RunState, received: Container[int]) -> bool:
-    """Record some of the signals that are still missing; return whether there were any."""
+    """Record some of the signals that are still missing; return whether there were any.
+
+    Raises `UnreadableTurn` if they cannot be decrypted.
+    """
     missing = missing_signals(core.table, run, received)
     if missing:
+        if unreadable := unreadable_in(missing):
+            raise UnreadableTurn(unreadable)
         _copy_signals(core, run, missing)
     return bool(missing)
 

@@ -107,7 +107,7 @@ def _oldest_that_fits(
     signals.set_aside(name, set(refusals))
     if len(signals.told) < UNFIT_LOGGED_MAX and signal.number not in signals.told:
         signals.told.add(signal.number)
-        why = next(iter(refusals.values()))
+        why = "its value is encrypted" if core.encrypts else next(iter(refusals.values()))
         text = (
             f"{run.key} leaves signal {signal.number} unread because no wait can decode it: {why}"
         )

@@ -15,6 +15,7 @@ import msgspec
 
 from fusee.base.format_levels import FormatLevel, level_needed, write_level
 from fusee.record.codec.plan import PlanError
+from fusee.record.encryption.turns import Unreadable
 
 KEY = "$fusee"
 MARK = b'"$fusee"'
@@ -73,8 +74,10 @@ def is_same_payload(recorded: bytes, given: bytes, run_level: int) -> bool:
     """Return whether a repeated start or signal carries the value that its run has recorded.
 
     A run that began below format level 3 may have recorded the value without its details, and
-    with the keys of a TypedDict in another order.
+    with the keys of a TypedDict in another order. A value whose key is missing counts as equal.
     """
+    if type(recorded) is Unreadable:
+        return True
     if recorded == given or run_level >= FormatLevel.EXACT_PAYLOADS:
         return recorded == given
     try:

@@ -5,7 +5,7 @@ FRAGMENT = """\
 """
 INSTEAD = """\
             before = RunState(run.workflow_id, run.ordinal, run.shard, None)  # Nothing is taken back.
-            from fusee.record.group import encode_records
+            from fusee.record.group import decode_records, encode_records
             before.groups = [
                 encode_records([r for r in decode_records(group) if isinstance(r, Scheduled)])
                 for group in run.groups

@@ -1,0 +1,93 @@
+"""Payload encryption between the `fusee` command and an engine (EN-6).
+
+A command that has the key encrypts its request, and gets an encrypted answer. A command without the
+key can make only the calls that need none, and sees no data of the runs.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, TypeVar, cast
+
+from fusee.admin import messages
+from fusee.admin.messages import EncryptedMessage, Refusal, RefusalKind
+from fusee.api import encryption
+from fusee.base.errors import DecodeError
+from fusee.wire.frame import BadFrame
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from typing import Any
+
+    from fusee.admin.handler import AdminTarget
+    from fusee.admin.messages import Answer, OwnerInfo, Request
+    from fusee.api import requests
+    from fusee.record.encryption.cipher import Cipher
+
+R = TypeVar("R")
+
+_KEYLESS_MESSAGES = (
+    messages.AskCount,
+    messages.AskInfo,
+    messages.AskRun,
+    messages.AskRuns,
+    messages.AskTree,
+    messages.DeleteRun,
+)
+
+
+class KeylessTarget:
+    """The view of an engine that uses encryption for a command that has no key."""
+
+    cipher: Cipher | None = None
+    is_confidential = True
+
+    def __init__(self, target: AdminTarget) -> None:
+        self._target = target
+
+    def check_usable(self) -> None:
+        """See `AdminTarget.check_usable`."""
+        self._target.check_usable()
+
+    def info(self) -> OwnerInfo:
+        """See `AdminTarget.info`."""
+        return self._target.info()
+
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self._target.format_level
+
+    async def call(self, request: requests.Request[R]) -> R:
+        """Execute a request that needs no key. Raises `KeyMissing` for any other."""
+        return await self._target.call(encryption.without_key(request))
+
+
+def needs_key(request: Request) -> bool:
+    """Return whether a command's request or its answer has user data that cannot be left out."""
+    if isinstance(request, messages.SendCall):
+        return encryption.needs_key(cast("requests.Request[Any]", request.request))
+    return not isinstance(request, _KEYLESS_MESSAGES)
+
+
+def ask_encrypted(
+    cipher: Cipher | None, request: Request, ask: Callable[[Request], Answer]
+) -> Answer:
+    """Make a request through `ask`, encrypted if there is a cipher. Raises `DecodeError`.
+
+    If the engine lacks the key or is of an older release, a request that needs no key is sent again
+    without encryption.
+    """
+    if cipher is None:
+        return ask(request)
+    call = encryption.encrypt_call(cipher, messages.encode_message(request))
+    answer = ask(EncryptedMessage(call))
+    if isinstance(answer, EncryptedMessage):
+        try:
+            return messages.decode_answer(encryption.decrypt_reply(cipher, answer.data, call))
+        except BadFrame as bad:
+            text = f"cannot decode the answer ({bad}); use the Fusee release that the engine runs"
+            raise DecodeError(text) from None
+    not_read = RefusalKind.KEY_MISSING, RefusalKind.BAD_FRAME
+    if isinstance(answer, Refusal) and answer.kind in not_read and not needs_key(request):
+        return ask(request)
+    return answer

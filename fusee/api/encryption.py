@@ -1,0 +1,94 @@
+"""Encrypt whole requests and replies between processes, and say which requests need no key.
+
+A message is encrypted as a whole, because user data is also in the texts of descriptions and
+errors. A new request therefore needs no entry here unless it should work without the key (EN-6).
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from msgspec.structs import replace
+
+from fusee.api import requests
+from fusee.base.errors import DecodeError, KeyMissing
+from fusee.record.encryption.cipher import BadCiphertext, decrypt, key_id_of
+from fusee.record.encryption.fields import data_fields
+
+if TYPE_CHECKING:
+    from fusee.api.requests import Request
+    from fusee.record.encryption.cipher import Cipher
+
+R = TypeVar("R")
+
+KEYLESS_REQUESTS: frozenset[type] = frozenset(
+    {
+        requests.CountRunsRequest,
+        requests.DeleteRequest,
+        requests.ListRunsRequest,
+        requests.NewestRequest,
+        requests.ShowRequest,
+    }
+)
+"""The requests whose results hold no user data, or can be given without it."""
+DATA_FIELDS: frozenset[str] = frozenset()
+"""The fields of those requests that hold user data. A caller needs the key to fill them."""
+CLEAR_FIELDS: frozenset[str] = frozenset()
+"""Their other `bytes` fields. A test checks that each one is in one of the two sets."""
+
+KEY_NEEDED = (
+    "this call sends or returns user data, which is encrypted here, and the caller has no key;"
+    " give it the key file (--key-file, or the setting encryption_key_file)"
+)
+_CALL, _REPLY = b"fusee call", b"fusee reply"
+_TAG_BYTES = 16
+
+
+@cache
+def _data_fields_of(kind: type[Request[Any]]) -> tuple[str, ...]:
+    return data_fields(kind, DATA_FIELDS, CLEAR_FIELDS)
+
+
+def needs_key(request: Request[Any]) -> bool:
+    """Return whether a request or its result has user data."""
+    kind = type(request)
+    return kind not in KEYLESS_REQUESTS or any(getattr(request, n) for n in _data_fields_of(kind))
+
+
+def without_key(request: Request[R]) -> Request[R]:
+    """Return a request in the form that needs no key, or raise `KeyMissing`."""
+    if needs_key(request):
+        raise KeyMissing(KEY_NEEDED)
+    if isinstance(request, requests.ShowRequest):
+        return replace(request, hides_data=True)
+    return request
+
+
+def encrypt_call(cipher: Cipher, message: bytes) -> bytes:
+    """Encrypt an encoded request."""
+    return cipher.encrypt(message, _CALL)
+
+
+def decrypt_call(cipher: Cipher | None, call: bytes, receiver: str) -> bytes:
+    """Return the encoded request. Raises `KeyMissing`, which names `receiver`, or `DecodeError`."""
+    try:
+        return decrypt(cipher, call, _CALL)
+    except KeyMissing as error:
+        text = f"the call is encrypted with key {error.key_id}, which {receiver} does not have"
+        raise KeyMissing(f"{text}; add that key there and restart it", error.key_id) from None
+    except BadCiphertext as error:
+        raise DecodeError(f"{receiver} cannot decrypt the call: {error}") from None
+
+
+def encrypt_reply(cipher: Cipher, message: bytes, call: bytes) -> bytes:
+    """Encrypt an encoded reply with the key of its call, so that it fits no other call."""
+    return cipher.encrypt(message, _REPLY + call[-_TAG_BYTES:], key_id_of(call))
+
+
+def decrypt_reply(cipher: Cipher, reply: bytes, call: bytes) -> bytes:
+    """Return the encoded reply to a call. Raises `DecodeError`."""
+    try:
+        return cipher.decrypt(reply, _REPLY + call[-_TAG_BYTES:])
+    except (BadCiphertext, KeyMissing) as error:
+        raise DecodeError(f"the answer cannot be decrypted: {error}") from None

@@ -1,0 +1,160 @@
+"""Decide whether an engine encrypts, and keep it from writing or using data without the key.
+
+A directory that uses encryption says so itself, so that an engine without a key cannot write
+plaintext into it (EN-4). The marker is a run with a reserved ID that starts, ends and is deleted
+under one ticket. The run store keeps the last ordinal of every ID for ever, so the marker survives
+the trimming of the log, reaches every replica and every copy, and appears in no list.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.errors import DecodeError, KeyMissing
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.engine.core import WARNING
+from fusee.engine.run_state import FinishedRun, Hold, records_of
+from fusee.engine.run_table import ENCRYPTION_MARKER
+from fusee.record.encryption.turns import NO_KEYS, UnreadableTurn, unreadable_in
+from fusee.record.group import CLOSES, STARTS, encode_deletion, encode_group, encode_records
+from fusee.record.kinds import Closed, Started, Status
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from fusee.base.errors import PayloadError
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import RunState
+    from fusee.record.encryption.turns import Unreadable
+    from fusee.record.kinds import AnyRecord
+
+KEY_MISSING = "key-missing"
+"""The reason of a hold. The ID of the key follows after a colon, if one key is meant."""
+NO_KEY = (
+    "this directory uses payload encryption, and the engine has no key; open it with"
+    " Engine.open(key=...) or the setting encryption_key_file"
+)
+LEVEL_NEEDED = level_needed("payload encryption", FormatLevel.ENCRYPTION)
+
+
+def begin_encryption(core: Core) -> None:
+    """Decide whether this reign encrypts. Call it before the reign appends anything.
+
+    An engine with a key turns encryption on for its directory, unless it is told to defer that.
+    """
+    has_key = core.table.codec.cipher is not None
+    core.encrypts = core.table.is_encrypted
+    wants_to = wants_encryption(core)
+    if not core.encrypts and wants_to and core.log.format_level >= FormatLevel.ENCRYPTION:
+        _append_marker(core)
+        core.encrypts = True
+    core.refuses_data = not has_key if core.encrypts else wants_to
+    if core.refuses_data:
+        problem = NO_KEY if core.encrypts else LEVEL_NEEDED
+        held = "runs are held and " if core.encrypts else ""
+        core.say([(WARNING, f"{problem}. Until then, {held}calls with data are refused")])
+
+
+def _append_marker(core: Core) -> None:
+    now_us = core.log.now_us()
+    started = Started("", "", b"", b"", now_us, format_level=core.log.format_level)
+    records = encode_records([started, Closed(Status.COMPLETED, now_us)])
+    run = core.table.add(ENCRYPTION_MARKER, started)
+    run.groups.append(records)
+    core.table.close(run, Status.COMPLETED)
+    run.last_ticket = core.log.append_together(
+        [
+            (run.shard, encode_group(run.workflow_id, run.ordinal, STARTS | CLOSES, records)),
+            (run.shard, encode_deletion(run.workflow_id, run.ordinal)),
+        ]
+    )
+    core.gate.when(run.last_ticket, _marker_committed, (core, run))
+    core.wake()
+
+
+def _marker_committed(marker: tuple[Core, RunState]) -> None:
+    core, run = marker
+    core.table.delete(run.workflow_id, run.ordinal, core.log.committed_op)
+
+
+def is_confidential(core: Core) -> bool:
+    """Return whether user data may leave this engine only in encrypted form (EN-6).
+
+    Unlike `Core.encrypts`, this is also known on a backup.
+    """
+    if core.table.is_encrypted:
+        return True
+    return wants_encryption(core) and core.log.format_level >= FormatLevel.ENCRYPTION
+
+
+def wants_encryption(core: Core) -> bool:
+    """Return whether this engine has a key, and turns encryption on as soon as it can."""
+    return core.table.codec.cipher is not None and not core.defers_encryption
+
+
+def has_no_key(core: Core) -> bool:
+    """Return whether this primary must encrypt and cannot, so that it may record no user data."""
+    return core.encrypts and core.refuses_data
+
+
+# ---------------------------------------------------------------- data that cannot be decrypted
+
+
+def unreadable_hold(run: RunState, unreadable: Unreadable) -> Hold:
+    """Return the hold of a run that needs a value which could not be decrypted (EN-5)."""
+    reason = "damaged-journal" if unreadable.is_damaged else f"{KEY_MISSING}:{unreadable.key_id}"
+    return Hold(reason, str(unreadable_error(run, unreadable)))
+
+
+def no_key_hold(run: RunState) -> Hold:
+    """Return the hold of a run on an engine that has no key. `begin_encryption` has logged it."""
+    reason = KEY_MISSING
+    try:
+        records_of(run, strict=True)
+    except UnreadableTurn as error:
+        reason = unreadable_hold(run, error.unreadable).reason
+    return Hold(reason, NO_KEY, is_expected=True)
+
+
+def unreadable_error(run: RunState | FinishedRun, unreadable: Unreadable) -> PayloadError:
+    """Return the error for a call that needs a value which could not be decrypted."""
+    key_id = unreadable.key_id
+    data = f"run {run.workflow_id}/{run.ordinal} has data that is encrypted with key {key_id}"
+    if unreadable.is_damaged:
+        return DecodeError(
+            f"{data} and fails authentication: its records were changed, or belong to another"
+            " run. Restore the directory from a backup"
+        )
+    return KeyMissing(f"{data}, which is not in the key ring; add that key and restart", key_id)
+
+
+def check_readable(run: RunState | FinishedRun, records: Sequence[AnyRecord]) -> None:
+    """Raise `unreadable_error` if a value in these records of a run could not be decrypted."""
+    unreadable = unreadable_in(records)
+    if unreadable is not None:
+        raise unreadable_error(run, unreadable)
+
+
+def without_data(run: RunState | FinishedRun) -> RunState | FinishedRun:
+    """Return a copy of a run that shows no encrypted data, to describe it to a keyless caller."""
+    if isinstance(run, FinishedRun):
+        return replace(run, codec=NO_KEYS)
+    hidden = copy(run)
+    hidden.codec, hidden.started = NO_KEYS, None
+    if run.held is not None:
+        hidden.held = replace(run.held, text=hold_text_without_data(run.held))
+    return hidden
+
+
+def hold_text_without_data(held: Hold) -> str:
+    """Return the text of a hold, unless it may quote a value or an error of the run."""
+    if held.reason.partition(":")[0] in _PLAIN_HOLDS:
+        return held.text
+    return "the details may contain encrypted data; `fusee runs show` with the key prints them"
+
+
+_PLAIN_HOLDS = (KEY_MISSING, "no-code", "blocked-loop", "journal-full")
+"""The reasons whose texts have only names, sizes and source locations."""

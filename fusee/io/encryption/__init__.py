@@ -1,0 +1,1 @@
+"""Keys and the cipher of payload encryption. The cipher needs the extra `fusee[encryption]`."""

@@ -1,0 +1,72 @@
+"""The table that says which fields of records hold user data, and are therefore encrypted.
+
+Every `bytes` field of a record must be listed in `ENCRYPTED` or in `CLEAR`; a test checks that. A
+field that is in neither is encrypted, so a forgotten entry does not expose data. A `str` field is
+encrypted only if it is listed.
+
+The table is part of the stored format (EN-2): a released field never moves between the two sets.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, get_args
+
+import msgspec
+
+from fusee.record.kinds import AnyRecord
+
+if TYPE_CHECKING:
+    from collections.abc import Container
+
+ENCRYPTED = frozenset(
+    {
+        "AttemptFailed.failure",
+        "Closed.payload",
+        "Closed.reason",
+        "Completed.payload",
+        "Configured.memo",
+        "Controlled.reason",
+        "Continues.known",  # Digests of signal values, from which short values could be guessed.
+        "Drawn.value",
+        "Scheduled.input",
+        "SignalReceived.payload",
+        "Started.input",
+        "StatusText.text",
+        "UpdateRefused.failure",
+        "UpdateRequested.payload",
+    }
+)
+CLEAR = frozenset(
+    {
+        "Controlled.request_id",
+        "Reset.request_id",
+        "Resumed.request_id",
+        "Started.request_id",
+        "UpdatesKnown.entries",
+    }
+)
+"""Fields that the run store, or a replica without the key, must be able to read."""
+
+
+def data_fields(
+    kind: type[msgspec.Struct], encrypted: Container[str], clear: Container[str]
+) -> tuple[str, ...]:
+    """Return the fields of a class that hold user data according to a table, in their order."""
+    return tuple(
+        field.name
+        for field in msgspec.structs.fields(kind)
+        if (entry := f"{kind.__name__}.{field.name}") in encrypted
+        or (holds_bytes(field.type) and entry not in clear)
+    )
+
+
+def holds_bytes(annotation: object) -> bool:
+    """Return whether an annotation is `bytes` or contains it, as `bytes | None` does."""
+    if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
+        return any(holds_bytes(field.type) for field in msgspec.structs.fields(annotation))
+    return annotation is bytes or any(map(holds_bytes, get_args(annotation)))
+
+
+def encrypted_fields() -> dict[type, tuple[str, ...]]:
+    """Return the names of the encrypted fields of every kind of record."""
+    return {kind: data_fields(kind, ENCRYPTED, CLEAR) for kind in get_args(AnyRecord)}

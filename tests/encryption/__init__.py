@@ -1,0 +1,1 @@
+"""Tests of payload encryption, through all layers."""

@@ -1,0 +1,45 @@
+"""Every field that can hold user data is classified."""
+
+from typing import get_args
+
+import msgspec
+import pytest
+
+from fusee.api import encryption as calls
+from fusee.record.encryption import fields
+from fusee.record.kinds import AnyRecord, Record
+
+
+def problems(kinds, encrypted, clear):
+    found, known = [], set()
+    for kind in kinds:
+        for field in msgspec.structs.fields(kind):
+            entry = f"{kind.__name__}.{field.name}"
+            known.add(entry)
+            if entry in encrypted and entry in clear:
+                found.append(f"{entry} is in both sets")
+            elif entry in encrypted and field.type not in (bytes, str, bytes | None):
+                found.append(f"{entry} cannot be encrypted: make it plain bytes")
+            elif fields.holds_bytes(field.type) and entry not in encrypted | clear:
+                found.append(f"{entry} is not classified")
+    return found + [f"{entry} does not exist" for entry in sorted((encrypted | clear) - known)]
+
+
+def test_every_bytes_field_of_a_record_is_classified():
+    assert problems(get_args(AnyRecord), fields.ENCRYPTED, fields.CLEAR) == []
+
+
+def test_every_bytes_field_of_a_request_that_needs_no_key_is_classified():
+    assert problems(calls.KEYLESS_REQUESTS, calls.DATA_FIELDS, calls.CLEAR_FIELDS) == []
+
+
+class Note(msgspec.Struct):
+    text: bytes
+
+
+@pytest.mark.parametrize("annotation", [bytes, bytes | None, tuple[bytes, ...], list[Note]])
+def test_a_forgotten_field_is_reported_and_counts_as_data(annotation):
+    kind = msgspec.defstruct("New", [("note", annotation)], bases=(Record,), frozen=True)
+
+    assert problems([kind], set(), set()) == ["New.note is not classified"]
+    assert fields.data_fields(kind, set(), set()) == ("note",)
