@@ -78,7 +78,7 @@ if TYPE_CHECKING:
     from fusee.record.failure.encode import is_error
     from fusee.record.failure.snapshot import Snapshot
     from fusee.runtime.cluster import Cluster
-    from fusee.runtime.config import BackupConfig, ClusterConfig, EngineConfig
+    from fusee.runtime.config import BackupConfig, ClusterConfig, EngineConfig, WebConfig
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
     from fusee.sdk.messages import Query, Signal, Update
@@ -162,6 +162,7 @@ __all__ = [
     "UpdateHandler",
     "UpdateRejected",
     "UpgradeRequired",
+    "WebConfig",
     "Workflow",
     "WorkflowCancelled",
     "WorkflowError",
@@ -185,7 +186,7 @@ _HOMES = {
     "fusee.record.failure.encode": ("is_error",),
     "fusee.record.codec.payload": ("register_type",),
     "fusee.record.failure.snapshot": ("Snapshot",),
-    "fusee.runtime.config": ("BackupConfig", "ClusterConfig", "EngineConfig"),
+    "fusee.runtime.config": ("BackupConfig", "ClusterConfig", "EngineConfig", "WebConfig"),
     "fusee.sdk.context": ("Context",),
     "fusee.sdk.current": ("StepContext", "current_step"),
     "fusee.sdk.messages": ("Query", "Signal", "Update"),

@@ -187,6 +187,17 @@ CALLS_PER_ITERATION_MAX = 64
 CALL_BYTES_PER_ITERATION_MAX = 1 * MIB
 """After handling this many forwarded calls or bytes, the application's loop runs other work."""
 
+WEB_BODY_BYTES_MAX = PAYLOAD_BYTES_MAX + 128 * KIB
+"""The largest body of a request to the web UI or the HTTP API: a payload, a memo and names."""
+WEB_BODY_S_MAX = 30.0
+"""How long a web client may take to send a body."""
+WEB_NESTING_MAX = 64
+"""The deepest nesting of arrays and objects in the JSON of a web client."""
+WEB_CONNECTIONS_MAX = 1_000
+"""With more open connections, Fusee's own web server answers with 503."""
+WEB_WAIT_S_MAX = 300.0
+"""The longest time for which one HTTP request waits for a run."""
+
 assert BLOCK_SIZE % UNIT_SIZE == 0
 assert SEGMENT_SIZE_FIRST % BLOCK_SIZE == 0
 assert SEGMENT_SIZE % BLOCK_SIZE == 0

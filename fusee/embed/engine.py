@@ -33,6 +33,7 @@ from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import SyncEngine
+from fusee.embed.web_apps import AsgiApp, create_frontend
 from fusee.embed.with_start import with_message
 from fusee.io.encryption.keys import KeySource
 from fusee.io.host.environment import Environment
@@ -42,7 +43,15 @@ from fusee.runtime.backends.standalone import (
     open_directory_backend,
     open_memory_backend,
 )
-from fusee.runtime.config import MEMORY, BackupConfig, EngineConfig, OnStop, StrPath, Wait
+from fusee.runtime.config import (
+    MEMORY,
+    BackupConfig,
+    EngineConfig,
+    OnStop,
+    StrPath,
+    Wait,
+    WebConfig,
+)
 from fusee.runtime.lifecycle import OpenBackend, Runtime
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import Registry
@@ -56,6 +65,7 @@ if TYPE_CHECKING:
     from fusee.runtime.backends.bootstrap import PendingOpen
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.health import HealthMonitor
+    from fusee.web.frontend import WebFrontend
     from fusee.wire.calls import StartMessage
 
 R = TypeVar("R")
@@ -70,6 +80,7 @@ class _OpenState:
         """Opens a replica, whose group may not have been initialized yet."""
         self.systemd: SystemdNotifier | None = None
         self.health_server: HealthServer | None = None
+        self.frontend: WebFrontend | None = None
         self.bridge = LoopBridge()
 
 
@@ -122,6 +133,9 @@ class Engine(EngineCalls):
         blocked_after: Duration | UnsetType | None = UNSET,
         cluster: Cluster | None = None,
         health: str | bool | UnsetType = UNSET,
+        ui: str | bool | UnsetType = UNSET,
+        api: str | bool | UnsetType = UNSET,
+        web: WebConfig | UnsetType = UNSET,
         wait: Wait | UnsetType = UNSET,
         systemd_notify: bool | UnsetType = UNSET,
         accept_unknown_workflows: bool | UnsetType = UNSET,
@@ -160,6 +174,10 @@ class Engine(EngineCalls):
             health: The "host:port" at which health probes and metrics are served over HTTP, from
                 before recovery until the engine is closed. True means 127.0.0.1:7003. See also
                 `Engine.health`.
+            ui: The "host:port" at which the web UI is served. True means 127.0.0.1:7118. See also
+                `Engine.ui`.
+            api: The same for the HTTP API, which may share the UI's address. See also `Engine.api`.
+            web: Who may use the web UI and the HTTP API, and what they may do.
             wait: With "ready", entering a replica waits without limit until its group answers
                 calls. With "listening" (the default), each call waits instead, and raises
                 `NotInitialised` or `NoQuorum` after 30 s.
@@ -202,6 +220,9 @@ class Engine(EngineCalls):
             on_stop=on_stop,
             blocked_after=blocked_after,
             health=health,
+            ui=ui,
+            api=api,
+            web=web,
             wait=wait,
             systemd_notify=systemd_notify,
             telemetry=telemetry,
@@ -246,12 +267,15 @@ class Engine(EngineCalls):
             self._state.systemd = SystemdNotifier(loop, lambda: self.stopped is not None)
             self._state.systemd.report_opening()
         try:
+            if self.config.ui is not False or self.config.api is not False:
+                self.frontend.open()
             await self._open(self._state.runtime)
         except BaseException as error:
             self._stop_health_reports()
             if isinstance(error, DirectoryLocked):  # Nothing was opened, so it may be tried again.
                 self._state.runtime = self._state.pending_open = None
                 self._state.bridge.attach(None)
+            await self._close_frontend()
             raise
         if self._state.systemd is not None:
             self._state.systemd.report_ready()
@@ -319,6 +343,7 @@ class Engine(EngineCalls):
                 )
             finally:
                 self._stop_health_reports()  # Last, so that probes see the engine closing.
+                await self._close_frontend()
 
     @property
     def stopped(self) -> BaseException | None:
@@ -331,6 +356,28 @@ class Engine(EngineCalls):
         if self._state.runtime is None or not self._state.runtime.was_opened:
             raise EngineError(NOT_OPEN)
         return self._state.runtime
+
+    # ------------------------------------------------------------ web
+
+    @functools.cached_property
+    def api(self) -> AsgiApp:
+        """The HTTP API as an ASGI application: `app.mount("/fusee", engine.api)`.
+
+        Its routes are then below `/fusee/api/v1`. It answers with 503 while the engine is not open.
+        """
+        return self.frontend.mounted_api()
+
+    @property
+    def frontend(self) -> WebFrontend:
+        """The engine's web applications, for the command line and tests. Not a public API."""
+        state = self._state
+        if state.frontend is None:
+            state.frontend = create_frontend(self.config, lambda: state.runtime)
+        return state.frontend
+
+    async def _close_frontend(self) -> None:
+        if self._state.frontend is not None:
+            await self._state.frontend.close()
 
     # ------------------------------------------------------------ health
 

@@ -26,7 +26,7 @@ NOT_CONSTRUCTED = {"Context", "Engine", "Op", "Run", "StepContext", "StubCall", 
 # Members that Fusee's own packages use on public classes, and that the manual never offered.
 INTERNAL = {
     "Cluster": "check_secured tls",
-    "Engine": "runtime",
+    "Engine": "runtime frontend",
     "Faults": "plan",
     "Op": "arrive codec default due_us number owner read_only read_signal finish_yield",
     "Query": "codecs decode encode",

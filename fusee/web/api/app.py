@@ -1,0 +1,170 @@
+"""The ASGI application of the HTTP API."""
+
+from __future__ import annotations
+
+import re
+import uuid
+from functools import partial
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote, unquote
+
+import msgspec
+from starlette.applications import Starlette
+from starlette.exceptions import HTTPException
+from starlette.responses import Response
+from starlette.routing import Route
+
+from fusee.base.logging import logger
+from fusee.base.names import check_id
+from fusee.record.failure.recorded import text_of
+from fusee.web.api import PREFIX
+from fusee.web.api.openapi import openapi_document
+from fusee.web.api.route import IDEMPOTENCY_HEADER, ApiCall
+from fusee.web.api.routes import ROUTES
+from fusee.web.api.schemas import ErrorDetail, ErrorResponse
+from fusee.web.errors import INTERNAL_ERROR, status_of
+from fusee.web.guard import RequestGuard
+from fusee.web.values import parse_json
+
+if TYPE_CHECKING:
+    from starlette.requests import Request
+    from starlette.types import ASGIApp, Receive, Scope, Send
+
+    from fusee.web.access import AccessDenied, AccessPolicy
+    from fusee.web.api.route import ApiRoute
+    from fusee.web.target import WebTarget
+
+LOGGER = logger("fusee.web")
+_RETRY_AFTER_S = "1"
+
+
+def create_api(target: WebTarget, policy: AccessPolicy) -> ASGIApp:
+    """Return the application that serves the API's routes below `PREFIX`."""
+    routes = [
+        Route(PREFIX + one.path, partial(_answer, target, one), methods=[one.method])
+        for one in ROUTES
+    ]
+    routes.append(Route(f"{PREFIX}/openapi.json", _answer_document))
+    app = Starlette(routes=routes, exception_handlers={HTTPException: _routing_error})
+    app.router.redirect_slashes = False
+    public = [route for route, one in zip(routes, ROUTES, strict=False) if one.is_public]
+
+    def is_public(scope: Scope) -> bool:
+        return any(route.path_regex.match(_path_below_root(scope)) for route in public)
+
+    guard = RequestGuard(app, policy, _refusal, is_public)
+
+    async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+        if scope["type"] == "http":
+            scope = {**scope, "path": scope.get("root_path", "") + _encoded_path(scope)}
+        await guard(scope, receive, send)
+
+    return serve
+
+
+def _path_below_root(scope: Scope) -> str:
+    path: str = scope["path"]
+    root = scope.get("root_path", "")
+    return path.removeprefix(root) if path.startswith(f"{root}/") else path
+
+
+def _encoded_path(scope: Scope) -> str:
+    """Return the path below the mount point as the client encoded it.
+
+    An ID may contain a slash. The server has decoded `%2F` in `path`, which loses the boundary
+    between the ID and the rest.
+    """
+    decoded = _path_below_root(scope)
+    raw: str = (scope.get("raw_path") or b"").decode(errors="replace")
+    mount_depth = scope.get("root_path", "").count("/")
+    for depth in (mount_depth, 0):  # Some servers leave the mount point out of `raw_path`.
+        tail = "/" + raw.split("/", depth + 1)[-1]
+        if unquote(tail) == decoded:
+            return tail
+    return quote(decoded)
+
+
+async def _answer(target: WebTarget, route: ApiRoute, request: Request) -> Response:
+    headers: dict[str, str] = {}
+    try:
+        key = _idempotency_key(request) if route.takes_key else ""
+        if key:
+            headers[IDEMPOTENCY_HEADER] = key.encode().decode("latin-1")
+        path = {name: _decoded(text) for name, text in request.path_params.items()}
+        parameters, body = _parameters(route, request), _body(route, await request.body())
+        answer = await route.handler(ApiCall(target, path, parameters, body, key))
+        return _json(200, answer, headers)
+    except Exception as error:
+        status, message = status_of(error), _with_field_names(text_of(error))
+        if status == INTERNAL_ERROR:
+            LOGGER.exception("%s %s failed", route.method, route.path)
+            message = "this is a bug in Fusee; please report the traceback in the server's log"
+        if status in (429, 503):
+            headers["Retry-After"] = _RETRY_AFTER_S
+        return _error(status, type(error).__name__, message, headers)
+
+
+def _decoded(text: str) -> str:
+    try:
+        return unquote(text, errors="strict")
+    except UnicodeError:
+        raise ValueError(f"{text[:80]!r} in the path is not percent-encoded UTF-8") from None
+
+
+def _idempotency_key(request: Request) -> str:
+    given = request.headers.get(IDEMPOTENCY_HEADER)
+    if given is None:
+        return uuid.uuid4().hex
+    # The standard for this header writes the key in quotes, and most clients write it without.
+    text = given.encode("latin-1").decode(errors="replace").strip().strip('"')
+    return check_id(text, what=IDEMPOTENCY_HEADER)
+
+
+def _parameters(route: ApiRoute, request: Request) -> msgspec.Struct:
+    given = {name: value for name, value in request.query_params.items() if value}
+    try:
+        return msgspec.convert(given, route.parameters, strict=False)
+    except msgspec.ValidationError as error:
+        known = ", ".join(route.parameters.__struct_fields__) or "none"
+        raise ValueError(f"invalid query parameters: {error}; this route takes: {known}") from None
+
+
+def _body(route: ApiRoute, data: bytes) -> Any:
+    """Return the body. It is read as JSON whatever its content type, as `curl -d` needs."""
+    value = parse_json(data) if data.strip() and route.body else None
+    if route.body in (None, Any):
+        return value
+    try:
+        return msgspec.convert({} if value is None else value, route.body)
+    except msgspec.ValidationError as error:
+        known = ", ".join(route.body.__struct_fields__)
+        raise ValueError(f"invalid body: {error}; its fields are: {known}") from None
+
+
+def _with_field_names(message: str) -> str:
+    """Turn advice for Python, such as `engine.options(reuse='allow')`, into a field of the body."""
+    return re.sub(r"engine\.options\((\w+)='(\w+)'\)", r'"\1": "\2"', message)
+
+
+async def _answer_document(request: Request) -> Response:
+    return _json(200, openapi_document(request.scope.get("root_path", "") + PREFIX), {})
+
+
+async def _routing_error(request: Request, error: Exception) -> Response:
+    assert isinstance(error, HTTPException), error
+    advice = f"{PREFIX}/openapi.json lists the routes, and a slash in an ID is written %2F"
+    message = f"there is no route {request.method} {request.scope['path'][:200]}; {advice}"
+    return _error(error.status_code, "UnknownRoute", message, dict(error.headers or {}))
+
+
+def _refusal(denied: AccessDenied) -> Response:
+    return _error(denied.status, type(denied).__name__, str(denied), {})
+
+
+def _error(status: int, kind: str, message: str, headers: dict[str, str]) -> Response:
+    text = message.encode(errors="backslashreplace").decode()
+    return _json(status, ErrorResponse(ErrorDetail(kind, text)), headers)
+
+
+def _json(status: int, document: object, headers: dict[str, str]) -> Response:
+    return Response(msgspec.json.encode(document) + b"\n", status, headers, "application/json")

@@ -1,0 +1,101 @@
+"""Build the OpenAPI document from the list of routes."""
+
+from __future__ import annotations
+
+import inspect
+from functools import cache
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from fusee.base.version import __version__
+from fusee.web.api.route import IDEMPOTENCY_HEADER
+from fusee.web.api.routes import ROUTES
+from fusee.web.api.schemas import ErrorResponse
+
+if TYPE_CHECKING:
+    from fusee.web.api.route import ApiRoute
+
+Schema = dict[str, Any]
+
+_VARIABLES = {
+    "id": "The workflow ID, percent-encoded.",
+    "name": "The name of the signal, query or update.",
+    "token": "The token of an awaited completion.",
+}
+_KEY_PARAMETER: Schema = {
+    "name": IDEMPOTENCY_HEADER,
+    "in": "header",
+    "description": "Requests with the same key take effect once. Send one if you may retry.",
+    "schema": {"type": "string"},
+}
+
+
+def openapi_document(base_path: str) -> Schema:
+    """Return the document of an API that is served below `base_path`."""
+    paths, schemas = _paths_and_schemas()
+    return {
+        "openapi": "3.1.0",
+        "info": {"title": "Fusee", "version": __version__},
+        "servers": [{"url": base_path}],
+        "security": [{"token": []}, {}],
+        "paths": paths,
+        "components": {
+            "schemas": schemas,
+            "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
+        },
+    }
+
+
+@cache
+def _paths_and_schemas() -> tuple[Schema, Schema]:
+    types = [ErrorResponse, *(one for r in ROUTES for one in (r.body, r.response) if one)]
+    references, schemas = msgspec.json.schema_components(types, "#/components/schemas/{name}")
+    schema_of = dict(zip(types, references, strict=True))
+    paths: Schema = {}
+    for route in ROUTES:
+        paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schema_of)
+    return paths, schemas
+
+
+def _operation(route: ApiRoute, schema_of: dict[Any, Schema]) -> Schema:
+    def content(kind: Any) -> Schema:
+        return {"application/json": {"schema": schema_of[kind]}}
+
+    summary, _, description = (inspect.getdoc(route.handler) or "").partition("\n\n")
+    operation: Schema = {
+        "operationId": route.handler.__name__,
+        "summary": summary,
+        "description": description or summary,
+        "parameters": _parameters(route),
+        "responses": {
+            "200": {"description": "Success.", "content": content(route.response)},
+            "default": {"description": "An error.", "content": content(ErrorResponse)},
+        },
+    }
+    if route.body is not None:
+        is_struct = route.body is not Any
+        is_required = is_struct and any(one.required for one in msgspec.structs.fields(route.body))
+        operation["requestBody"] = {"required": is_required, "content": content(route.body)}
+    if route.is_public:
+        operation["security"] = []
+    return operation
+
+
+def _parameters(route: ApiRoute) -> list[Schema]:
+    parameters: list[Schema] = [
+        {
+            "name": name,
+            "in": "path",
+            "required": True,
+            "description": _VARIABLES[name],
+            "schema": {"type": "string"},
+        }
+        for name in route.variables
+    ]
+    (definition,) = msgspec.json.schema(route.parameters)["$defs"].values()
+    for name, schema in definition["properties"].items():
+        # A query parameter is never null: a client leaves it out instead.
+        (given, *_) = schema.get("anyOf", [schema])
+        parameters.append({"name": name, "in": "query", "schema": given})
+    return [*parameters, _KEY_PARAMETER] if route.takes_key else parameters

@@ -1,0 +1,143 @@
+"""The parameters, bodies and responses of the HTTP API. Their docstrings go into its document."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import Meta
+
+from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX
+from fusee.engine.commands.start import OnConflict, Reuse
+from fusee.engine.describe import RunStatus
+from fusee.engine.list_types import PAGE_RUNS
+
+Duration = Annotated[str | float, Meta(description='Seconds, or a text such as "10m".')]
+Ordinal = Annotated[
+    int,
+    Meta(ge=1, le=ORDINAL_MAX, description="The run's number within its ID. Default: the newest."),
+]
+Wait = Annotated[str, Meta(description='How long to wait, such as "10s". At most five minutes.')]
+
+
+class Input(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """What a client sends. A misspelt field is an error."""
+
+
+class NoParameters(Input, frozen=True):
+    """A route takes no query parameters."""
+
+
+class RunParameters(Input, frozen=True):
+    """Selects one of the runs of an ID."""
+
+    run: Ordinal | None = None
+
+
+class WaitParameters(Input, frozen=True):
+    """Selects a run, and limits how long the server waits for it."""
+
+    run: Ordinal | None = None
+    wait: Wait = "30s"
+
+
+class ListParameters(Input, frozen=True):
+    """Selects a page of runs."""
+
+    query: Annotated[str, Meta(description="A filter, such as status = 'running'.")] = ""
+    limit: Annotated[int, Meta(ge=1, le=PAGE_RUNS_MAX)] = PAGE_RUNS
+    cursor: Annotated[str, Meta(description="The cursor of the previous page.")] | None = None
+
+
+class StartBody(Input, frozen=True):
+    """A request to start a run."""
+
+    id: Annotated[str, Meta(description="The workflow ID.")]
+    workflow: Annotated[str, Meta(description="The workflow's name.")]
+    input: Annotated[dict[str, Any], Meta(description="Its arguments, by name.")] | None = None
+    version: Annotated[str, Meta(description="Default: the newest version.")] | None = None
+    on_conflict: Annotated[OnConflict, Meta(description="If the ID has an open run.")] = "fail"
+    reuse: Annotated[Reuse, Meta(description="If it has a finished run.")] = "allow_failed_only"
+    delay: Duration | None = None
+    timeout: Duration | None = None
+    memo: dict[str, Any] | None = None
+
+
+class ReasonBody(Input, frozen=True):
+    """The reason for stopping a run."""
+
+    reason: str = ""
+
+
+class FailureBody(Input, frozen=True):
+    """The error with which an awaited completion fails."""
+
+    message: str
+
+
+class StartResponse(msgspec.Struct, frozen=True):
+    """The run that a start has created or found."""
+
+    id: str
+    ordinal: int
+    started: Annotated[bool, Meta(description="False if another request started the run.")]
+    input_differs: Annotated[bool, Meta(description="The run exists with another input.")]
+
+
+class ErrorDetail(msgspec.Struct, frozen=True):
+    """An error. `type` is the name of its Python class."""
+
+    type: str
+    message: str
+
+
+class ErrorResponse(msgspec.Struct, frozen=True):
+    """The body of every response with a status of 400 or above."""
+
+    error: ErrorDetail
+
+
+class ResultResponse(msgspec.Struct, frozen=True):
+    """The status of a run, and its result or error once it has ended."""
+
+    status: RunStatus
+    result: Any
+    error: ErrorDetail | None
+
+
+class RunSummary(msgspec.Struct, frozen=True):
+    """One run in a list. `attributes` are its search attributes."""
+
+    id: str
+    ordinal: int
+    workflow: str
+    version: str
+    status: RunStatus
+    held: str | None
+    started_at: datetime
+    closed_at: datetime | None
+    attributes: dict[str, Any]
+
+
+class ListResponse(msgspec.Struct, frozen=True):
+    """One page of runs. `cursor` requests the next page, and is null on the last one."""
+
+    runs: list[RunSummary]
+    cursor: str | None
+
+
+class SignalResponse(msgspec.Struct, frozen=True):
+    """A signal is durable. `input_differs` says that its key was first used with another value."""
+
+    input_differs: bool
+
+
+class ValueResponse(msgspec.Struct, frozen=True):
+    """What a query or update handler has returned."""
+
+    result: Any
+
+
+class EmptyResponse(msgspec.Struct, frozen=True):
+    """The request is durable."""

@@ -1,0 +1,115 @@
+"""The ASGI middleware in front of the web UI and the HTTP API."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING
+
+from starlette.datastructures import Headers, MutableHeaders
+
+from fusee.base.limits import WEB_BODY_BYTES_MAX, WEB_BODY_S_MAX
+from fusee.web.access import AccessDenied
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from starlette.responses import Response
+    from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+    from fusee.web.access import AccessPolicy
+
+SECURITY_HEADERS = {
+    "content-security-policy": (
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self';"
+        " connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'"
+    ),
+    "x-content-type-options": "nosniff",
+    "referrer-policy": "same-origin",
+    "cross-origin-resource-policy": "same-origin",
+    "cache-control": "no-store",
+}
+"""A response keeps a header of these that it sets itself."""
+
+
+def _never(_: Scope) -> bool:
+    return False
+
+
+class RequestGuard:
+    """Checks a request's site, credentials and size, and adds the security headers.
+
+    Args:
+        app: The application that gets the accepted requests.
+        policy: Decides which requests are accepted.
+        error_response: Makes the response for a refusal.
+        is_public: Whether a request carries a credential of its own, and needs no authentication.
+    """
+
+    def __init__(
+        self,
+        app: ASGIApp,
+        policy: AccessPolicy,
+        error_response: Callable[[AccessDenied], Response],
+        is_public: Callable[[Scope], bool] = _never,
+    ) -> None:
+        self._app = app
+        self._policy = policy
+        self._error_response = error_response
+        self._is_public = is_public
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Answer one request."""
+        if scope["type"] == "websocket":
+            await send({"type": "websocket.close"})
+            return
+        if scope["type"] == "lifespan":
+            await self._app(scope, receive, send)
+            return
+
+        async def send_with_headers(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                response_headers = MutableHeaders(scope=message)
+                for name, value in SECURITY_HEADERS.items():
+                    response_headers.setdefault(name, value)
+            await send(message)
+
+        headers, client = Headers(scope=scope), scope.get("client")
+        try:
+            self._policy.check_site(scope["method"], headers)
+            if not self._is_public(scope):
+                self._policy.authenticate(client[0] if client else None, headers)
+            unread = [await _read_body(headers, receive)]
+        except AccessDenied as denied:
+            response = self._error_response(denied)
+            if denied.status == 401:
+                response.headers["www-authenticate"] = 'Basic realm="Fusee", charset="UTF-8"'
+            await response(scope, receive, send_with_headers)
+            return
+
+        async def receive_again() -> Message:
+            return unread.pop() if unread else await receive()
+
+        if unread[0]["type"] != "http.disconnect":
+            await self._app(scope, receive_again, send_with_headers)
+
+
+async def _read_body(headers: Headers, receive: Receive) -> Message:
+    """Return one message with the whole body, or the message that reports a disconnect."""
+    too_large = AccessDenied(
+        413, f"the body is over {WEB_BODY_BYTES_MAX:,} bytes; send a reference to the data instead"
+    )
+    declared = headers.get("content-length", "")
+    if declared.isdecimal() and int(declared[:20]) > WEB_BODY_BYTES_MAX:
+        raise too_large
+    body = bytearray()
+    try:
+        async with asyncio.timeout(WEB_BODY_S_MAX):
+            while (message := await receive())["type"] == "http.request":
+                body += message.get("body", b"")
+                if len(body) > WEB_BODY_BYTES_MAX:
+                    raise too_large
+                if not message.get("more_body"):
+                    return {"type": "http.request", "body": bytes(body)}
+    except TimeoutError:
+        raise AccessDenied(408, f"the body did not arrive within {WEB_BODY_S_MAX:g} s") from None
+    return message

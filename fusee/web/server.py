@@ -1,0 +1,124 @@
+"""Serve an ASGI application with uvicorn, in a thread and on an event loop of its own.
+
+Rendering and HTTP then never run on the application's loop, and the application keeps its signal
+handlers and its logging configuration.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from threading import Thread
+from typing import TYPE_CHECKING
+
+import uvicorn
+
+from fusee.base.addresses import join_address
+from fusee.base.errors import ConfigError
+from fusee.base.limits import WEB_CONNECTIONS_MAX
+from fusee.io.host import fork
+from fusee.web.access import AUTHENTICATION_SETTINGS, is_loopback
+
+if TYPE_CHECKING:
+    from starlette.types import ASGIApp
+
+    from fusee.runtime.config import WebConfig
+    from fusee.web.access import AccessPolicy
+
+GRACE_S = 1
+"""How long closing waits for the responses that are being sent."""
+CLOSE_S = 3.0
+_POLL_S = 0.02
+
+
+class WebServer:
+    """Listens at one address from its creation until it is closed.
+
+    Raises:
+        ConfigError: Other machines could reach the address and no authentication is configured, or
+            the TLS files cannot be used.
+        OSError: The address cannot be bound.
+    """
+
+    def __init__(
+        self, app: ASGIApp, address: tuple[str, int], config: WebConfig, policy: AccessPolicy
+    ) -> None:
+        host = address[0]
+        if not is_loopback(host) and not policy.authenticates:
+            raise ConfigError(
+                f"other machines can reach {join_address(*address)}, and no authentication is"
+                f" configured; set {AUTHENTICATION_SETTINGS}, or use 127.0.0.1"
+            )
+        tls = _tls_context(config)
+        settings = uvicorn.Config(
+            app,
+            interface="asgi3",
+            ws="none",
+            lifespan="off",
+            log_config=None,
+            proxy_headers=False,  # The policy needs the address of the peer itself.
+            server_header=False,
+            limit_concurrency=WEB_CONNECTIONS_MAX,
+            timeout_graceful_shutdown=GRACE_S,
+        )
+        settings.load()
+        settings.ssl = tls
+        self._server = uvicorn.Server(settings)
+        listener = _listen(*address)
+        self.url = f"http{'s' if tls else ''}://{join_address(host, listener.getsockname()[1])}"
+        """The address of the server, with the port that it has bound."""
+        self._thread = Thread(target=self._run, args=(listener,), name="fusee-web", daemon=True)
+        self._thread.start()
+
+    def _run(self, listener: socket.socket) -> None:
+        with listener, asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
+            runner.run(self._server.serve([listener]))
+
+    def close(self) -> None:
+        """Ask the server to stop. This does not block."""
+        self._server.should_exit = True
+
+    async def wait_closed(self) -> None:
+        """Wait for the server's thread to end, for at most `CLOSE_S`.
+
+        This polls, because the default executor is gone when an engine closes at exit.
+        """
+        for _ in range(round(CLOSE_S / _POLL_S)):
+            if not self._thread.is_alive():
+                return
+            await asyncio.sleep(_POLL_S)
+
+
+def _listen(host: str, port: int) -> socket.socket:
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    try:
+        listener = socket.create_server((host, port), family=family)
+    except OSError as error:
+        text = f"cannot serve HTTP at {join_address(host, port)}: {error.strerror}"
+        raise OSError(error.errno, text) from None
+    # Accepted connections inherit this. Without it, each small response waits for a delayed ACK.
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    fork.keep_from_children(listener.fileno())
+    return listener
+
+
+def _tls_context(config: WebConfig) -> ssl.SSLContext | None:
+    if not (config.cert_file or config.key_file or config.client_ca_file):
+        return None
+    if not (config.cert_file and config.key_file):
+        raise ConfigError("HTTPS and client certificates need both web.cert_file and web.key_file")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    files = f"web.cert_file {config.cert_file} and web.key_file {config.key_file}"
+    try:
+        context.load_cert_chain(config.cert_file, config.key_file, password="")
+        if config.client_ca_file:
+            files = f"web.client_ca_file {config.client_ca_file}"
+            context.load_verify_locations(config.client_ca_file)
+            context.verify_mode = ssl.CERT_REQUIRED
+    except OSError as error:
+        raise ConfigError(
+            f"cannot load {files} ({error.strerror}); use PEM files, and a key without a password"
+            " that belongs to the certificate"
+        ) from None
+    return context
