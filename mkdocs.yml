@@ -72,6 +72,7 @@ nav:
       - docs/roadmap.md
   - Write workflows:
       - docs/workflows.md
+      - docs/controlling-runs.md
       - docs/step-functions.md
       - docs/values.md
       - docs/errors.md
@@ -110,6 +111,7 @@ nav:
       - docs/internals/payloads.md
       - docs/internals/failures.md
       - docs/internals/journal.md
+      - docs/internals/control.md
       - docs/internals/log.md
       - docs/internals/store.md
       - docs/internals/replication.md
