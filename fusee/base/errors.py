@@ -224,7 +224,7 @@ class WorkflowCancelled(WorkflowError):
         reason: The reason that was given with the request, or "".
     """
 
-    def __init__(self, message: str, reason: str = "") -> None:
+    def __init__(self, message: str = "", reason: str = "") -> None:
         super().__init__(message)
         self.reason = reason
 
@@ -236,7 +236,7 @@ class WorkflowTerminated(WorkflowError):
         reason: The reason that was given with the request, or "".
     """
 
-    def __init__(self, message: str, reason: str = "") -> None:
+    def __init__(self, message: str = "", reason: str = "") -> None:
         super().__init__(message)
         self.reason = reason
 
@@ -345,7 +345,7 @@ class UpdateRejected(MessageError):
         run: The handle of the run.
     """
 
-    def __init__(self, message: str, type: str = "", run: Any = None) -> None:
+    def __init__(self, message: str = "", type: str = "", run: Any = None) -> None:
         super().__init__(message)
         self.type = type
         self.run = run
