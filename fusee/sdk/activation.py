@@ -21,6 +21,7 @@ from fusee.base.errors import (
     ReadOnlyViolation,
     WorkflowCancelled,
     WorkflowFailed,
+    WorkflowTimedOut,
 )
 from fusee.base.format_levels import call_at_level
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
@@ -36,6 +37,7 @@ from fusee.record.kinds import (
     CANCEL_POSITION,
     OP_TRAITS,
     SCHEDULED_READ_ONLY,
+    Action,
     Completed,
     OpKind,
     Outcome,
@@ -269,8 +271,17 @@ class Activation:
         self.is_cancelled = True
         self._main.cancel(control.state.cancel.reason or None)
         if self.updates is not None:
-            self.updates.cancel_handlers(WorkflowCancelled(f"run {self._run.key} was cancelled"))
+            self.updates.cancel_handlers(self._cancel_cause())
         self.run_turn()
+
+    def _cancel_cause(self) -> FuseeError:
+        """Return the error for the callers of updates that the run's cancellation ends."""
+        control, key = self._run.control, self._run.key
+        cancel = None if control is None else control.state.cancel
+        assert cancel is not None, "only a recorded request is delivered"
+        if cancel.action == Action.TIME_OUT:
+            return WorkflowTimedOut(f"run {key} reached its time limit")
+        return WorkflowCancelled(f"run {key} was cancelled")
 
     def _arrive(self, op: AnyOp, arrival: OpResult) -> bool:
         """Complete an operation from its record. Return False if the record does not fit."""
@@ -327,7 +338,7 @@ class Activation:
     ) -> bool:
         """Return whether update handlers keep the run open after its main task has ended (UP-4)."""
         if is_cancelled:
-            return updates.drain(WorkflowCancelled(f"run {self._run.key} was cancelled"))
+            return updates.drain(self._cancel_cause())
         if error is None:
             return updates.drain(None)
         if isinstance(error, Evicted) or self._workflow.hold_reason(error):

@@ -27,7 +27,7 @@ from fusee.engine.update_index import (
     ordinal_in,
 )
 from fusee.record.codec.exact import is_same_payload
-from fusee.record.kinds import UpdatesKnown
+from fusee.record.kinds import UpdateRequested, UpdatesKnown
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -193,10 +193,21 @@ def run_closed(core: Core, run: RunState) -> None:
     for entry in list(index.waiting.values()):
         if isinstance(following, RunState) and following.is_open:
             del index.waiting[entry.update_id], index.entries[entry.update_id]
-            entry.is_recorded = False
-            _enqueue(core, following, entry)
+            _pass_on(core, following, entry)
         else:
             answer_callers(core, run, entry)
+
+
+def _pass_on(core: Core, run: RunState, entry: UpdateEntry) -> None:
+    """Give a waiting update to the run that continues its own. A durable one stays durable."""
+    if not entry.is_recorded:
+        _enqueue(core, run, entry)
+        return
+    request = UpdateRequested(entry.update_id, entry.name, entry.input, core.log.recent_us)
+    core.append(run, [request])
+    copy = index_of(core, run).entries[entry.update_id]
+    for caller in entry.callers:
+        _attach(core, run, copy, caller)
 
 
 def inherited_updates(core: Core, run: RunState) -> list[AnyRecord]:

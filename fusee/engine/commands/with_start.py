@@ -12,6 +12,9 @@ from fusee.engine.commands.signal import runs_since, signal, was_received
 from fusee.engine.commands.start import StartAdmission, start
 from fusee.engine.commands.update import check_level, find_update
 from fusee.engine.lookup import ticket_of
+from fusee.engine.ops.continue_as_new import was_read_before
+from fusee.engine.ops.wait import signals_of
+from fusee.engine.run_state import RunState
 from fusee.record.kinds import SignalReceived, UpdateRequested
 
 if TYPE_CHECKING:
@@ -19,7 +22,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.commands.start import StartPolicy
     from fusee.engine.core import Core
-    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.engine.run_state import FinishedRun
     from fusee.record.kinds import AnyRecord, Started
     from fusee.wire.calls import StartMessage
 
@@ -64,10 +67,14 @@ def _run_with_message(
     runs = [] if latest is None else [latest]
     if message.since:
         runs.extend(runs_since(core.table, workflow_id, message.since))
-    for run in runs:
-        if message.is_update:
-            if find_update(core, run, message.message_id) is not None:
-                return run
-        elif was_received(run, message.message_id, message.payload) is not None:
-            return run
-    return None
+    return next((run for run in runs if _has_message(core, run, message)), None)
+
+
+def _has_message(core: Core, run: RunState | FinishedRun, message: StartMessage) -> bool:
+    message_id, payload = message.message_id, message.payload
+    if message.is_update:
+        return find_update(core, run, message_id) is not None
+    if isinstance(run, RunState) and run.is_open:  # Its journal need not be read at each call.
+        is_known = message_id in signals_of(core, run).ids
+        return is_known or was_read_before(run, message_id, payload) is not None
+    return was_received(run, message_id, payload) is not None
