@@ -164,7 +164,7 @@ class Run(Generic[R]):
         effect.
 
         Args:
-            reason: The message of the `CancelledError`. It is stored without encryption.
+            reason: The message of the `CancelledError`. At most 1,000 characters.
 
         Raises:
             WorkflowFinished: The run has ended.

@@ -18,6 +18,7 @@ from fusee.engine.program import OpResult
 from fusee.engine.run_state import RunControl, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import ControlState, read_control
+from fusee.record.group import ONE_RECORD
 from fusee.record.kinds import CANCEL_POSITION, Action, Closed, Controlled, Outcome, Status
 
 if TYPE_CHECKING:
@@ -99,6 +100,17 @@ def may_load(core: Core, run: RunState) -> bool:
         state.grace_start_us = now_us
     arm_control_timer(core, run)
     return True
+
+
+def keep_deadline(core: Core, run: RunState, control: RunControl | None) -> None:
+    """Arm the timer of a run that has just been held. `control` is its state before that."""
+    if control is None and run.groups[0][0] != ONE_RECORD:
+        # The run may have been held before its history was read.
+        state = state_of(run)
+        control = RunControl(state) if state.limit_us else None
+    if control is not None:
+        run.control = control
+        arm_control_timer(core, run)
 
 
 def stay_suspended(core: Core, run: RunState) -> None:

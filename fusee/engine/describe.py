@@ -22,6 +22,7 @@ from fusee.record.codec.exact import plain_payload
 from fusee.record.encryption.turns import Unreadable, unreadable_in
 from fusee.record.failure.encode import describe_failure
 from fusee.record.kinds import (
+    CANCEL_POSITION,
     OP_TRAITS,
     SCHEDULED_INPUT_DELTA,
     AnyRecord,
@@ -133,7 +134,11 @@ class RunInfo(msgspec.Struct, frozen=True):
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
-    """One operation of a run, as its journal holds it. `input` and `outcome` are JSON texts."""
+    """One operation of a run, as its journal holds it. `input` and `outcome` are JSON texts.
+
+    An entry of the kind "cancellation" is no operation, and has position 0. It shows where the code
+    received the `CancelledError` of a cancelled run.
+    """
 
     position: int
     kind: str
@@ -353,9 +358,27 @@ def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[Jo
                 pass
     operations = {r.position: r for r in records if isinstance(r, Scheduled | Immediate)}
     delta_texts = _delta_texts(operations, REBUILT_INPUT_BYTES_MAX if full_inputs else 0)
-    return [
+    entries = [
         _entry(r, completed, delivered, errors, signals, delta_texts) for r in operations.values()
     ]
+    if CANCEL_POSITION in delivered:
+        _insert_cancellation(entries, records)
+    return entries
+
+
+def _insert_cancellation(entries: list[JournalEntry], records: list[AnyRecord]) -> None:
+    """Insert an entry at the place where the code received its cancellation."""
+    last_position = 0
+    for record in records:
+        if isinstance(record, Scheduled | Immediate):
+            last_position = record.position
+        elif isinstance(record, Delivered) and record.position == CANCEL_POSITION:
+            at = instant(record.at_us)
+            entry = JournalEntry(
+                0, "cancellation", "", "", "CancelledError", "failure", True, at, 0, 1
+            )
+            later = (i for i, other in enumerate(entries) if other.position > last_position)
+            entries.insert(next(later, len(entries)), entry)
 
 
 def _delta_texts(

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import NonDeterminism, PayloadError, RunHeld
-from fusee.engine.control import arm_control_timer
+from fusee.engine.control import keep_deadline
 from fusee.engine.core import WARNING
 from fusee.engine.encryption import hold_text_without_data
 from fusee.engine.inbox import clear_inbox, record_inbox
@@ -81,9 +81,8 @@ def hold(core: Core, run: RunState, held: Hold) -> None:
     run.held = held
     control = run.control
     unload(core, run)
-    if control is not None and run.is_open:
-        run.control = control  # A held run still times out.
-        arm_control_timer(core, run)
+    if run.is_open:
+        keep_deadline(core, run, control)
     if core.meter is not None:
         core.meter.hold_count += 1
     waiting, run.queries = run.queries, []

@@ -94,7 +94,7 @@ def load(core: Core, run: RunState) -> None:
             return
         if history.control is not None:
             run.control = RunControl(history.control)
-            if run.is_open and not control.may_load(core, run):
+            if not run.viewing and not control.may_load(core, run):
                 return
             first_turn_us = history.first_turn_us
         for number, signal in sorted(history.signals.items()):

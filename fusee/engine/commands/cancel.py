@@ -15,7 +15,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.control import note_appended, queue_cancellation, state_of
-from fusee.record.group import decode_records
 from fusee.record.kinds import Action, Controlled
 
 if TYPE_CHECKING:
@@ -50,7 +49,7 @@ def begin_cancel(core: Core, run: RunState, reason: str, request_id: bytes = b""
 
 def finish_cancel(core: Core, run: RunState) -> None:
     """Arrange that the code receives the cancellation, whose group is the run's last one."""
-    record = decode_records(run.groups[-1])[-1]
+    record = run.turn(-1)[-1]
     assert isinstance(record, Controlled), "the group from `begin_cancel` was appended last"
     note_appended(core, run, record)
     program = run.program

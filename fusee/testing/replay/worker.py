@@ -38,7 +38,7 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
     from fusee.journal.machine import Machine
 
-_ENDED_BY_CODE = (Status.COMPLETED, Status.FAILED, Status.CONTINUED)
+_ENDED_BY_CODE = (Status.COMPLETED, Status.FAILED, Status.CANCELLED, Status.CONTINUED)
 
 
 class Task(msgspec.Struct, frozen=True):
@@ -118,6 +118,7 @@ class Replay:
         """Replay one run. Return the reason and message if it differs, else two empty strings."""
         core, self._program = self._core, None
         run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)
+        run.viewing = True  # Replay it even if it is paused, and ignore its deadline.
         core.queue(run)
         while core.ready:
             self._scheduler.run_turns(1)
