@@ -19,6 +19,8 @@ if TYPE_CHECKING:
         BadQuery,
         CodeError,
         CompletionClosed,
+        CompletionFailed,
+        CompletionNotFound,
         ConfigError,
         DecodeError,
         DirectoryLocked,
@@ -83,6 +85,7 @@ if TYPE_CHECKING:
     from fusee.sdk.current import StepContext, current_step
     from fusee.sdk.messages import Query, Signal, Update
     from fusee.sdk.op import Op
+    from fusee.sdk.ops.completion import Completion
     from fusee.sdk.ops.search import SearchKey
     from fusee.sdk.ops.updates import UpdateHandler
     from fusee.sdk.retry import Retry
@@ -99,7 +102,10 @@ __all__ = [
     "Cluster",
     "ClusterConfig",
     "CodeError",
+    "Completion",
     "CompletionClosed",
+    "CompletionFailed",
+    "CompletionNotFound",
     "ConfigError",
     "Context",
     "DecodeError",
@@ -192,6 +198,7 @@ _HOMES = {
     "fusee.sdk.messages": ("Query", "Signal", "Update"),
     "fusee.sdk.ops.updates": ("UpdateHandler",),
     "fusee.sdk.op": ("Op",),
+    "fusee.sdk.ops.completion": ("Completion",),
     "fusee.sdk.retry": ("Retry",),
     "fusee.sdk.ops.search": ("SearchKey",),
     "fusee.sdk.step": ("step",),

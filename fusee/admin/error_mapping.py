@@ -8,6 +8,8 @@ from fusee.base.errors import (
     AlreadyRunning,
     Backlogged,
     BadQuery,
+    CompletionClosed,
+    CompletionNotFound,
     DecodeError,
     EncodeError,
     EngineStopped,
@@ -33,6 +35,8 @@ from fusee.record.failure.recorded import text_of
 # The first match wins, so subclasses come before their base classes.
 _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
     (RunNotFound, RefusalKind.NOT_FOUND),
+    (CompletionNotFound, RefusalKind.NOT_FOUND),
+    (CompletionClosed, RefusalKind.FINISHED),
     (WorkflowFinished, RefusalKind.FINISHED),
     (UnknownWorkflow, RefusalKind.NOT_FOUND),
     (AlreadyRunning, RefusalKind.STILL_RUNNING),

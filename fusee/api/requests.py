@@ -32,7 +32,13 @@ from fusee.api.archive_report import ArchiveReport
 from fusee.api.run_options import RunOptions
 from fusee.base.errors import EngineError, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
-from fusee.base.limits import FORWARDED_OUTCOMES_MAX, ORDINAL_MAX, PAGE_RUNS_MAX, REASON_CHARS_MAX
+from fusee.base.limits import (
+    FORWARDED_OUTCOMES_MAX,
+    HEARTBEAT_DETAILS_BYTES_MAX,
+    ORDINAL_MAX,
+    PAGE_RUNS_MAX,
+    REASON_CHARS_MAX,
+)
 from fusee.engine.commands.control import ControlResult
 from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
@@ -40,6 +46,7 @@ from fusee.engine.describe import JournalEntry, RunInfo
 from fusee.engine.list_types import PAGE_RUNS, RunCount, RunPage
 from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
+from fusee.record.completion_token import Token
 from fusee.record.group import decode_records, encode_records
 from fusee.record.kinds import Action, Closed
 from fusee.wire.calls import (
@@ -336,6 +343,27 @@ class EndRestorePauseRequest(Request[bool], frozen=True, tag="end-restore-pause"
         return "end-restore-pause"
 
 
+class CompleteRequest(Request[None], frozen=True, tag="complete"):
+    """Give a completion its value, or its failure. Needs format level 4 (K-4)."""
+
+    token: Token
+    payload: Payload
+    is_failure: bool = False
+    result_type: ClassVar[Any] = None
+
+    @property
+    def identity(self) -> str:
+        return self.token.key
+
+
+class HeartbeatRequest(Request[None], frozen=True, tag="heartbeat"):
+    """Report that the holder of a completion token is alive. Needs format level 4 (K-4)."""
+
+    token: Token
+    details: Annotated[bytes, Meta(max_length=HEARTBEAT_DETAILS_BYTES_MAX)] = b""
+    result_type: ClassVar[Any] = None
+
+
 class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):
     """Record the outcomes of steps that ran on an earlier primary. Needs format level 2 (K-4)."""
 
@@ -365,6 +393,8 @@ ClientRequest = (
     | NewestRequest
     | ListRunsRequest
     | CountRunsRequest
+    | CompleteRequest
+    | HeartbeatRequest
     | BackupRequest
     | EndRestorePauseRequest
 )

@@ -300,6 +300,10 @@ class HeartbeatTimeout(StepError, TimeoutError):
     """One attempt of a step, or an awaited completion, sent no heartbeat in time."""
 
 
+class CompletionFailed(StepError):
+    """The holder of a completion token has failed the operation with this message."""
+
+
 class StepCancelled(StepError):
     """A step was cancelled.
 
@@ -355,8 +359,20 @@ class UpdateFailed(MessageError):
     """The run accepted the update, but its handler did not return; `__cause__` says why."""
 
 
+class CompletionNotFound(MessageError):
+    """No completion has this token: it is malformed or wrong, or its run was deleted."""
+
+
 class CompletionClosed(MessageError):
-    """The token's operation already has an outcome, or its run has ended."""
+    """The token's operation already has an outcome, or its run has ended.
+
+    Attributes:
+        outcome: "completed", "failed", "timed_out", "cancelled" or "run_ended".
+    """
+
+    def __init__(self, message: str, outcome: str = "") -> None:
+        super().__init__(message)
+        self.outcome = outcome
 
 
 class Backlogged(MessageError):

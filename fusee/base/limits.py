@@ -65,6 +65,8 @@ NAME_BYTES_MAX = 256
 ORDINAL_MAX = 2**53
 """The highest run number of an ID. Every JSON parser can represent it exactly."""
 PAYLOAD_BYTES_MAX = 4 * MIB
+HEARTBEAT_DETAILS_BYTES_MAX = 16 * KIB
+"""The details of a heartbeat are recorded again and again, so they must be small."""
 PAYLOAD_BYTES_WARN = 256 * KIB
 UNREAD_SIGNALS_MAX = 10_000
 UNREAD_SIGNALS_BYTES_MAX = 64 * MIB

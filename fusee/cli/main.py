@@ -19,6 +19,7 @@ MODULES = {
     "check": "fusee.cli.check",
     "backup": "fusee.cli.backup.commands",
     "cluster": "fusee.cli.cluster.commands",
+    "completion": "fusee.cli.completion",
     "config": "fusee.cli.config",
     "dev": "fusee.cli.dev.command",
     "disk-check": "fusee.cli.disk_check",

@@ -31,7 +31,7 @@ from fusee.client.encryption import check_call
 from fusee.client.results import UnobservedFailures, within
 from fusee.client.waiters import fail_in_batches
 from fusee.engine import describe
-from fusee.engine.commands import delete, restore_pause, start
+from fusee.engine.commands import complete, delete, restore_pause, start
 from fusee.engine.commands import query as query_command
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands import update as update_command
@@ -45,7 +45,7 @@ from fusee.engine.lookup import CommandRefusal, not_found
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
 from fusee.record.codec.payload import large_payload
-from fusee.record.kinds import AnyRecord, Closed, Started, Status
+from fusee.record.kinds import AnyRecord, Closed, Outcome, Started, Status
 from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
@@ -102,6 +102,8 @@ class LocalDispatcher:
             requests.StartRequest: self._start,
             requests.SignalRequest: self._signal,
             requests.QueryRequest: self._query,
+            requests.CompleteRequest: self._complete,
+            requests.HeartbeatRequest: self._heartbeat,
             requests.UpdateRequest: self._update,
             requests.UpdateResultRequest: self._update_result,
             requests.DeleteRequest: self._delete,
@@ -392,6 +394,33 @@ class LocalDispatcher:
         await self.committed(ticket)
         await self._confirmed()
         return was_paused
+
+    async def _complete(self, request: requests.CompleteRequest) -> None:
+        """Record the outcome of a completion, after its run's code has checked a value (CP-4)."""
+        core, token, payload = self.core, request.token, request.payload
+        await self._admit()
+        if not request.is_failure and await self._call_or_refuse(complete.is_open, core, token):
+            name = f"{complete.CHECK_QUERY}{token.position}"
+            ask = partial(
+                query_command.query, core, token.workflow_id, token.ordinal, name, payload
+            )
+            answer = await self._wait(ask)
+            await self._admit()
+            # If the operation has ended meanwhile, the caller gets that refusal instead.
+            is_refused = isinstance(answer, BaseException)
+            if is_refused and await self._call_or_refuse(complete.is_open, core, token):
+                await self._confirmed()
+                raise answer
+        outcome = Outcome.FAILURE if request.is_failure else Outcome.VALUE
+        ticket = await self._call_or_refuse(complete.complete, core, token, outcome, payload)
+        await self.committed(ticket)
+
+    async def _heartbeat(self, request: requests.HeartbeatRequest) -> None:
+        token, details = request.token, request.details
+        await self._admit()
+        ticket = await self._call_or_refuse(complete.heartbeat, self.core, token, details)
+        await self.committed(ticket)
+        await self._confirmed()  # Most heartbeats append nothing.
 
     async def _accept_outcomes(self, request: requests.OutcomesRequest) -> None:
         """Record the step outcomes of an earlier primary, for the steps that are still pending.

@@ -8,6 +8,7 @@ from fusee.admin.run_tree import tree_of
 from fusee.api.requests import Caller, CountRunsRequest, DeleteRequest
 from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_ordinal
+from fusee.embed.completions import CompletionCalls
 from fusee.embed.run_handle import Run
 from fusee.embed.run_list import RunList, matching
 from fusee.record.codec.payload import codec_for
@@ -31,7 +32,7 @@ T = TypeVar("T")
 A = TypeVar("A")
 
 
-class EngineCalls:
+class EngineCalls(CompletionCalls):
     """The calls of an engine. A subclass supplies `_start`, `_new_id` and `_client`."""
 
     _options: StartOptions

@@ -140,6 +140,7 @@ class Engine(EngineCalls):
         systemd_notify: bool | UnsetType = UNSET,
         accept_unknown_workflows: bool | UnsetType = UNSET,
         telemetry: bool | UnsetType = UNSET,
+        public_url: str | UnsetType | None = UNSET,
         key: KeySource | None = None,
         defer_encryption: bool | UnsetType = UNSET,
         backup: StrPath | BackupConfig | UnsetType | None = UNSET,
@@ -188,6 +189,8 @@ class Engine(EngineCalls):
                 (docs/cluster.md).
             backup: Where to keep a continuous backup: a URL such as "s3://bucket/prefix", a
                 directory, or a `BackupConfig` (docs/backup.md). None turns it off.
+            public_url: The base URL at which others reach the HTTP API. `Completion.url` is built
+                from it, and is None without it.
             telemetry: False stops the engine from reporting to the application's OpenTelemetry
                 provider.
             key: Encrypts payloads (docs/encryption.md). It is 32 random bytes, those bytes in
@@ -226,6 +229,7 @@ class Engine(EngineCalls):
             wait=wait,
             systemd_notify=systemd_notify,
             telemetry=telemetry,
+            public_url=public_url,
             defer_encryption=defer_encryption,
             backup=backup,
             accept_unknown_workflows=accept_unknown_workflows,

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar, overlo
 
 from fusee.base.durations import seconds
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, UpdateRejected
+from fusee.embed.completions import SyncCompletionCalls
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -33,7 +34,7 @@ T = TypeVar("T")
 A = TypeVar("A")
 
 
-class SyncEngine:
+class SyncEngine(SyncCompletionCalls):
     """The blocking form of an engine, for Flask, Django and scripts. Get it as `engine.sync`.
 
     Any number of threads may use it at once. Besides the errors of `Engine`, a call raises

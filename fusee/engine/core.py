@@ -70,6 +70,7 @@ class Core:
         "random",
         "ready",
         "refuses_data",
+        "reign_began_us",
         "say",
         "starting",
         "steps",
@@ -125,6 +126,8 @@ class Core:
         """A caller got its answer since the runtime last reset this, and needs the event loop."""
         self.watch = TurnMonitor()
         self.storage_full = False
+        self.reign_began_us = 0
+        """When this engine began to run workflows: at its opening, or as the primary."""
         self.encrypts = False
         """The user data in appended records is encrypted. `engine.encryption` sets this."""
         self.refuses_data = False

@@ -66,7 +66,11 @@ class PendingOperation(msgspec.Struct, frozen=True):
     next_at: datetime | None = None
     last_error: str | None = None
     value_type: str | None = None
-    """For a wait, the type of value that it takes. Known only while the code is in memory."""
+    """For a wait or completion, the type of its value. Known only while the code is in memory."""
+    heartbeat_at: datetime | None = None
+    """When the last recorded heartbeat of a step or completion came."""
+    details: str | None = None
+    """The details of that heartbeat, as JSON text."""
 
 
 class UnreadSignal(msgspec.Struct, frozen=True):
@@ -314,8 +318,11 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
             continue  # The code cancelled it.
         failed = history.attempts.get(position)
         due_us = failed.due_us if failed else record.due_us
+        if position in history.completions:
+            due_us = record.due_us  # Its start function is not retried any more.
+        beat = history.heartbeats.get(position)
         codec = None
-        if program is not None and record.op == OpKind.WAIT:
+        if program is not None and record.op in (OpKind.WAIT, OpKind.COMPLETION):
             codec = cast("Wait", program.pending[position]).codec
         found.append(
             PendingOperation(
@@ -326,6 +333,8 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
                 instant(due_us) if due_us else None,
                 _failure_text(failed.failure) if failed else None,
                 codec.label if codec is not None else None,
+                heartbeat_at=instant(beat.at_us) if beat else None,
+                details=text_of(beat.details) if beat and beat.details else None,
             )
         )
     return found
@@ -425,7 +434,9 @@ def _entry(
     done = completed.get(record.position)
     failed = errors.get(record.position, [])
     outcome = None if done is None else _outcome_text(done, signals)
-    if record.position in delta_texts:
+    if record.op == OpKind.COMPLETION:
+        input_text, input_base = _due_text(record), None  # Its input is the token's secret.
+    elif record.position in delta_texts:
         input_text, input_base = delta_texts[record.position]
     else:
         input_text, input_base = text_of(record.input) if record.input else _due_text(record), None

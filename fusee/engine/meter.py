@@ -96,6 +96,10 @@ class Meter:
         if op is not None and op.kind is OpKind.SLEEP:
             self._not_steps.setdefault(run, set()).add(position)
 
+    def skip_outcome(self, run: RunState, position: int) -> None:
+        """Do not count the outcome that is about to be appended for a position as a step's."""
+        self._not_steps.setdefault(run, set()).add(position)
+
     def begin_step_sample(self) -> int:
         """Use up one of `step_samples_left`; return the time to pass to `end_step_sample`."""
         self.step_samples_left -= 1

@@ -75,6 +75,13 @@ class PendingOp(Protocol):
     cancel_requested: bool
 
 
+class PendingCompletion(PendingOp, Protocol):
+    """A pending `ctx.await_completion`."""
+
+    heartbeat_us: int
+    """The longest allowed time between two heartbeats of the token's holder, or 0 for any."""
+
+
 class SignalType(Protocol):
     """The type of value that a wait takes."""
 

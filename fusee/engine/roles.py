@@ -203,6 +203,7 @@ def _reset_to_records(core: Core, run: RunState) -> None:
     detach(core, run)
     run.in_flight = {}  # Late results of these attempts are not recorded here (LD-3).
     run.interrupted = None
+    run.heartbeats = run.completions = None
     run.queries.clear()
     run.updates = None
     run.held = None

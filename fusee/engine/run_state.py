@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from fusee.engine.program import OpResult, PendingOp, Program, Wait
     from fusee.engine.update_index import UpdateIndex
     from fusee.journal.control import ControlState
-    from fusee.record.kinds import AttemptFailed
+    from fusee.record.kinds import AttemptFailed, CompletionStarted, Heartbeat
 
 
 class Hold(msgspec.Struct, frozen=True):
@@ -205,10 +205,12 @@ class RunState:
         "blocked_turns",
         "closed_status",
         "codec",
+        "completions",
         "control",
         "finishing",
         "groups",
         "head",
+        "heartbeats",
         "held",
         "in_flight",
         "inbox",
@@ -275,6 +277,10 @@ class RunState:
         self.interrupted: set[tuple[int, int]] | None = None
         """Position and number of the attempts that were asked to stop in this reign (LD-6)."""
         self.attempts: dict[int, AttemptFailed] = {}
+        self.heartbeats: dict[int, Heartbeat] | None = None
+        """By position, the last heartbeat of a step or completion."""
+        self.completions: dict[int, CompletionStarted] | None = None
+        """By position, the completions whose start function has returned."""
         self.timers: dict[int, TimerKey] = {}
         self.updates: UpdateIndex | None = None
         """Set once a call or a record concerns an update. It outlasts an unloading of the code."""

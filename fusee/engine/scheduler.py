@@ -138,6 +138,7 @@ class RunScheduler:
         """Start to replay the open runs. `dues` is None for a standalone engine."""
         load_pause(self.core)
         begin_encryption(self.core)
+        self.core.reign_began_us = self.core.log.now_us()
         self.takeover = TakeoverReplay(self.core, self.parking, self._loader, dues)
         self.parking.begin()
         self.advance_takeover()

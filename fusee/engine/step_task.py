@@ -52,6 +52,10 @@ class StepCall(Protocol):
     read_only: bool
     on_cancel: OnCancel
     retry: RetryPolicy | None
+    heartbeat_s: float | None
+    """The longest allowed time between two heartbeats of an attempt."""
+    finish: Callable[..., None] | None
+    """Set if the function is only a part of its operation. It then records each attempt's end."""
 
 
 class StepTask(msgspec.Struct, eq=False):
@@ -70,6 +74,8 @@ class StepTask(msgspec.Struct, eq=False):
     """The run's first record: its workflow, format level and trace context."""
     cancel_requested: bool = False
     """Set by the engine just before it calls `StepExecutor.cancel`."""
+    details: bytes = b""
+    """The payload of the last heartbeat details that earlier calls of this step recorded."""
 
     @property
     def run_key(self) -> str:

@@ -100,6 +100,8 @@ def load(core: Core, run: RunState) -> None:
         for number, signal in sorted(history.signals.items()):
             signals.add(signal, unread=number not in history.consumed)
         run.attempts = history.attempts
+        run.heartbeats = history.heartbeats or run.heartbeats  # Some may be only in memory.
+        run.completions = history.completions
         if history.has_update_requests and run.is_open:
             index_of(core, run)  # It finds the requests that are not validated yet.
         if not history.has_turns and history.closed is None:

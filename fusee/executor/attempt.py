@@ -8,13 +8,14 @@ from fusee.base.errors import EngineStopped
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import logger
 from fusee.engine.ops.step import is_lost
-from fusee.sdk.current import StepContext
+from fusee.sdk.current import StepContext, decode_details, encode_details
 
 if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Iterable
 
     from fusee.engine.step_task import StepTask
+    from fusee.executor.heartbeats import HeartbeatMonitor
     from fusee.sdk.step import StepSpec
 
 
@@ -56,9 +57,17 @@ class Attempt(ObservedStep):
     """Fires at the attempt's timeout."""
     asyncio_task: asyncio.Task[None] | None = None
     """Set once an async function has suspended."""
+    has_beaten = False
+    """Whether a heartbeat has come since the monitor last looked."""
+    sent_details: bytes | None = None
+    """The payload of the newest details that the function has sent."""
+    recorded_details: bytes | None = None
+    is_watched = False
+    """Whether the heartbeat monitor has been told of this attempt."""
 
-    def __init__(self, task: StepTask) -> None:
+    def __init__(self, task: StepTask, monitor: HeartbeatMonitor) -> None:
         self.task = task
+        self._monitor = monitor
         self.spec: StepSpec = task.call.spec
         self.attempt = task.attempt
 
@@ -66,6 +75,23 @@ class Attempt(ObservedStep):
     def key(self) -> str:
         """The idempotency key, "id/ordinal/position"."""
         return self.task.key
+
+    @property
+    def details(self) -> Any:
+        """See `StepContext.details`."""
+        return decode_details(self.task.details)
+
+    def heartbeat(self, details: object = None) -> None:
+        """See `StepContext.heartbeat`."""
+        self.take_heartbeat(encode_details(details))
+
+    def take_heartbeat(self, payload: bytes) -> None:
+        """Note a heartbeat with its encoded details, which may be empty. Thread-safe."""
+        self.has_beaten = True
+        if payload:
+            self.sent_details = payload
+            if not self.is_watched:
+                self._monitor.watch_soon(self)
 
     @property
     def is_lost(self) -> bool:

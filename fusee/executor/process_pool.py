@@ -22,7 +22,14 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 from fusee.base.errors import DecodeError, EncodeError, StepCancelled
 from fusee.executor import worker as step_worker
 from fusee.executor.attempt import MayNotAct
-from fusee.executor.worker import MAIN_ALIAS, NUMBER_BYTES, Load, WorkerCall, WorkerReply
+from fusee.executor.worker import (
+    MAIN_ALIAS,
+    NUMBER_BYTES,
+    Load,
+    WorkerCall,
+    WorkerHeartbeat,
+    WorkerReply,
+)
 from fusee.io.host import fork
 from fusee.io.host.thread_pool import StepThreads
 from fusee.io.host.wakeup import wake_loop
@@ -61,11 +68,14 @@ class Worker:
         self.is_alive = True
         """False once the process was killed or found dead: it must not get another request."""
 
-    def request(self, message: Load | WorkerCall) -> WorkerReply:
+    def request(self, message: Load | WorkerCall, attempt: Attempt) -> WorkerReply:
         """Send a request and wait for its reply. Raises `ChildProcessError` if the worker dies."""
         try:
             step_worker.send(self._requests, message)
-            reply: WorkerReply = pickle.load(self._replies)
+            reply: WorkerReply | WorkerHeartbeat = pickle.load(self._replies)
+            while isinstance(reply, WorkerHeartbeat):
+                attempt.take_heartbeat(reply.details)
+                reply = pickle.load(self._replies)
         except (OSError, EOFError, ValueError, pickle.UnpicklingError):
             self.close()
             raise ChildProcessError(f"the worker process {self._how_it_ended()}") from None
@@ -263,20 +273,27 @@ class ProcessPool:
         load = job.attempt.call(partial(_load_request, job.attempt.spec.fn))
         if job.worker is not None:
             with suppress(ChildProcessError):  # It died while it was idle: no fault of this step.
-                return job.worker.request(load)
+                return job.worker.request(load, job.attempt)
         worker = job.worker = Worker()
         if self._is_closed or job.was_killed:
             worker.close()
-        return worker.request(load)
+        return worker.request(load, job.attempt)
 
     def _call(self, job: _Job) -> WorkerReply:
         attempt, worker = job.attempt, job.worker
         assert worker is not None, "it has loaded the function"
         if not self._may_call(attempt):
             raise MayNotAct
-        return worker.request(
-            WorkerCall(worker.calls, attempt.key, attempt.attempt, attempt.deadline)
+        task = attempt.task
+        call = WorkerCall(
+            worker.calls,
+            attempt.key,
+            attempt.attempt,
+            attempt.deadline,
+            task.details,
+            task.call.heartbeat_s,
         )
+        return worker.request(call, attempt)
 
 
 def _usable_cpus() -> int:

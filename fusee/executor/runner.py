@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import (
     EncodeError,
+    HeartbeatTimeout,
     PayloadTooLarge,
     StepCancelled,
     StepTimeout,
@@ -30,10 +31,12 @@ from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
 from fusee.engine.commit_log import CommitLog, Pressure
+from fusee.engine.heartbeats import record_details
 from fusee.engine.ops.step import finish_attempt
 from fusee.engine.step_task import AttemptStatus, StepResult
 from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
 from fusee.executor.eager_task import EagerTask, enter, leave
+from fusee.executor.heartbeats import HeartbeatMonitor
 from fusee.executor.lag_admission import LagAdmission
 from fusee.record.codec.payload import large_payload
 from fusee.sdk.current import CURRENT
@@ -94,6 +97,12 @@ class StepRunner:
         self._async_running = 0
         self._idle: asyncio.Future[None] | None = None
         self._shell = EagerTask(loop)
+        self._heartbeats = HeartbeatMonitor(
+            loop,
+            is_running=lambda attempt: attempt.task in self._attempts and not self.closing,
+            record=self._record_details,
+            on_timeout=self._missed_heartbeat,
+        )
         self.closing = False
         self.meter: Meter | None = None
         """Times a sample of the functions; None unless the engine has a health endpoint."""
@@ -118,7 +127,7 @@ class StepRunner:
 
     def start(self, task: StepTask) -> None:
         """Run an attempt as soon as there is room."""
-        attempt = Attempt(task)
+        attempt = Attempt(task, self._heartbeats)
         if attempt.spec.is_async:
             if (
                 self._waiting_async
@@ -182,12 +191,14 @@ class StepRunner:
         self.closing = True
         self._shell.discard()
         self.cut_off()
+        self._heartbeats.close()
 
     def cut_off(self) -> None:
         """Ask every function to stop. Only one that ends without having noticed still counts."""
         for waiting in self._queues:
             waiting.clear()
         for attempt in list(self._attempts.values()):
+            self._heartbeats.flush(attempt)  # The next call of the step can resume from them.
             self._request_stop(attempt, kills=False)
 
     def close(self) -> None:
@@ -207,8 +218,8 @@ class StepRunner:
     def _left(self, attempt: Attempt) -> None:
         """Clean up after the function of an attempt has ended."""
         self._attempts.pop(attempt.task, None)
-        if attempt.timer is not None:
-            attempt.timer.cancel()
+        if attempt.timer is not None or attempt.is_watched:
+            self._end_timeouts(attempt)
         if self._waiting_async or self._waiting_sync or self._waiting_process:
             self._loop.call_soon(self.start_waiting)
         if self._idle is not None and not self._attempts:
@@ -255,9 +266,9 @@ class StepRunner:
         self._attempts[attempt.task] = attempt
         if self.meter is not None and self.meter.step_samples_left:
             attempt.timed_since_ns = self.meter.begin_step_sample()
-        on_start = (
-            functools.partial(self._begin_timeout, attempt) if attempt.task.timeout_s else None
-        )
+        on_start = None
+        if attempt.task.timeout_s or attempt.task.call.heartbeat_s:
+            on_start = functools.partial(self._begin_timeouts, attempt)
         if queue is self._waiting_sync:
             self._begin_thread(attempt, on_start)
         else:
@@ -271,8 +282,8 @@ class StepRunner:
         # keeps no reference to the attempt.
         loop, shell, variables = self._loop, self._shell, task.call.variables.copy()
         variables.run(self.prepare_context, attempt)
-        if task.timeout_s is not None:
-            self._begin_timeout(attempt)
+        if task.timeout_s or task.call.heartbeat_s:
+            self._begin_timeouts(attempt)
         if self.meter is not None and self.meter.step_samples_left:
             attempt.timed_since_ns = self.meter.begin_step_sample()
         enter(loop, shell.task)
@@ -286,15 +297,15 @@ class StepRunner:
             leave(loop, shell.task)
             if shell.task.cancelling():
                 self._shell = EagerTask(loop)
-            if attempt.timer is not None:
-                attempt.timer.cancel()
+            if attempt.timer is not None or attempt.is_watched:
+                self._end_timeouts(attempt)
             self._returned(attempt, done.value)
         except BaseException as error:
             leave(loop, shell.task)
             if shell.task.cancelling():
                 self._shell = EagerTask(loop)
-            if attempt.timer is not None:
-                attempt.timer.cancel()
+            if attempt.timer is not None or attempt.is_watched:
+                self._end_timeouts(attempt)
             self._raised(attempt, error)
         else:
             leave(loop, shell.task)
@@ -356,11 +367,25 @@ class StepRunner:
             return
         self._queue_of(attempt).appendleft(attempt)
 
-    def _begin_timeout(self, attempt: Attempt) -> None:
-        timeout_s = attempt.task.timeout_s
-        assert timeout_s is not None
-        attempt.deadline = self._loop.time() + timeout_s
-        attempt.timer = self._loop.call_later(timeout_s, self._timed_out, attempt)
+    def _begin_timeouts(self, attempt: Attempt) -> None:
+        """Start the timeout and the heartbeat timeout of an attempt whose function is starting."""
+        if timeout_s := attempt.task.timeout_s:
+            attempt.deadline = self._loop.time() + timeout_s
+            attempt.timer = self._loop.call_later(timeout_s, self._timed_out, attempt)
+        if attempt.task.call.heartbeat_s:
+            self._heartbeats.watch(attempt)
+
+    def _end_timeouts(self, attempt: Attempt) -> None:
+        if attempt.timer is not None:
+            attempt.timer.cancel()
+        self._heartbeats.forget(attempt)
+
+    def _record_details(self, attempt: Attempt, details: bytes) -> None:
+        try:
+            record_details(self._core, attempt.task, details)
+        except BaseException as error:
+            self._on_bug(error)  # The run may be left half changed.
+            raise
 
     def _end_async(self, attempt: Attempt) -> None:
         self._async_running -= 1
@@ -492,21 +517,29 @@ class StepRunner:
             self._fail(attempt, StepCancelled(text, spontaneous=True))
 
     def _timed_out(self, attempt: Attempt) -> None:
-        """Fail an attempt at its timeout. Any later result of its function is dropped."""
+        task = attempt.task
+        text = f"step '{task.name}' ran longer than its timeout of {task.timeout_s:g} s"
+        self._expire(attempt, StepTimeout(text))
+
+    def _missed_heartbeat(self, attempt: Attempt) -> None:
+        task = attempt.task
+        text = f"step '{task.name}' sent no heartbeat for {task.call.heartbeat_s:g} s"
+        self._expire(attempt, HeartbeatTimeout(text))
+
+    def _expire(self, attempt: Attempt, error: StepTimeout | HeartbeatTimeout) -> None:
+        """Fail an attempt at one of its timeouts. Any later result of its function is dropped."""
+        self._end_timeouts(attempt)
         attempt.is_partial = True
         if not attempt.is_lost or attempt.asyncio_task is None:  # Else it is cancelled already.
             self._request_stop(attempt, kills=True)
         if attempt.is_lost:
             return
-        timeout_s = attempt.task.timeout_s
-        error = StepTimeout(
-            f"step '{attempt.task.name}' ran longer than its timeout of {timeout_s:g} s"
-        )
         self._fail(attempt, error)
 
     def _fail(
         self, attempt: Attempt, error: BaseException, status: AttemptStatus = AttemptStatus.FAILED
     ) -> None:
+        self._heartbeats.flush(attempt)
         if attempt.timed_since_ns is not None and status is AttemptStatus.FAILED:
             self._end_sample(attempt, attempt.timed_since_ns)
         result = StepResult(
@@ -519,5 +552,6 @@ class StepRunner:
         self._report(attempt, result)
 
     def _abandon(self, attempt: Attempt) -> None:
+        self._heartbeats.flush(attempt)
         result = StepResult(AttemptStatus.ABANDONED, attempt.is_stop_requested, attempt.is_partial)
         self._report(attempt, result)

@@ -2,7 +2,7 @@
 
     engine                              worker
     Load(pickled function and input) ─> imports what it needs ─> Reply
-    Call(key, attempt, deadline)     ─> calls the function    ─> Reply
+    Call(key, attempt, deadline)     ─> calls the function    ─> Heartbeats, Reply
 
 Loading is separate so that the step's timeout and the check of the right to act (E-2) come after
 the imports. A second pipe carries requests to stop, and its end tells the worker that the engine's
@@ -18,19 +18,21 @@ import pickle
 import runpy
 import signal
 import sys
+import time
 from contextlib import suppress
-from threading import Thread
+from threading import Lock, Thread, Timer
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
 
 from fusee.base.errors import EncodeError
 from fusee.base.exceptions import add_note
 from fusee.executor.attempt import ObservedStep
+from fusee.executor.heartbeats import CHECKS_PER_TIMEOUT
 from fusee.io.host.fork import keep_from_children
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
 from fusee.record.failure.encode import encode_failure
 from fusee.record.failure.recorded import repr_of
-from fusee.sdk.current import CURRENT
+from fusee.sdk.current import CURRENT, decode_details, encode_details
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -38,6 +40,8 @@ if TYPE_CHECKING:
 MAIN_ALIAS = "__mp_main__"
 """The name of the application's main module in a worker. `multiprocessing` uses the same one."""
 NUMBER_BYTES = 8
+SEND_INTERVAL_S_MAX = 0.1
+"""A worker sends the heartbeats of a call at this interval, or a shorter one if needed."""
 _PR_SET_PDEATHSIG = 1
 
 is_importing_main = False
@@ -63,6 +67,14 @@ class WorkerCall(NamedTuple):
     key: str
     attempt: int
     deadline: float | None
+    details: bytes
+    heartbeat_s: float | None
+
+
+class WorkerHeartbeat(NamedTuple):
+    """The running function has sent one or more heartbeats."""
+
+    details: bytes
 
 
 class WorkerReply(NamedTuple):
@@ -75,7 +87,7 @@ class WorkerReply(NamedTuple):
     saw_stop: bool = False
 
 
-def send(pipe: BinaryIO, message: Load | WorkerCall | WorkerReply) -> None:
+def send(pipe: BinaryIO, message: Load | WorkerCall | WorkerHeartbeat | WorkerReply) -> None:
     """Write one message."""
     pickle.dump(message, pipe)
     pipe.flush()
@@ -95,10 +107,63 @@ class _StopRequests:
         os._exit(0)
 
 
+class _HeartbeatSender:
+    """Sends the heartbeats of one call to the engine, and combines those that come too fast."""
+
+    def __init__(self, pipe: BinaryIO, heartbeat_s: float | None) -> None:
+        self._pipe = pipe
+        self._interval_s = SEND_INTERVAL_S_MAX
+        if heartbeat_s:
+            self._interval_s = min(self._interval_s, heartbeat_s / CHECKS_PER_TIMEOUT)
+        self._pid = os.getpid()
+        self._lock = Lock()
+        self._unsent: bytes | None = None
+        self._next_send_s = 0.0
+        self._timer: Timer | None = None
+        self._is_closed = False
+
+    def add(self, details: bytes) -> None:
+        """Send a heartbeat now, or at the end of the current interval."""
+        if os.getpid() != self._pid:
+            return  # A process that the function has forked does not have the pipe.
+        with self._lock:
+            if self._is_closed:
+                return  # A thread has outlived the call.
+            self._unsent = details or self._unsent or b""
+            wait_s = self._next_send_s - time.monotonic()
+            if wait_s <= 0:
+                self._send()
+            elif self._timer is None:
+                self._timer = Timer(wait_s, self._on_timer)
+                self._timer.daemon = True
+                self._timer.start()
+
+    def close(self) -> None:
+        """Send what is left. The pipe is then free for the reply."""
+        with self._lock:
+            self._is_closed = True
+            if self._timer is not None:
+                self._timer.cancel()
+            self._send()
+
+    def _on_timer(self) -> None:
+        with self._lock:
+            self._timer = None
+            self._send()
+
+    def _send(self) -> None:
+        if self._unsent is not None:
+            details, self._unsent = self._unsent, None
+            self._next_send_s = time.monotonic() + self._interval_s
+            with suppress(BrokenPipeError):  # The engine is gone, so this process is about to end.
+                send(self._pipe, WorkerHeartbeat(details))
+
+
 class _WorkerStep(ObservedStep):
     """What `current_step()` returns in a worker."""
 
-    def __init__(self, call: WorkerCall, stop_requests: _StopRequests) -> None:
+    def __init__(self, call: WorkerCall, stop_requests: _StopRequests, replies: BinaryIO) -> None:
+        self.heartbeats = _HeartbeatSender(replies, call.heartbeat_s)
         self.attempt = call.attempt
         self.deadline = call.deadline
         self._call = call
@@ -108,6 +173,15 @@ class _WorkerStep(ObservedStep):
     def key(self) -> str:
         """Idempotency key "id/ordinal/position"."""
         return self._call.key
+
+    @property
+    def details(self) -> Any:
+        """See `StepContext.details`."""
+        return decode_details(self._call.details)
+
+    def heartbeat(self, details: object = None) -> None:
+        """See `StepContext.heartbeat`."""
+        self.heartbeats.add(encode_details(details))
 
     @property
     def is_stop_requested(self) -> bool:  # type: ignore[override]
@@ -159,6 +233,7 @@ def _call(function: Callable[[], Any], step: _WorkerStep) -> WorkerReply:
         return WorkerReply(failure=encode_failure(error), saw_stop=step.saw_stop)
     finally:
         CURRENT.reset(token)
+        step.heartbeats.close()
         for stream in (sys.stdout, sys.stderr):  # A worker ends without flushing.
             with suppress(Exception):
                 stream.flush()
@@ -206,7 +281,8 @@ def serve(requests_fd: int, replies_fd: int, stops_fd: int) -> None:
             request: Load | WorkerCall = pickle.load(requests)
             if isinstance(request, WorkerCall):
                 assert function is not None, "a call follows a load that succeeded"
-                reply, function = _call(function, _WorkerStep(request, stop_requests)), None
+                step = _WorkerStep(request, stop_requests, replies)
+                reply, function = _call(function, step), None
             else:
                 sys.argv = request.argv
                 try:

@@ -21,10 +21,12 @@ from fusee.record.kinds import (
     AttemptFailed,
     Closed,
     Completed,
+    CompletionStarted,
     Configured,
     Continues,
     Controlled,
     Delivered,
+    Heartbeat,
     Immediate,
     OpKind,
     Outcome,
@@ -63,6 +65,9 @@ class History(msgspec.Struct):
     consumed: set[int] = set()
     closed: Closed | None = None
     position_last: int = 0
+    heartbeats: dict[int, Heartbeat] = {}
+    """By position, the last heartbeat."""
+    completions: dict[int, CompletionStarted] = {}
     has_update_requests: bool = False
     """Whether an update was recorded before its validation, so that it may still wait for it."""
     control: ControlState | None = None
@@ -137,6 +142,10 @@ def _add(history: History, record: AnyRecord) -> None:
             history.deliveries.append(msgspec.structs.replace(completed, at_us=record.at_us))
         case AttemptFailed():
             history.attempts[record.position] = record
+        case Heartbeat():
+            history.heartbeats[record.position] = record
+        case CompletionStarted():
+            history.completions[record.position] = record
         case SignalReceived():
             history.signals[record.number] = record
         case Configured() | Controlled():

@@ -36,6 +36,7 @@ class OpKind(IntEnum):
     MESSAGE = 7
     SEARCH = 8
     UPDATE = 14
+    COMPLETION = 16
 
 
 class OpTraits(NamedTuple):
@@ -60,6 +61,7 @@ OP_TRAITS: dict[int, OpTraits] = {
     OpKind.MESSAGE: OpTraits("message", completes_at_call=True, has_effects=True),
     OpKind.SEARCH: OpTraits("set_search()", completes_at_call=True, has_effects=False),
     OpKind.UPDATE: OpTraits("update", completes_at_call=False, has_effects=False),
+    OpKind.COMPLETION: OpTraits("completion", completes_at_call=False, has_effects=True),
 }
 
 
@@ -394,6 +396,25 @@ class Encrypted(Record, frozen=True, tag=38):
     ciphertext: bytes
 
 
+class Heartbeat(Record, frozen=True, tag=28):
+    """A pending step or completion has reported its progress. From format level 4 on (K-4)."""
+
+    position: int
+    at_us: int
+    details: bytes = b""
+
+
+class CompletionStarted(Record, frozen=True, tag=29):
+    """The start function of a completion has returned. From format level 4 on (K-4).
+
+    `ordinal` is that of the run whose token it received. A reset may copy this record to another.
+    """
+
+    position: int
+    at_us: int
+    ordinal: int
+
+
 Immediate = Drawn | Described
 """Records that hold a whole operation: the call and its outcome.
 
@@ -415,6 +436,8 @@ AnyRecord = (
     | Closed
     | Parked
     | Continues
+    | Heartbeat
+    | CompletionStarted
     | Configured
     | Controlled
     | StatusText

@@ -216,6 +216,11 @@ class EngineConfig:
         " and hold the run until a replica with that code leads.",
         False,
     )
+    public_url: str | None = _setting(
+        types.URL,
+        "The base URL at which others reach the HTTP API. Completion.url is built from it.",
+        None,
+    )
     telemetry: bool = _setting(
         types.BOOLEAN, "Report to OpenTelemetry if the application has set up a provider.", True
     )

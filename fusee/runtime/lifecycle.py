@@ -164,7 +164,11 @@ class Runtime:
             table=backend.table,
             steps=self.runner,
             load_program=Loader(
-                self.registry, lambda: self.core, environment.entropy, environment.python
+                self.registry,
+                lambda: self.core,
+                environment.entropy,
+                environment.python,
+                self.config.public_url,
             ).load,
             say=emit,
             random=environment.random,

@@ -42,12 +42,14 @@ class Loader:
         core_of: Callable[[], Core],
         entropy: Callable[[int], bytes],
         python: str,
+        public_url: str | None = None,
     ) -> None:
         """`core_of` returns the engine's core, which is created after its loader."""
         self._registry = registry
         self._core_of = core_of
         self.entropy = entropy
         self._python = python
+        self.public_url = public_url
 
     def load(self, run: RunState, machine: Machine) -> Program | Hold:
         """Return the code of a run before its first turn, or why the run is held."""

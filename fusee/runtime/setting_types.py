@@ -104,6 +104,11 @@ def _check_networks(value: Any) -> None:
         ipaddress.ip_network(network, strict=False)
 
 
+def _check_url(value: object) -> None:
+    is_url = isinstance(value, str) and re.fullmatch(r"https?://[^\s/?#]+[^\s?#]*", value)
+    _require(bool(is_url), 'a URL without a query, such as "https://shop.example.com/fusee"')
+
+
 def _check_path(value: object) -> None:
     _require(isinstance(value, str | os.PathLike), "a path")
     _require(value != "", "the path is empty")
@@ -184,6 +189,7 @@ TEXT = SettingType(
 PATH = SettingType("path", {"type": "string"}, _check_path, is_path=True)
 STORE_URL = SettingType("URL or path", {"type": "string"}, _check_store_url, is_path=True)
 HTTP_URL = SettingType("URL", {"type": "string"}, _check_http_url)
+URL = SettingType("URL", {"type": "string"}, _check_url)
 ADDRESS = SettingType("address", {"type": "string"}, _check_address)
 SERVER_ADDRESS = SettingType(
     "boolean or address", {"type": ["boolean", "string"]}, _check_server_address, _parse_boolean

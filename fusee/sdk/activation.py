@@ -24,6 +24,7 @@ from fusee.base.errors import (
     WorkflowTimedOut,
 )
 from fusee.base.format_levels import call_at_level
+from fusee.engine.commands.complete import CHECK_QUERY
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
 from fusee.journal.texts import CodeAction, operation_text
 from fusee.loop.evict import Evicted
@@ -48,6 +49,7 @@ from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.main_task import describe_state, error_of, is_fully_closed
 from fusee.sdk.op import NO_DEFAULT, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
+from fusee.sdk.ops.completion import check_value
 from fusee.sdk.ops.conditions import Conditions
 from fusee.sdk.ops.patches import Patches
 from fusee.sdk.ops.search import RunAttributes
@@ -81,6 +83,9 @@ _CANCELLED = RunOutcome(Status.CANCELLED, b"", CodeAction("raised", "CancelledEr
 
 class RunServices(Protocol):
     """What the code of a run needs from its engine. One object serves all runs."""
+
+    public_url: str | None
+    """The base URL of the HTTP API, if it is configured."""
 
     def entropy(self, size_bytes: int, /) -> bytes:
         """Return random bytes."""
@@ -207,6 +212,11 @@ class Activation:
     def unseen(self) -> continue_as_new.UnseenSignals:
         """The signals that waits have received and that the code has not read yet (CN-8)."""
         return continue_as_new.UnseenSignals(self.run_log.error)
+
+    @property
+    def services(self) -> RunServices:
+        """What the run's operations need from the engine."""
+        return self._services
 
     def _keep(self, part: Part) -> Part:
         """Register a helper to be closed on eviction. Close it now if the run is evicted."""
@@ -368,6 +378,9 @@ class Activation:
 
     def query(self, name: str, payload: bytes) -> bytes:
         """Answer a query from the code's current state."""
+        if name.startswith(CHECK_QUERY):
+            check_value(self, name, payload)
+            return b""
         return self.queries.answer(self._workflow.name, name, payload)
 
     @property
@@ -435,9 +448,8 @@ class Activation:
             op.take_recorded(self.machine.recorded_input(position), data)
         if options is not NO_OPTIONS:
             op.read_only = read_only
-            op.retry = options.retry or spec.retry
+            op.apply_options(options)
             op.on_cancel = options.on_cancel or spec.on_cancel
-            op.timeout_s = options.timeout_s or spec.timeout_s
         self.pending[position] = op
         self.called.append(op)
         return op
@@ -465,6 +477,14 @@ class Activation:
         if self.machine.history is None and not OP_TRAITS[kind].has_effects:
             track_op(self.loop.errors, op)  # It is useless unless the code awaits it.
         return op
+
+    def schedule_call(self, kind: OpKind, name: str, data: bytes, due_us: int) -> int:
+        """Record a call and return its position. The caller passes its handle to `add_pending`."""
+        return self._schedule(kind, name, data, due_us)
+
+    def add_pending(self, op: Op[Any]) -> None:
+        """Take the handle of an operation from `schedule_call`."""
+        self._add(op)
 
     def check_legacy_wait(self, signal: Signal[Any], due_us: int) -> None:
         """Raise `EncodeError` if format levels 1 and 2 refuse the type of a signal."""

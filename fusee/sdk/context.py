@@ -24,6 +24,7 @@ from fusee.sdk.messages import (
     update_of,
 )
 from fusee.sdk.op import NO_DEFAULT, Op, WaitOp
+from fusee.sdk.ops.completion import Completion, call_completion
 from fusee.sdk.ops.search import SearchChange, collect
 from fusee.sdk.ops.status_text import record_status_text
 from fusee.sdk.ops.updates import UpdateDecorator
@@ -131,6 +132,7 @@ class Context:
         retry: Retry | None = None,
         timeout: Duration | None = None,
         read_only: bool | None = None,
+        heartbeat: Duration | None = None,
         on_cancel: OnCancel | None = None,
     ) -> Context:
         """Return a context whose steps use these options instead of those of `@step`.
@@ -140,12 +142,15 @@ class Context:
             retry: The retry policy.
             timeout: The time limit of one attempt.
             read_only: Whether the steps change nothing outside the process; see `fusee.step`.
+            heartbeat: The longest time between two heartbeats of a step or a completion.
             on_cancel: What a cancellation does to a running step; see `fusee.step`.
 
         Returns:
             A new context for the same run. Options that are None keep their current values.
         """
-        options = make_options(name, retry, timeout, read_only, on_cancel).over(self._options)
+        options = make_options(
+            name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat
+        ).over(self._options)
         return Context(self._activation, self.info, options)
 
     # ------------------------------------------------------------ time
@@ -263,6 +268,67 @@ class Context:
         typed = signal_of(signal)
         while True:
             yield await self.wait_for(typed)
+
+    @overload
+    def await_completion(
+        self,
+        name: str,
+        value_type: type[T],
+        start: Callable[[Completion[T]], object],
+        *,
+        timeout: Duration | None = None,
+        heartbeat: Duration | None = None,
+    ) -> Op[T]: ...
+    @overload
+    def await_completion(
+        self,
+        name: str,
+        value_type: Any,
+        start: Callable[[Completion[Any]], object],
+        *,
+        timeout: Duration | None = None,
+        heartbeat: Duration | None = None,
+    ) -> Op[Any]: ...
+    def await_completion(
+        self,
+        name: str,
+        value_type: Any,
+        start: Callable[[Completion[Any]], object],
+        *,
+        timeout: Duration | None = None,
+        heartbeat: Duration | None = None,
+    ) -> Op[Any]:
+        """Hand out a token, and wait until someone passes it to `engine.complete` with a value.
+
+        Cancelling the operation, or the end of the run, revokes the token.
+
+        Args:
+            name: The operation's name in the journal.
+            value_type: The type of the value, as an annotation. `engine.complete` refuses others.
+            start: A function that gets a `Completion` and sends its token to whoever will answer.
+                It runs like a step: after a crash it may be called again, with the same token, and
+                the options of `@step` and `ctx.options` apply to it. Its result is ignored.
+            timeout: How long to wait, counted from this call. The default is no limit.
+            heartbeat: The longest time for which the token's holder may go without calling
+                `engine.heartbeat`, counted from the return of `start`.
+
+        Returns:
+            A handle. Awaiting it returns the value. It raises the exception that was passed to
+            `engine.fail` or that `start` raised, `TimeoutError` after `timeout`, and
+            `HeartbeatTimeout` after `heartbeat`.
+
+        Raises:
+            UpgradeRequired: If the run was started in a group below format level 4.
+        """
+        return call_completion(
+            self._activation,
+            name,
+            value_type,
+            start,
+            timeout=timeout,
+            heartbeat=heartbeat,
+            options=self._options,
+        )
 
     def on_query(self, query: Query[I, O] | str) -> Callable[[Callable[..., O]], Callable[..., O]]:
         """Return a decorator that registers the handler of a query: `@ctx.on_query(cart)`.

@@ -3,9 +3,16 @@
 from __future__ import annotations
 
 from contextvars import ContextVar
+from typing import Any
 
 from fusee.base.errors import IllegalInWorkflow, StepCancelled
+from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX
 from fusee.loop.workflow_loop import in_workflow_code
+from fusee.record.codec.payload import codec_for
+
+_DETAILS = codec_for(Any, where="the details of a heartbeat", limit=HEARTBEAT_DETAILS_BYTES_MAX)
+encode_details = _DETAILS.encode
+decode_details = _DETAILS.decode
 
 
 class StepContext:
@@ -22,6 +29,27 @@ class StepContext:
     @property
     def key(self) -> str:
         """The idempotency key, "id/ordinal/position". Retries and crashes do not change it."""
+        raise NotImplementedError
+
+    @property
+    def details(self) -> Any:
+        """The last recorded heartbeat details of earlier calls of this step, or None.
+
+        A call that follows a failed attempt, a crash or a failover can resume from them.
+        """
+        raise NotImplementedError
+
+    def heartbeat(self, details: object = None) -> None:
+        """Report that this attempt is making progress. Any thread may call this, at any rate.
+
+        Args:
+            details: How far the work has come, such as an offset. It is copied at this call, like
+                a value without annotation. None keeps the earlier details.
+
+        Raises:
+            EncodeError: If the details cannot be stored.
+            PayloadTooLarge: If they have more than 16 KiB.
+        """
         raise NotImplementedError
 
     def raise_if_cancelled(self) -> None:

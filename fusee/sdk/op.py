@@ -19,10 +19,10 @@ from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.codec.payload import Codec
 from fusee.record.codec.plan import JsonSource
 from fusee.record.failure.encode import decode_failure
-from fusee.record.kinds import OpKind, Outcome
+from fusee.record.kinds import OP_TRAITS, OpKind, Outcome
 from fusee.sdk.ops.continue_as_new import UnseenSignals
 from fusee.sdk.retry import Retry
-from fusee.sdk.step import StepSpec
+from fusee.sdk.step import StepOptions, StepSpec
 
 T = TypeVar("T")
 
@@ -154,7 +154,7 @@ class Op(WorkflowFuture[T]):
         """
         if not self.cancelled():
             return await self
-        if self.kind is not STEP or self.read_only:
+        if not OP_TRAITS[self.kind].has_effects or self.read_only:
             raise StepCancelled(f"{operation_text(self.kind, self.name)} was cancelled")
         if self._late is None:
             # Each caller gets its own future, so that cancelling one does not affect the others.
@@ -250,10 +250,21 @@ class WaitOp(Op[T]):
 class StepOp(Op[T]):
     """An operation that runs a step function."""
 
-    __slots__ = ("args", "kwargs", "on_cancel", "retry", "spec", "timeout_s", "variables")
+    __slots__ = (
+        "args",
+        "heartbeat_s",
+        "kwargs",
+        "on_cancel",
+        "retry",
+        "spec",
+        "timeout_s",
+        "variables",
+    )
 
     given: bytes | None = None
     """The input that the current code passes, if it differs from the recorded input."""
+    finish: Callable[..., None] | None = None
+    """See `StepCall.finish`."""
 
     def __init__(
         self,
@@ -278,6 +289,7 @@ class StepOp(Op[T]):
         self.kwargs = kwargs
         self.retry: Retry | None = spec.retry
         self.timeout_s: float | None = spec.timeout_s
+        self.heartbeat_s: float | None = spec.heartbeat_s
         self.read_only = spec.read_only
         self.on_cancel: OnCancel = spec.on_cancel
         self.due_us = 0
@@ -285,6 +297,12 @@ class StepOp(Op[T]):
         self._waiters = ()
         self._late = None
         self.variables: VarContext = copy_context()
+
+    def apply_options(self, options: StepOptions) -> None:
+        """Use the options of `ctx.options` that concern attempts, instead of the step's own."""
+        self.retry = options.retry or self.retry
+        self.timeout_s = options.timeout_s or self.timeout_s
+        self.heartbeat_s = options.heartbeat_s or self.heartbeat_s
 
     def take_recorded(self, recorded: bytes | None, given: bytes) -> None:
         """Use the recorded arguments, so that one idempotency key always has one input (ST-2).

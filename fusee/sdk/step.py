@@ -44,6 +44,7 @@ class StepOptions(msgspec.Struct, frozen=True):
     timeout_s: float | None = None
     read_only: bool | None = None
     on_cancel: OnCancel | None = None
+    heartbeat_s: float | None = None
 
     def over(self, below: StepOptions) -> StepOptions:
         """Return these options, with the unset ones taken from `below`."""
@@ -53,6 +54,7 @@ class StepOptions(msgspec.Struct, frozen=True):
             below.timeout_s if self.timeout_s is None else self.timeout_s,
             below.read_only if self.read_only is None else self.read_only,
             self.on_cancel or below.on_cancel,
+            self.heartbeat_s or below.heartbeat_s,
         )
 
 
@@ -74,18 +76,27 @@ def make_options(
     timeout: Duration | None = None,
     read_only: bool | None = None,
     on_cancel: OnCancel | None = None,
+    *,
+    heartbeat: Duration | None = None,
 ) -> StepOptions:
-    """Validate the options that a user has given, and convert the timeout to seconds."""
+    """Validate the options that a user has given, and convert durations to seconds."""
     if name is not None:
         check_name(name, what="step name")
     if retry is not None and not isinstance(retry, Retry):  # pyright: ignore[reportUnnecessaryIsInstance]
         raise TypeError(f"retry={retry!r}: give a fusee.Retry(...)")
-    timeout_s = None if timeout is None else seconds(timeout)
-    if timeout_s == 0:
-        raise ValueError(f"timeout={timeout!r}: a step needs time; leave it out for no limit")
+    timeout_s = positive_seconds("timeout", timeout)
+    heartbeat_s = positive_seconds("heartbeat", heartbeat)
     if on_cancel is not None and on_cancel not in get_args(OnCancel):
         raise ValueError(f"on_cancel={on_cancel!r}: one of 'wait', 'try', 'abandon'")
-    return StepOptions(name, retry, timeout_s, read_only, on_cancel)
+    return StepOptions(name, retry, timeout_s, read_only, on_cancel, heartbeat_s)
+
+
+def positive_seconds(option: str, duration: Duration | None) -> float | None:
+    """Return a time limit in seconds, or None for no limit. Raises `ValueError` for zero."""
+    duration_s = None if duration is None else seconds(duration)
+    if duration_s == 0:
+        raise ValueError(f"{option}={duration!r}: a step needs time; leave it out for no limit")
+    return duration_s
 
 
 @overload
@@ -99,6 +110,7 @@ def step(
     read_only: bool | None = None,
     on_cancel: OnCancel | None = None,
     process: bool = False,
+    heartbeat: Duration | None = None,
 ) -> Callable[[F], F]: ...
 def step(
     fn: F | None = None,
@@ -110,6 +122,7 @@ def step(
     read_only: bool | None = None,
     on_cancel: OnCancel | None = None,
     process: bool = False,
+    heartbeat: Duration | None = None,
 ) -> F | Callable[[F], F]:
     """Set the options of a step function, as `@fusee.step(retry=fusee.Retry(5))`.
 
@@ -129,6 +142,8 @@ def step(
             "try" it is asked to stop, but the run may end first. With "abandon" it is left running.
         process: Whether to run the function in a worker process, so that its computation does not
             slow the engine. It must be a plain `def` at the top level of a module.
+        heartbeat: The longest time for which an attempt may go without calling
+            `current_step().heartbeat()`. It then fails with `HeartbeatTimeout`.
 
     Returns:
         The function itself. For a callable that cannot hold attributes, such as a bound method or a
@@ -136,13 +151,13 @@ def step(
 
     Raises:
         TypeError: If an option has the wrong type, or the function cannot run in a worker process.
-        ValueError: If the name or the timeout is invalid.
+        ValueError: If the name or a duration is invalid.
     """
     if type(process) is not bool:
         raise TypeError(
             f"process={process!r}: give True or False; Engine.open(step_processes=) sets how many"
         )
-    options = make_options(name, retry, timeout, read_only, on_cancel)
+    options = make_options(name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat)
 
     def decorate(target: F) -> F:
         # Attribute access returns the function inside these two, so it must carry the options.
@@ -197,6 +212,7 @@ class StepSpec:
     __slots__ = (
         "_legacy",
         "fn",
+        "heartbeat_s",
         "in_process",
         "is_async",
         "name",
@@ -221,6 +237,7 @@ class StepSpec:
         self.name = options.name or own_name
         self.retry = options.retry
         self.timeout_s = options.timeout_s
+        self.heartbeat_s = declared.options.heartbeat_s
         self.read_only = bool(options.read_only)
         self.on_cancel: OnCancel = options.on_cancel or "wait"
         self.signature = LegacySignature(fn) if is_legacy else _signature_of(fn)

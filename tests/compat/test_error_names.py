@@ -27,6 +27,7 @@ BASE_ERRORS = """
     StorageFull UnknownHandler UnknownWorkflow UpdateFailed UpdateRejected UpgradeRequired
     WorkflowCancelled WorkflowError WorkflowFailed WorkflowFinished WorkflowTerminated
     WorkflowTimedOut
+    CompletionFailed CompletionNotFound
 """
 PINNED = {
     **{f"fusee.base.errors:{name}": getattr(fusee, name) for name in BASE_ERRORS.split()},

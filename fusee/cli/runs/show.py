@@ -55,6 +55,10 @@ def print_run(info: RunInfo, journal: list[JournalEntry] | None, result: str | N
             for p in info.pending
         ]
         print_table(PENDING_HEADER, rows, _INDENT)
+        for p in info.pending:
+            if p.heartbeat_at is not None:
+                details = f"  {visible(p.details[:RESULT_CHARS_MAX])}" if p.details else ""
+                click.echo(f"last heartbeat of {p.position}: {timestamp(p.heartbeat_at)}{details}")
     operations = _of(info.journal_operations, info.journal_operations_max)
     size = _of(info.journal_bytes, info.journal_bytes_max)
     click.echo(f"journal: {operations} operations, {size} bytes")

@@ -4,6 +4,7 @@
 of testing the kind. `message` and `continue_as_new` append records of two runs atomically.
 """
 
+from fusee.engine.ops.completion import CompletionHandler
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.ops.immediate import ImmediateHandler
 from fusee.engine.ops.sleep import SleepHandler
@@ -21,4 +22,5 @@ HANDLERS: dict[OpKind, OpHandler] = {
     OpKind.MESSAGE: ImmediateHandler(),
     OpKind.SEARCH: ImmediateHandler(),
     OpKind.UPDATE: ImmediateHandler(),  # Never pending: the run's own code completes it.
+    OpKind.COMPLETION: CompletionHandler(),
 }

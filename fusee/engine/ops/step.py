@@ -118,6 +118,8 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
         run=run,
         first_started_us=0 if failed is None else failed.first_started_us,
     )
+    if run.heartbeats and op.position in run.heartbeats:
+        attempt.details = run.heartbeats[op.position].details
     core.steps.start(attempt)
 
 
@@ -166,6 +168,9 @@ def finish_attempt(core: Core, task: StepTask, result: StepResult) -> None:
         return
     del run.in_flight[position]
     if ended is None or run.closed_status is not None:
+        return
+    if task.call.finish is not None:
+        task.call.finish(core, run, ended)
         return
     if result.was_interrupted:
         if run.interrupted is None:

@@ -28,6 +28,7 @@ ENCRYPTED = frozenset(
         "Controlled.reason",
         "Continues.known",  # Digests of signal values, from which short values could be guessed.
         "Drawn.value",
+        "Heartbeat.details",
         "Scheduled.input",
         "SignalReceived.payload",
         "Started.input",

@@ -74,6 +74,12 @@ def _overslept(core: Core, due: Due) -> Iterator[str]:
 def _can_wake(run: RunState, op: PendingOp) -> bool:
     if op.kind is OpKind.STEP:
         return op.position in run.in_flight or op.position in run.timers
+    if op.kind is OpKind.COMPLETION:
+        if op.due_us:
+            return op.position in run.timers
+        return any(
+            op.position in where for where in (run.in_flight, run.timers, run.completions or ())
+        )
     if op.kind is OpKind.WAIT:
         assert run.signals is not None
         assert run.program is not None

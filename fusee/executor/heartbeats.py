@@ -1,0 +1,116 @@
+"""Watch the heartbeats of running attempts: detect silence, and record their details.
+
+A heartbeat only sets attributes of its `Attempt`, so any thread may send one at any rate. A timer
+on the application's loop reads them `CHECKS_PER_TIMEOUT` times in each heartbeat timeout, and the
+attempt fails after that many checks in a row have found no heartbeat (HB-1).
+
+Counting checks instead of reading a clock has a purpose. If the process is suspended or its loop is
+blocked, the whole pause counts as one check, so the attempts do not all fail afterwards (HB-2).
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from fusee.engine.heartbeats import record_interval_s
+from fusee.io.host.wakeup import wake_loop
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+    from fusee.executor.attempt import Attempt
+
+CHECKS_PER_TIMEOUT = 6
+INTERVAL_GROWTH = 0.01
+"""Two records of an attempt are at least this fraction of its running time apart. The number of
+records then grows only with the logarithm of that time."""
+
+
+class _Watch:
+    """The monitor's state of one attempt."""
+
+    __slots__ = ("began_s", "record_at_s", "silent_checks", "timer")
+
+    def __init__(self, now_s: float) -> None:
+        self.began_s = now_s
+        self.record_at_s = now_s
+        """The loop time from which new details may be recorded."""
+        self.silent_checks = 0
+        self.timer: asyncio.TimerHandle | None = None
+
+
+class HeartbeatMonitor:
+    """Watches the attempts that have a heartbeat timeout, or have sent details."""
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        *,
+        is_running: Callable[[Attempt], bool],
+        record: Callable[[Attempt, bytes], None],
+        on_timeout: Callable[[Attempt], None],
+    ) -> None:
+        self._loop = loop
+        self._wake = wake_loop(loop)
+        self._is_running = is_running
+        self._record = record
+        self._on_timeout = on_timeout
+        self._watches: dict[Attempt, _Watch] = {}
+
+    def watch(self, attempt: Attempt) -> None:
+        """Begin to watch an attempt whose function is starting."""
+        attempt.is_watched = True
+        if attempt not in self._watches:
+            watch = self._watches[attempt] = _Watch(self._loop.time())
+            self._arm(attempt, watch)
+
+    def watch_soon(self, attempt: Attempt) -> None:
+        """Begin to watch an attempt that has sent its first details. Any thread may call this."""
+        attempt.is_watched = True
+        self._wake(partial(self._watch_if_running, attempt))
+
+    def _watch_if_running(self, attempt: Attempt) -> None:
+        if self._is_running(attempt):
+            self.watch(attempt)
+
+    def forget(self, attempt: Attempt) -> None:
+        """Stop watching an attempt. Idempotent."""
+        watch = self._watches.pop(attempt, None)
+        if watch is not None and watch.timer is not None:
+            watch.timer.cancel()
+
+    def flush(self, attempt: Attempt) -> bool:
+        """Record the newest details of an attempt if they have changed; return whether they had."""
+        details = attempt.sent_details
+        if details is None or details == (attempt.recorded_details or attempt.task.details):
+            return False
+        attempt.recorded_details = details
+        self._record(attempt, details)
+        return True
+
+    def close(self) -> None:
+        """Stop watching all attempts."""
+        for attempt in list(self._watches):
+            self.forget(attempt)
+
+    def _arm(self, attempt: Attempt, watch: _Watch) -> None:
+        timeout_s = attempt.task.call.heartbeat_s
+        period_s = timeout_s / CHECKS_PER_TIMEOUT if timeout_s else record_interval_s(None)
+        watch.timer = self._loop.call_later(period_s, self._check, attempt, watch)
+
+    def _check(self, attempt: Attempt, watch: _Watch) -> None:
+        timeout_s, now_s = attempt.task.call.heartbeat_s, self._loop.time()
+        if attempt.has_beaten:
+            attempt.has_beaten, watch.silent_checks = False, 0
+        else:
+            watch.silent_checks += 1
+        if timeout_s and watch.silent_checks >= CHECKS_PER_TIMEOUT:
+            self.forget(attempt)
+            self._on_timeout(attempt)
+            return
+        self._arm(attempt, watch)
+        if now_s >= watch.record_at_s and self.flush(attempt):
+            grown_s = (now_s - watch.began_s) * INTERVAL_GROWTH
+            watch.record_at_s = now_s + max(record_interval_s(timeout_s), grown_s)

@@ -1,0 +1,148 @@
+"""The workflow's side of `ctx.await_completion(...)`."""
+
+from __future__ import annotations
+
+import copy
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+from fusee.base.durations import to_us
+from fusee.base.errors import CompletionClosed, DecodeError, UpgradeRequired
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.names import check_name
+from fusee.engine.commands.complete import CHECK_QUERY
+from fusee.engine.ops.completion import finish_start
+from fusee.record.codec.payload import codec_for, register_classes
+from fusee.record.codec.plan import JsonSource
+from fusee.record.completion_token import SECRET_BYTES, CompletionInput, decode_input
+from fusee.record.kinds import OpKind, Outcome
+from fusee.sdk.op import Op, StepOp
+from fusee.sdk.step import StepSpec, positive_seconds, spec_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.engine.program import OpResult
+    from fusee.sdk.activation import Activation
+    from fusee.sdk.retry import Duration
+    from fusee.sdk.step import StepOptions
+
+T = TypeVar("T")
+
+ROUTE = "/api/v1/completions/"
+"""The path of the HTTP API at which a POST completes the token that follows it."""
+
+
+@dataclass(frozen=True, repr=False)
+class Completion(Generic[T]):
+    """What the start function of `ctx.await_completion` receives, and passes on.
+
+    Whoever has the token can complete the operation, so treat it like a password.
+
+    Attributes:
+        token: The argument of `engine.complete`, `engine.fail` and `engine.heartbeat`.
+        url: The address to which a POST completes the operation, or None if the engine has no
+            `public_url` setting.
+    """
+
+    token: str
+    url: str | None = None
+
+    def __repr__(self) -> str:
+        return "Completion(...)"  # The token must not reach a log.
+
+
+register_classes(Completion, where="Completion")  # For start functions without annotations.
+
+
+class CompletionOp(StepOp[T]):
+    """A completion. The executor sees it as a call of its start function."""
+
+    heartbeat_us = 0
+    """See `PendingCompletion.heartbeat_us`."""
+    finish = staticmethod(finish_start)
+
+    def _read(self, arrival: OpResult) -> tuple[bool, Any]:
+        if arrival.outcome is Outcome.TIMED_OUT:
+            return True, TimeoutError(f"completion '{self.name}' was not completed in time")
+        try:
+            return super()._read(arrival)
+        except DecodeError:
+            if arrival.outcome is not Outcome.VALUE:
+                raise
+            # When the value was accepted, it may have met a constraint that depends on the clock.
+            assert self.codec is not None, "a completion has a type"
+            return False, self.codec.decode_from(JsonSource.DELIVERED_SIGNAL, arrival.payload)
+
+
+def call_completion(
+    activation: Activation,
+    name: str,
+    value_type: Any,
+    start: Callable[..., object],
+    *,
+    timeout: Duration | None,
+    heartbeat: Duration | None,
+    options: StepOptions,
+) -> Op[Any]:
+    """Schedule a completion. Every argument is checked before anything is recorded."""
+    check_name(name, what="name of a completion")
+    if activation.format_level < FormatLevel.COMPLETIONS:
+        needed = level_needed("ctx.await_completion", FormatLevel.COMPLETIONS)
+        raise UpgradeRequired(f"{needed}. A run keeps the level at which it was started")
+    codec = codec_for(value_type, where=f"the value of completion '{name}'")
+    spec = _start_spec(start)
+    spec.signature.encode_call((Completion[Any](""),), {})
+    if spec.read_only if options.read_only is None else options.read_only:
+        raise ValueError(
+            f"the start function of completion '{name}' hands out a token, so it cannot be"
+            " read_only"
+        )
+    heartbeat_s = positive_seconds("heartbeat", heartbeat) or options.heartbeat_s
+    machine, services = activation.machine, activation.services
+    due_us = 0 if timeout is None else machine.until_us(to_us(timeout))
+    given = CompletionInput(services.entropy(SECRET_BYTES), to_us(heartbeat_s or 0))
+
+    position = activation.schedule_call(OpKind.COMPLETION, name, given.encode(), due_us)
+    if (recorded := machine.recorded_input(position)) is not None:
+        given = decode_input(recorded)
+    token = given.token(machine.facts.workflow_id, machine.facts.ordinal, position).text()
+    url = None if services.public_url is None else services.public_url.rstrip("/") + ROUTE + token
+    completion = Completion[Any](token, url)
+    op: CompletionOp[Any] = CompletionOp(activation, position, name, spec, (completion,), {})
+    op.apply_options(options)
+    op.heartbeat_s = spec.heartbeat_s  # That of `options` applies to the token's holder.
+    op.kind, op.codec, op.heartbeat_us = OpKind.COMPLETION, codec, given.heartbeat_us
+    op.due_us = machine.recorded_due_us(position) or due_us
+    activation.add_pending(op)
+    return op
+
+
+def check_value(activation: Activation, query_name: str, payload: bytes) -> None:
+    """Raise `DecodeError` unless a value has the type that a pending completion has declared.
+
+    Unknown fields are refused, so that a misspelled one does not silently take its default.
+    """
+    op = activation.pending.get(int(query_name.removeprefix(CHECK_QUERY)))
+    if not isinstance(op, CompletionOp):
+        raise CompletionClosed("the completion has ended")  # The caller looks up how.
+    assert op.codec is not None, "a completion has a type"
+    op.codec.decode(payload)
+    op.codec.decode_from(JsonSource.OPERATOR, payload)
+
+
+def _start_spec(start: Callable[..., object]) -> StepSpec:
+    """Return the spec of a start function. Unlike a step's result, its result is discarded."""
+    own, spec = spec_of(start), object.__new__(StepSpec)
+    for slot in StepSpec.__slots__:
+        setattr(spec, slot, getattr(own, slot))
+    spec.result = _DISCARD
+    return spec
+
+
+def _discard(value: object) -> tuple[bytes, None]:
+    return b"", None
+
+
+_DISCARD = copy.copy(codec_for(None, where="the result of a start function"))
+_DISCARD.roundtrip = _discard
