@@ -1,0 +1,121 @@
+"""Work through the outboxes of runs, a bounded number of messages at a time.
+
+The scheduler calls `send_some` right after the turn that has filled an outbox, so a message usually
+shares a batch with its cause. A longer outbox takes further turns in the ready queue, where it is
+subject to the log's backpressure and lets the receivers run in between (OB-6).
+"""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from fusee.base.checksum import shard_of
+from fusee.base.errors import RunStoreDamaged
+from fusee.base.ids import ShardId
+from fusee.base.limits import MESSAGES_PER_TURN_MAX
+from fusee.engine.core import WARNING
+from fusee.engine.outbox.closing import apply_close_policy, send_result
+from fusee.engine.outbox.links import leaves_messages, links_of
+from fusee.engine.outbox.requests import check_reattached, send_request
+from fusee.engine.run_state import FinishedRun, RunState
+from fusee.engine.turns import close_if_ended
+from fusee.record.group import encode_outbox_end, split_journal
+from fusee.record.kinds import OpRef
+
+if TYPE_CHECKING:
+    from fusee.record.kinds import ChildLink
+    from fusee.engine.core import Core
+    from fusee.engine.outbox.links import Links
+
+
+def send_some(core: Core, run: RunState, links: Links) -> None:
+    """Deliver the next messages of a run's outbox, and queue the run if work is left."""
+    if run.closed_status is None:
+        _send_requests(core, run, links)
+    if run.closed_status is not None and links.is_due:
+        try:
+            _send_closing(core, run, links)
+        except RunStoreDamaged as error:
+            links.is_due = False
+            text = f"the messages of {run.key} wait for a restart with a sound run store: {error}"
+            core.say([(WARNING, text)])
+    if links.is_due:
+        core.queue(run)
+
+
+def _send_requests(core: Core, run: RunState, links: Links) -> None:
+    """Deliver the oldest messages of an open run. Once none is left, the run may go on."""
+    if links.unchecked:
+        for _ in range(min(MESSAGES_PER_TURN_MAX, len(links.unchecked))):
+            check_reattached(core, run, links.unchecked.pop())
+        return
+    for message in list(islice(links.unsent.values(), MESSAGES_PER_TURN_MAX)):
+        send_request(core, run, message)
+        if core.log.is_full:
+            break
+    if links.unsent:
+        return
+    links.is_due = False
+    if run.program is None or run.program.machine.history is not None:
+        core.queue(run)  # The outbox has taken the turn that would have loaded the run.
+    else:
+        close_if_ended(core, run, run.program)
+
+
+def _send_closing(core: Core, run: RunState, links: Links) -> None:
+    """Deliver the next messages of a closed run, and record it when none is left (OB-4)."""
+    assert run.closed_status is not None
+    if links.closing is None:
+        links.closing = links.receivers(run.facts().parent, run.closed_status)
+    for _ in range(MESSAGES_PER_TURN_MAX):
+        receiver = next(links.closing, None)
+        if receiver is None:
+            links.is_due = False
+            core.table.sending.pop((run.workflow_id, run.ordinal), None)
+            core.log.append(run.shard, encode_outbox_end(run.workflow_id, run.ordinal))
+            return
+        _send_to(core, run, receiver)
+        if core.log.is_full:
+            return
+
+
+def _send_to(core: Core, run: RunState, receiver: OpRef | ChildLink) -> None:
+    if isinstance(receiver, OpRef):
+        send_result(core, run, receiver)
+    else:
+        apply_close_policy(core, run, receiver)
+
+
+def send_before_deletion(core: Core, closed: RunState | FinishedRun) -> None:
+    """Deliver all that is left in the outbox of a closed run, whose journal is about to go."""
+    key = closed.workflow_id, closed.ordinal
+    if key not in core.table.sending:
+        row = core.table.index.row(*key)  # The engine may not have read it since it opened.
+        if row is None or not row.status or not row.awake:
+            return
+    run = _sender_of(core, closed)
+    assert run.closed_status is not None
+    for receiver in links_of(run).receivers(run.facts().parent, run.closed_status):
+        _send_to(core, run, receiver)
+
+
+def resume_outbox(core: Core, workflow_id: str, ordinal: int) -> None:
+    """Queue the outbox of a run that closed in an earlier reign, if it has one."""
+    found = core.table.find(workflow_id, ordinal)
+    run = None if found is None else _sender_of(core, found)
+    if run is None or not leaves_messages(run):
+        core.table.sending.pop((workflow_id, ordinal), None)
+        return
+    links_of(run).is_due = True
+    core.queue(run)
+
+
+def _sender_of(core: Core, closed: RunState | FinishedRun) -> RunState:
+    """Return a copy of a closed run that can take turns in the ready queue. It is in no table."""
+    shard = ShardId(shard_of(closed.workflow_id, core.table.shard_count))
+    run = RunState(closed.workflow_id, closed.ordinal, shard, None)
+    run.closed_status = closed.closed_status
+    is_finished = isinstance(closed, FinishedRun)
+    run.groups.extend(split_journal(closed.journal) if is_finished else closed.groups)
+    return run

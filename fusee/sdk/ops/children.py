@@ -1,0 +1,313 @@
+"""The workflow's side of children, and of the other messages that go through a run's outbox.
+
+Each call records everything that its delivery needs, so the engine delivers it without the code.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, get_args, overload
+
+import msgspec
+
+from fusee.base.errors import StepFailed, UpgradeRequired, WorkflowFailed
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.names import check_id, check_name
+from fusee.record.attributes import Attributes, changed
+from fusee.record.failure.recorded import text_of
+from fusee.record.kinds import ChildScheduled, ClosePolicy, MessageScheduled, OpKind, Scheduled
+from fusee.sdk.messages import SignalSender, signal_of
+from fusee.sdk.op import Op
+from fusee.sdk.ops.search import SearchChange, check_count, collect
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from fusee.engine.program import OpResult
+    from fusee.journal.machine import Machine
+    from fusee.sdk.activation import Activation
+    from fusee.sdk.workflow import Workflow
+
+R = TypeVar("R")
+T = TypeVar("T")
+
+ClosePolicyName = Literal["terminate", "cancel", "abandon"]
+OnConflict = Literal["fail", "use_existing", "terminate_existing"]
+Reuse = Literal["allow_failed_only", "allow", "reject"]
+_REASON_CHARACTERS_MAX = 256
+_POLICIES = {name: ClosePolicy[name.upper()] for name in get_args(ClosePolicyName)}
+
+
+class ChildOptions(msgspec.Struct, frozen=True):
+    """The options of `ctx.options` that only children use."""
+
+    close_policy: ClosePolicyName = "terminate"
+    on_conflict: OnConflict = "fail"
+    reuse: Reuse = "allow_failed_only"
+    version: str | None = None
+    attributes: Attributes = {}
+
+    def updated(
+        self,
+        close_policy: ClosePolicyName | None,
+        on_conflict: OnConflict | None,
+        reuse: Reuse | None,
+        version: str | None,
+        search: Iterable[SearchChange] | None,
+    ) -> ChildOptions:
+        """Return a copy with the given options replaced. Raises `ValueError` for a bad one."""
+        if close_policy is on_conflict is reuse is version is search is None:
+            return self
+        for name, value, allowed in (
+            ("close_policy", close_policy, get_args(ClosePolicyName)),
+            ("on_conflict", on_conflict, get_args(OnConflict)),
+            ("reuse", reuse, get_args(Reuse)),
+        ):
+            if value is not None and value not in allowed:
+                raise ValueError(f"{name}={value!r}: one of {', '.join(map(repr, allowed))}")
+        return ChildOptions(
+            close_policy or self.close_policy,
+            on_conflict or self.on_conflict,
+            reuse or self.reuse,
+            self.version if version is None else check_name(version, what="version"),
+            check_count(changed(self.attributes, collect(search or ()))),
+        )
+
+
+NO_CHILD_OPTIONS = ChildOptions()
+
+
+class Child(Op[R]):
+    """The handle of a child workflow, as `ctx.child` returns it. Await it for the child's result.
+
+    Awaiting it raises `WorkflowFailed`, `WorkflowCancelled`, `WorkflowTerminated` or
+    `WorkflowTimedOut` if the child did not complete, or the error for which its start was refused.
+
+    Attributes:
+        id: The child's workflow ID.
+    """
+
+    __slots__ = ("_activation", "id")
+
+    id: str
+    _activation: Activation
+
+    def started(self) -> Op[None]:
+        """Wait until the child has been started, without waiting for its result.
+
+        Returns:
+            A handle. Awaiting it raises the error for which the start was refused, if it was.
+        """
+        name = f"start of {self.id}"
+        return send_message(self._activation, OpKind.SEND, name, self.id, child=self.position)
+
+    @overload
+    def signal(self, signal: SignalSender[None], /) -> Op[None]: ...
+    @overload
+    def signal(self, signal: SignalSender[T], value: T, /) -> Op[None]: ...
+    @overload
+    def signal(self, signal: str, value: Any = None, /) -> Op[None]: ...
+    def signal(self, signal: SignalSender[Any] | str, value: Any = None, /) -> Op[None]:
+        """Send a signal to the child. You may call this right after `ctx.child`.
+
+        Args:
+            signal: A `Signal`, or its name.
+            value: The signal's value.
+
+        Returns:
+            A handle. Awaiting it raises `WorkflowFinished` or `Backlogged` if the child could not
+            take the signal, or the error for which its start was refused.
+        """
+        typed = signal_of(signal)
+        return send_signal(
+            self._activation, self.id, typed.name, typed.encode(value), self.position
+        )
+
+    def cancel(self, msg: Any | None = None) -> bool:
+        """Ask the child to cancel. Code that awaits this handle gets `CancelledError` at once.
+
+        The parent does not end before the child has. Await `outcome()` to learn how it ended.
+        Cancelling a task that awaits the child has the same effect.
+
+        Args:
+            msg: The reason, which the child gets as the message of its `CancelledError`.
+
+        Returns:
+            False if the child's result was already there or it was cancelled before, else True.
+        """
+        if not super().cancel(msg):
+            return False
+        activation = self._activation
+        activation.cancelled_children += 1
+        machine = activation.machine
+        if activation.loop.evicting or machine.mismatch is not None or activation.is_in_query:
+            return True
+        # The engine also cancels tasks between turns, so this bypasses the check for a turn.
+        position = machine.schedule(OpKind.CANCEL, self.id, b"", target=self.id)
+        if position is not None:
+            reason = msg if isinstance(msg, str) else ""
+            _add_message(activation, OpKind.CANCEL, self.id, position, "", self.position, reason)
+        return True
+
+    def arrive(self, arrival: OpResult) -> None:
+        """Complete the handle with the child's end."""
+        self._activation.cancelled_children -= self.cancel_requested
+        super().arrive(arrival)
+
+    def _read(self, arrival: OpResult) -> tuple[bool, Any]:
+        """Return the outcome. A child's own exception is the cause of a `WorkflowFailed`."""
+        failed, error = super()._read(arrival)
+        if not arrival.number:
+            return failed, error
+        name = error.type if isinstance(error, StepFailed) and error.type else type(error).__name__
+        failure = WorkflowFailed(f"run {self.id}/{arrival.number} failed: {name}: {text_of(error)}")
+        failure.__cause__ = error
+        return True, failure
+
+
+def _check_level(activation: Activation, feature: str) -> None:
+    """Raise `UpgradeRequired` in a run that started below the level of the outbox (K-4).
+
+    The run's level decides, not the group's, because a replay must raise the same error.
+    """
+    if activation.format_level < FormatLevel.CHILDREN:
+        raise UpgradeRequired(
+            f"{level_needed(feature, FormatLevel.CHILDREN)}. A run that started before the upgrade"
+            " can use it after ctx.continue_as_new(...)"
+        )
+
+
+def _new_record(machine: Machine, position: int) -> Scheduled | None:
+    """Remove and return the record of the call just made; None if the journal already had it."""
+    machine.uses_outbox = True
+    record = machine.out[-1] if machine.out else None
+    if type(record) is not Scheduled or record.position != position:
+        return None
+    machine.out.pop()
+    return record
+
+
+def _recorded_call(machine: Machine) -> ChildScheduled | None:
+    """Return the journal's record at the next position if it is the call of a child."""
+    history = machine.history
+    record = None if history is None else history.scheduled.get(machine.next_position)
+    return record if isinstance(record, ChildScheduled) else None
+
+
+def default_child_id(activation: Activation) -> str:
+    """Return an ID for the next child that no other call of any run produces."""
+    machine = activation.machine
+    recorded = _recorded_call(machine)
+    origin = machine.facts.ordinal if recorded is None else recorded.origin
+    return f"{machine.facts.workflow_id}:{origin}:{machine.next_position}"
+
+
+def call_child(
+    activation: Activation,
+    workflow: Workflow[Any, R],
+    workflow_id: str,
+    call: tuple[tuple[Any, ...], dict[str, Any]] | None,
+    options: ChildOptions,
+) -> Child[R]:
+    """Record the start of a child. Without `call`, the arguments, look up an earlier child."""
+    if not hasattr(workflow, "retention_s"):
+        raise TypeError(f"a child is a function decorated with @fusee.workflow, not {workflow!r}")
+    check_id(workflow_id)
+    _check_level(activation, "a child workflow")
+    machine, services = activation.machine, activation.services
+    recorded = _recorded_call(machine)
+    version = options.version if recorded is None else recorded.version
+    registered = services.find_workflow(workflow.name, version)
+    code = registered or workflow
+    data = b"" if call is None else code.signature.check(*call)
+    name = f"{workflow.name} as {workflow_id}"
+    position = activation.number_call(OpKind.CHILD, name, data, workflow_id)
+    if (plain := _new_record(machine, position)) is not None:
+        machine.out.append(
+            ChildScheduled(
+                position,
+                OpKind.CHILD,
+                name,
+                plain.at_us,
+                data,
+                target=workflow_id,
+                origin=machine.facts.ordinal,
+                workflow=workflow.name,
+                version=(version or "") if registered is None else registered.version,
+                is_registered=registered is not None,
+                is_lookup=call is None,
+                python=services.python,
+                retention_s=code.retention_s,
+                close_policy=_POLICIES[options.close_policy],
+                on_conflict=options.on_conflict,
+                reuse=options.reuse,
+                attributes=options.attributes,
+            )
+        )
+    child: Child[R] = Child(activation, OpKind.CHILD, position, name, code.signature.result_codec)
+    child.id, child._activation = workflow_id, activation
+    activation.pending[position] = child
+    return child
+
+
+def send_signal(
+    activation: Activation, target_id: str, signal: str, payload: bytes, child: int = 0
+) -> Op[None]:
+    """Record a signal that goes through the outbox, after the run's earlier messages."""
+    name = f"{signal} to {target_id}"
+    return send_message(
+        activation, OpKind.SEND, name, target_id, payload=payload, signal=signal, child=child
+    )
+
+
+def send_cancel(activation: Activation, target_id: str, reason: str) -> Op[None]:
+    """Record a request to cancel the open run of an ID."""
+    if not isinstance(reason, str):  # pyright: ignore[reportUnnecessaryIsInstance]
+        raise TypeError(f"reason={reason!r}: pass a str")
+    _check_level(activation, "cancelling another run")
+    return send_message(activation, OpKind.CANCEL, target_id, target_id, reason=reason)
+
+
+def send_message(
+    activation: Activation,
+    kind: OpKind,
+    name: str,
+    target_id: str,
+    *,
+    payload: bytes = b"",
+    signal: str = "",
+    child: int = 0,
+    reason: str = "",
+) -> Op[None]:
+    """Record a message for the outbox, and return the handle of its receipt."""
+    position = activation.number_call(kind, name, payload, target_id)
+    return _add_message(activation, kind, name, position, signal, child, reason)
+
+
+def _add_message(
+    activation: Activation,
+    kind: OpKind,
+    name: str,
+    position: int,
+    signal: str,
+    child: int,
+    reason: str,
+) -> Op[None]:
+    machine = activation.machine
+    if (plain := _new_record(machine, position)) is not None:
+        machine.out.append(
+            MessageScheduled(
+                position,
+                kind,
+                name,
+                plain.at_us,
+                plain.input,
+                target=plain.target,
+                origin=machine.facts.ordinal,
+                signal=signal,
+                child=child,
+                reason=reason[:_REASON_CHARACTERS_MAX].encode(errors="replace").decode(),
+            )
+        )
+    op: Op[None] = Op(activation, kind, position, name)
+    activation.pending[position] = op
+    return op
