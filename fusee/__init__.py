@@ -17,6 +17,7 @@ if TYPE_CHECKING:
         AlreadyRunning,
         Backlogged,
         BadQuery,
+        ChildLimitExceeded,
         CodeError,
         CompletionClosed,
         CompletionFailed,
@@ -85,6 +86,7 @@ if TYPE_CHECKING:
     from fusee.sdk.current import StepContext, current_step
     from fusee.sdk.messages import Query, Signal, Update
     from fusee.sdk.op import Op
+    from fusee.sdk.ops.children import Child
     from fusee.sdk.ops.completion import Completion
     from fusee.sdk.ops.search import SearchKey
     from fusee.sdk.ops.updates import UpdateHandler
@@ -99,6 +101,8 @@ __all__ = [
     "Backlogged",
     "BackupConfig",
     "BadQuery",
+    "Child",
+    "ChildLimitExceeded",
     "Cluster",
     "ClusterConfig",
     "CodeError",
@@ -198,6 +202,7 @@ _HOMES = {
     "fusee.sdk.messages": ("Query", "Signal", "Update"),
     "fusee.sdk.ops.updates": ("UpdateHandler",),
     "fusee.sdk.op": ("Op",),
+    "fusee.sdk.ops.children": ("Child",),
     "fusee.sdk.ops.completion": ("Completion",),
     "fusee.sdk.retry": ("Retry",),
     "fusee.sdk.ops.search": ("SearchKey",),

@@ -182,6 +182,10 @@ class AlreadyFinished(StartError):
         self.run = run
 
 
+class ChildLimitExceeded(StartError):
+    """A child was not started: its parent has too many open children, or is nested too deeply."""
+
+
 class PayloadMismatch(StartError):
     """The arguments of a start do not match the workflow's registered signature."""
 

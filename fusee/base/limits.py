@@ -78,6 +78,14 @@ SIGNALS_KNOWN_MAX = 10_000
 """How many IDs of consumed signals a continued run inherits for deduplication."""
 PATCHES_MAX = 1_000
 """How many distinct patch IDs the code of one run may use."""
+OPEN_CHILDREN_MAX = 10_000
+CHILD_DEPTH_MAX = 64
+CHILD_ID_BYTES_MAX = 1 * MIB
+"""The total size of the IDs of a run's open children, which continue-as-new writes in one group."""
+WAITERS_MAX = 10_000
+"""How many operations of other runs may wait for the end of one run."""
+MESSAGES_PER_TURN_MAX = 32
+"""How many messages of one outbox are delivered before other runs get a turn."""
 OPERATIONS_MAX = 100_000
 JOURNAL_BYTES_MAX = 256 * MIB
 """The total size of the inputs and outcomes in one run's journal."""

@@ -12,13 +12,14 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.gate import Gate
+from fusee.engine.outbox.links import ChildLimits, closing_marks
 from fusee.engine.run_state import Hold, RunState
 from fusee.engine.run_table import RunTable
 from fusee.engine.timers import TimerKey, Timers
 from fusee.engine.turn_monitor import TurnMonitor
 from fusee.engine.turn_split import CHUNK_BYTES_MAX, split_turn
 from fusee.journal.machine import USUAL_LIMITS
-from fusee.record.group import ENCODED_MARKS, encode_records
+from fusee.record.group import CLOSES, ENCODED_MARKS, encode_records
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -49,6 +50,7 @@ class Core:
     """The engine's state. One per process and directory, owned by one thread."""
 
     __slots__ = (
+        "child_limits",
         "closing",
         "defers_encryption",
         "detached",
@@ -94,6 +96,7 @@ class Core:
         journal_limits: JournalLimits = USUAL_LIMITS,
     ) -> None:
         self.journal_limits = journal_limits
+        self.child_limits = ChildLimits()
         self.log = log
         self.steps = steps
         self.load_program = load_program
@@ -153,6 +156,8 @@ class Core:
         is_large = len(data) >= WEIGHED_BYTES_MIN
         if is_large and len(data) > CHUNK_BYTES_MAX and len(records) > 1:
             return self.append_split(run, records, marks, {})
+        if marks and marks & CLOSES and (run.links is not None or run.program is None):
+            marks |= closing_marks(run)
         head = run.head + ENCODED_MARKS[marks]
         group = head + data
         if is_large:
@@ -170,7 +175,10 @@ class Core:
     def append_together(self, parts: Sequence[tuple[RunState, Sequence[AnyRecord], int]]) -> Ticket:
         """Append groups of several runs under one ticket. A crash keeps all or none."""
         groups: list[tuple[ShardId, bytes]] = []
-        for run, records, marks in parts:
+        for run, records, given_marks in parts:
+            marks = given_marks
+            if marks & CLOSES and (run.links is not None or run.program is None):
+                marks |= closing_marks(run)
             data = (
                 self.table.codec.encrypt(run.head, records)
                 if self.encrypts

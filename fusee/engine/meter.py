@@ -100,6 +100,10 @@ class Meter:
         """Do not count the outcome that is about to be appended for a position as a step's."""
         self._not_steps.setdefault(run, set()).add(position)
 
+    def note_not_step(self, run: RunState, position: int) -> None:
+        """Leave the outcome that was just appended for this position out of the step counts."""
+        self._not_steps.setdefault(run, set()).add(position)
+
     def begin_step_sample(self) -> int:
         """Use up one of `step_samples_left`; return the time to pass to `end_step_sample`."""
         self.step_samples_left -= 1

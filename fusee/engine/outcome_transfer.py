@@ -25,7 +25,7 @@ from fusee.engine.program import OpResult
 from fusee.engine.run_state import AttemptState, RunState
 from fusee.record.failure.encode import describe_failure
 from fusee.record.failure.recorded import name_of_class
-from fusee.record.group import DELETES, decode_group
+from fusee.record.group import DELETES, OUTBOX, decode_group
 from fusee.record.kinds import AttemptFailed, Completed, OpKind, Outcome, Scheduled
 from fusee.wire.calls import NextAttempt, StepAttempt, StepOutcome
 
@@ -101,7 +101,7 @@ def _in_records(
     for atomic in undecided:
         for _, encoded in atomic:
             group = decode_group(encoded)
-            if group.marks & DELETES:
+            if group.marks & DELETES or group.marks == OUTBOX:
                 continue
             run = core.table.find(group.workflow_id, group.ordinal)
             assert isinstance(run, RunState), "a run stays whole until its end is committed"

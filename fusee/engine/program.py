@@ -132,6 +132,8 @@ class Program(Protocol):
     ending: RunOutcome | None
     continued_at: str | None
     """The source location of the code's call of `continue_as_new`, if it has made one."""
+    cancelled_children: int
+    """How many children the code has cancelled that have not ended yet."""
     pending: dict[int, Any]
     """Operations without an outcome, by position: `PendingOp` each."""
     called: list[Any]

@@ -207,6 +207,7 @@ def _reset_to_records(core: Core, run: RunState) -> None:
     run.queries.clear()
     run.updates = None
     run.held = None
+    run.links = None
     run.queued = run.viewing = False
     run.blocked_turns = 0
     run.last_ticket = Ticket(0)

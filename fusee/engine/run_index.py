@@ -17,6 +17,7 @@ from fusee.base.checksum import NO_HASH
 if TYPE_CHECKING:
     from collections.abc import Container, Sequence
 
+    from fusee.engine.projection.fold import RunRow
     from fusee.log.batch import Batch
     from fusee.record.kinds import Status
 
@@ -75,6 +76,10 @@ class RunIndex(Protocol):
         """Return one run of an ID, the newest when no ordinal is given."""
         ...
 
+    def row(self, workflow_id: str, ordinal: int) -> RunRow | None:
+        """Return the row of a run, without reading its journal."""
+        ...
+
     def ordinal_of(
         self, workflow_id: str, request_id: bytes, without: Container[int] = ()
     ) -> int | None:
@@ -86,7 +91,10 @@ class RunIndex(Protocol):
         ...
 
     def awake(self, after: int, runs_max: int) -> list[tuple[int, str, int]]:
-        """Return number, ID and ordinal of the open, unparked runs with numbers above `after`."""
+        """Return number, ID and ordinal of the active runs with numbers above `after`.
+
+        A run is active if it is open and not parked, or closed with messages in its outbox.
+        """
         ...
 
     def page(self, after: int, runs_max: int) -> list[tuple[int, StoredRun]]:
@@ -114,6 +122,10 @@ class NothingStored:
         return 0
 
     def find(self, workflow_id: str, ordinal: int | None = None) -> StoredRun | None:
+        """Return None."""
+        return None
+
+    def row(self, workflow_id: str, ordinal: int) -> RunRow | None:
         """Return None."""
         return None
 

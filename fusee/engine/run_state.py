@@ -31,6 +31,7 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
+    from fusee.engine.outbox.links import Links
     from fusee.engine.program import OpResult, PendingOp, Program, Wait
     from fusee.engine.update_index import UpdateIndex
     from fusee.journal.control import ControlState
@@ -216,6 +217,7 @@ class RunState:
         "inbox",
         "interrupted",
         "last_ticket",
+        "links",
         "ordinal",
         "outbox",
         "parked_for_us",
@@ -287,6 +289,9 @@ class RunState:
         self.queries: list[tuple[str, bytes, Callable[[Any], None]]] = []
         self.outbox: list[tuple[int, RunState, SignalReceived]] = []
         """The messages of the current turn: position, receiver, and the receiver's record."""
+        self.links: Links | None = None
+        """Its children, waiters and outbox. None if it has none, or if its code is not loaded and
+        nothing has needed them yet."""
         self.blocked_turns = 0
         """How many turns have blocked the application's loop for too long in this reign."""
 

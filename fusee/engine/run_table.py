@@ -56,6 +56,7 @@ class RunTable:
         "on_recalled",
         "on_released",
         "open_count",
+        "sending",
         "shard_count",
     )
 
@@ -72,6 +73,8 @@ class RunTable:
         """Called when an open run leaves memory."""
         self.awaited: dict[tuple[str, int], list[Callable[[RunState], None]]] = {}
         """Callbacks that wait for the end of an open run, whether or not it is in memory."""
+        self.sending: dict[tuple[str, int], None] = {}
+        """The closed runs whose outboxes still have messages (OB-4)."""
         self._latest: dict[str, RunState | FinishedRun] = {}
         self._older: dict[tuple[str, int], RunState | FinishedRun] = {}
         self._requests: dict[tuple[str, bytes], dict[Ordinal, None]] = {}
@@ -95,7 +98,7 @@ class RunTable:
         """Forget all runs, because another replica's store has replaced this one's."""
         self.index = index
         self.open_count = index.open_count
-        for known in (self._latest, self._older, self._requests, self._gone):
+        for known in (self._latest, self._older, self._requests, self._gone, self.sending):
             known.clear()
         self._leaving.clear()
         self._gone_ops.clear()
@@ -124,6 +127,15 @@ class RunTable:
             self._absent = workflow_id, max(gone, last)
             return None
         return self._recall(stored)
+
+    def latest_open(self, workflow_id: str) -> RunState | None:
+        """Return the open run of an ID, or None. This never reads the journal of a closed run."""
+        found = self._latest.get(workflow_id)
+        if found is None:
+            last = self.index.last_ordinal(workflow_id)
+            row = self.index.row(workflow_id, last) if last else None
+            found = None if row is None or row.status else self.latest(workflow_id)
+        return found if isinstance(found, RunState) and found.closed_status is None else None
 
     def last_ordinal(self, workflow_id: str) -> int:
         """Return the ordinal of the newest run that an ID ever had, deleted ones included; or 0."""
@@ -352,6 +364,7 @@ class RunTable:
             self._drop(run)
         if workflow_id == ENCRYPTION_MARKER:
             self._is_encrypted = True
+        self.sending.pop((workflow_id, ordinal), None)
         self._gone.setdefault(workflow_id, set()).add(ordinal)
         self._gone_ops.append((op, workflow_id, ordinal))
 

@@ -13,10 +13,11 @@ from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.deadline import control_timer_fired
 from fusee.engine.encryption import begin_encryption
 from fusee.engine.lifecycle import hold, hold_woken
+from fusee.engine.outbox.dispatch import resume_outbox, send_some
 from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.resume import ActiveRunLoader
 from fusee.engine.residency.takeover import TakeoverReplay
-from fusee.engine.run_state import Hold
+from fusee.engine.run_state import Hold, RunState
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION, PREFETCH_POSITION
 from fusee.engine.turns import deliver, load, replay_one, timer_fired
 
@@ -26,7 +27,6 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.residency.timer_index import TimerIndex
     from fusee.engine.run_index import RunIndex
-    from fusee.engine.run_state import RunState
 
 BLOCKED_LOOP = "blocked-loop"
 
@@ -63,7 +63,9 @@ class RunScheduler:
                 run.queued = False
                 turns += 1
                 program = run.program
-                if program is None:
+                if run.links is not None and run.links.is_due:
+                    pass  # The outbox takes this turn.
+                elif program is None:
                     if run.held is None and (run.closed_status is None or run.viewing):
                         load(core, run)
                         if run.control is not None and len(run.groups) == 1:
@@ -74,6 +76,8 @@ class RunScheduler:
                     replay_one(core, run, program)
                 elif run.inbox:
                     deliver(core, run, program)
+                if run.links is not None and run.links.is_due:
+                    send_some(core, run, run.links)
                 if watch.blocked:
                     _hold_blocking_runs(core)
                 if run.inbox and run.program is not None:
@@ -123,6 +127,12 @@ class RunScheduler:
     def load_stored_runs(self, runs_max: int) -> None:
         """Read at most `runs_max` active runs from the store; a primary also replays them."""
         for run in self._loader.read(runs_max):
+            if run.closed_status is not None:
+                self.core.table.sending[run.workflow_id, run.ordinal] = None
+                if not self.core.draining:
+                    resume_outbox(self.core, run.workflow_id, run.ordinal)
+                continue
+            assert isinstance(run, RunState), "an open run is whole"
             if self.takeover is not None:
                 self.takeover.queue(run)
             elif run.program is None and run.held is None:
@@ -141,6 +151,8 @@ class RunScheduler:
         self.core.reign_began_us = self.core.log.now_us()
         self.takeover = TakeoverReplay(self.core, self.parking, self._loader, dues)
         self.parking.begin()
+        for key in list(self.core.table.sending):
+            resume_outbox(self.core, *key)
         self.advance_takeover()
 
     def advance_takeover(self) -> None:

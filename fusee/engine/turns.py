@@ -24,6 +24,7 @@ from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import signal_arrival
+from fusee.engine.outbox.links import has_unsent, is_awaited_by_run, links_of, note_closed
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION
@@ -50,6 +51,9 @@ SIGNAL = Outcome.SIGNAL
 FAILED = Status.FAILED
 GRACE_US = 30_000_000
 """How long a run whose code has ended waits for steps with effects that it did not await."""
+
+OUTBOX_GRACE_US = 1_000_000
+"""By how much the grace period is extended while the run's outbox has messages."""
 
 GRACE_POSITION = 0
 """The position of the grace period's timer. Operations have positions from 1."""
@@ -92,6 +96,9 @@ def load(core: Core, run: RunState) -> None:
         if is_inheriting:
             core.queue(run)
             return
+        if history.has_links and run.closed_status is None:
+            links = links_of(run)
+            links.is_due = bool(links.unsent or links.unchecked)
         if history.control is not None:
             run.control = RunControl(history.control)
             if not run.viewing and not control.may_load(core, run):
@@ -106,6 +113,8 @@ def load(core: Core, run: RunState) -> None:
             index_of(core, run)  # It finds the requests that are not validated yet.
         if not history.has_turns and history.closed is None:
             history = None  # Signals came before the first turn: there is nothing to replay.
+    if started.parent is not None and run.links is None:
+        links_of(run)
     run.signals = signals
     machine = Machine(facts, history, first_turn_us, core.journal_limits)
     loaded = core.load_program(run, machine)
@@ -208,10 +217,18 @@ def _after_turn(core: Core, run: RunState, program: Program) -> None:
         if ending.hold:
             hold(core, run, Hold(ending.hold, f"run {run.key} is held: the code {ending.text}"))
             return
-        if not program.pending or _may_close(core, run, program):
+        may_close = not program.pending or _may_close(core, run, program)
+        # A run delivers its outbox before it closes; `close_if_ended` follows then (OB-3).
+        if may_close and not (machine.uses_outbox and has_unsent(run, machine.out)):
             close(core, run, program)
             return
     _record_turn(core, run, program)
+
+
+def close_if_ended(core: Core, run: RunState, program: Program) -> None:
+    """Close a live run whose code has ended, if only its outbox had kept it open."""
+    if program.ending is not None:
+        _after_turn(core, run, program)
 
 
 def _record_turn(core: Core, run: RunState, program: Program) -> None:
@@ -221,6 +238,10 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
     if records:
         machine.out = []
         marks = machine.marks
+        if machine.uses_outbox:
+            links = links_of(run)
+            links.add(records)
+            links.is_due |= bool(links.unsent)
         if run.outbox:
             ticket = append_with_messages(core, run, records, marks)
         else:
@@ -297,14 +318,17 @@ def _finish_view(core: Core, run: RunState, program: Program) -> None:
 
 def _may_close(core: Core, run: RunState, program: Program) -> bool:
     """Return whether no pending operation blocks the end. Otherwise start the grace period."""
+    if program.cancelled_children and run.finishing:
+        return False  # Do not visit all children again for the end of each.
     effects = [op for op in program.pending.values() if HANDLERS[op.kind].blocks_close(op)]
     if not effects:
         return True
     assert program.ending is not None
-    if not run.finishing:
-        run.finishing = True
-        if program.ending.status is not Status.CANCELLED:  # That waits for its steps (CT-3).
-            core.arm_timer(run, GRACE_POSITION, core.log.now_us() + GRACE_US)
+    run.finishing = True
+    # A cancelled run waits for its steps (CT-3), and any run for its cancelled children (CH-4).
+    is_unlimited = program.ending.status is Status.CANCELLED or program.cancelled_children
+    if not is_unlimited and GRACE_POSITION not in run.timers:
+        core.arm_timer(run, GRACE_POSITION, core.log.now_us() + GRACE_US)
     if program.ending.status not in (Status.COMPLETED, Status.CONTINUED):
         for op in effects:
             if not op.cancel_requested:
@@ -338,7 +362,11 @@ def close(core: Core, run: RunState, program: Program) -> None:
         continue_as_new.start_next_run(core, run, ending.next_start(), ending.unseen, known)
     if program.said:
         core.gate.when(run.last_ticket, core.say, program.take_log_lines())
-    if ending.status is FAILED and (run.workflow_id, run.ordinal) not in core.table.awaited:
+    if (
+        ending.status is FAILED
+        and (run.workflow_id, run.ordinal) not in core.table.awaited
+        and not is_awaited_by_run(core, run)
+    ):
         how = "raised an error, which is encrypted" if core.encrypts else ending.text
         core.gate.when(run.last_ticket, core.on_unobserved_failure, (run.key, how))
     closed(core, run)
@@ -362,6 +390,8 @@ def closed(core: Core, run: RunState, *, is_forced: bool = False) -> None:
         release_attempt(core, attempt, is_forced=is_forced)  # Its result is dropped.
     if run.updates is not None:
         run_closed(core, run)
+    if run.links is not None:
+        note_closed(core, run)
     waiting, run.queries = run.queries, []
     for name, payload, reply in waiting:
         query(core, run.workflow_id, run.ordinal, name, payload, reply)
@@ -376,7 +406,9 @@ def timer_fired(core: Core, run: RunState, position: int) -> None:
     assert program is not None, "only code in memory has timers of its own"
     op = program.pending.get(position)
     if position == GRACE_POSITION:
-        if program.ending is not None:
+        if run.links is not None and run.links.unsent:
+            core.arm_timer(run, GRACE_POSITION, core.log.now_us() + OUTBOX_GRACE_US)
+        elif program.ending is not None:
             close(core, run, program)
     elif op is not None:
         HANDLERS[op.kind].on_timer(core, run, op)

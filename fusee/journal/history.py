@@ -19,6 +19,10 @@ from fusee.record.kinds import (
     Action,
     AnyRecord,
     AttemptFailed,
+    ChildEnded,
+    ChildrenInherited,
+    ChildScheduled,
+    ChildStarted,
     Closed,
     Completed,
     CompletionStarted,
@@ -28,6 +32,7 @@ from fusee.record.kinds import (
     Delivered,
     Heartbeat,
     Immediate,
+    MessageScheduled,
     OpKind,
     Outcome,
     Parked,
@@ -41,10 +46,13 @@ from fusee.record.kinds import (
     UpdateRefused,
     UpdateRequested,
     UpdatesKnown,
+    WaiterAdded,
 )
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
+
+_OUTBOX_CALLS = (ChildScheduled, MessageScheduled)
 
 
 class DamagedJournal(Exception):
@@ -65,6 +73,8 @@ class History(msgspec.Struct):
     consumed: set[int] = set()
     closed: Closed | None = None
     position_last: int = 0
+    has_links: bool = False
+    """Whether the run has children or waiters, or has sent a message through its outbox."""
     heartbeats: dict[int, Heartbeat] = {}
     """By position, the last heartbeat."""
     completions: dict[int, CompletionStarted] = {}
@@ -166,15 +176,22 @@ def _add(history: History, record: AnyRecord) -> None:
             history.has_update_requests = True
         case UpdateRefused() | UpdatesKnown():
             pass  # Only the index of updates uses these.
+        case ChildStarted() | ChildrenInherited() | ChildEnded() | WaiterAdded():
+            history.has_links = True
         case Started():
             raise DamagedJournal("a run starts twice")
         case _:  # An operation: `Scheduled` or `Immediate`.
-            if record.position != history.position_last + 1:
-                raise DamagedJournal(f"position {record.position} after {history.position_last}")
-            history.position_last = record.position
-            history.scheduled[record.position] = record
-            if record.op == OpKind.UPDATE:  # It begins a turn, as an outcome does (UP-1).
-                history.deliveries.append(Completed(record.position, Outcome.VALUE, record.at_us))
+            _add_operation(history, record)
+
+
+def _add_operation(history: History, record: Scheduled | Immediate) -> None:
+    if record.position != history.position_last + 1:
+        raise DamagedJournal(f"position {record.position} after {history.position_last}")
+    history.position_last = record.position
+    history.scheduled[record.position] = record
+    history.has_links |= type(record) in _OUTBOX_CALLS
+    if record.op == OpKind.UPDATE:  # It begins a turn, as an outcome does (UP-1).
+        history.deliveries.append(Completed(record.position, Outcome.VALUE, record.at_us))
 
 
 def _add_control(history: History, record: Configured | Controlled) -> None:

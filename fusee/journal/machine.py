@@ -78,6 +78,7 @@ class Machine:
         "out",
         "position",
         "size_bytes",
+        "uses_outbox",
         "warnings",
     )
 
@@ -108,6 +109,8 @@ class Machine:
         self.out: list[AnyRecord] = []
         self.marks = 0
         """The marks of the group that `out` becomes."""
+        self.uses_outbox = False
+        """Whether the code has called an operation that goes through the run's outbox."""
         self.mismatch: CodeError | DecodeError | DamagedJournal | None = None
         self.locate: Callable[[], str] = str
         """Returns the source location of the current call: "file:line in function"."""

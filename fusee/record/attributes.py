@@ -15,6 +15,9 @@ from fusee.base.durations import instant
 
 Shown = str | int | float | bool | tuple[str, ...] | datetime
 
+PARENT = "parent"
+"""The attribute that the run store gives every child: the workflow ID of its parent."""
+
 
 class AttributeKind(IntEnum):
     """The type of a search attribute. Only values of the same kind can be compared."""

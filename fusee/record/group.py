@@ -38,7 +38,11 @@ INHERITED = 16
 DELETES = 32
 """Mark: the finished run is deleted. The group has no records and is not a turn (RS-14)."""
 
-MARKS_MAX = 2 * DELETES - 1
+OUTBOX = 64
+"""Mark: with `CLOSES`, the run's end sends messages to other runs. Alone, those messages are all
+delivered; that group has no records and is not a turn (OB-4). From format level 4 on."""
+
+MARKS_MAX = 2 * OUTBOX - 1
 """A group with a higher mark is from a later release. It must be refused, never skipped (K-4)."""
 
 SECTION_OF_ONE = b"\xdd\x00\x00\x00\x01"
@@ -91,6 +95,11 @@ def encode_group(workflow_id: str, ordinal: int, marks: int, records: bytes) -> 
 def encode_deletion(workflow_id: str, ordinal: int) -> bytes:
     """Return the group by which a run is deleted."""
     return encode_group(workflow_id, ordinal, DELETES, _NO_RECORDS)
+
+
+def encode_outbox_end(workflow_id: str, ordinal: int) -> bytes:
+    """Return the group which says that a closed run has delivered all of its messages."""
+    return encode_group(workflow_id, ordinal, OUTBOX, _NO_RECORDS)
 
 
 def encode_section(groups: Sequence[bytes | memoryview]) -> bytes:

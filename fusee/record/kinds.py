@@ -15,7 +15,7 @@ from __future__ import annotations
 import uuid
 from enum import IntEnum
 from functools import reduce
-from typing import ClassVar, NamedTuple, get_args
+from typing import ClassVar, Literal, NamedTuple, get_args
 
 import msgspec
 
@@ -35,6 +35,10 @@ class OpKind(IntEnum):
     UUID = 6
     MESSAGE = 7
     SEARCH = 8
+    CHILD = 11
+    SEND = 12
+    """A signal that goes through the outbox, unlike `MESSAGE`."""
+    CANCEL = 13
     UPDATE = 14
     COMPLETION = 16
 
@@ -60,6 +64,9 @@ OP_TRAITS: dict[int, OpTraits] = {
     OpKind.UUID: OpTraits("uuid4()", completes_at_call=True, has_effects=False),
     OpKind.MESSAGE: OpTraits("message", completes_at_call=True, has_effects=True),
     OpKind.SEARCH: OpTraits("set_search()", completes_at_call=True, has_effects=False),
+    OpKind.CHILD: OpTraits("child", completes_at_call=False, has_effects=True),
+    OpKind.SEND: OpTraits("message", completes_at_call=False, has_effects=True),
+    OpKind.CANCEL: OpTraits("cancel", completes_at_call=False, has_effects=True),
     OpKind.UPDATE: OpTraits("update", completes_at_call=False, has_effects=False),
     OpKind.COMPLETION: OpTraits("completion", completes_at_call=False, has_effects=True),
 }
@@ -98,6 +105,16 @@ RETENTION_S = 7 * 24 * 3600
 """How long a closed run is kept unless its workflow says otherwise."""
 
 
+class OpRef(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A call of `ctx.child` in another run. `ordinal` is that of the run that made the call."""
+
+    workflow_id: str
+    ordinal: int
+    position: int
+    depth: int = 0
+    """In `Started.parent`, how many ancestors the started run has."""
+
+
 class Started(Record, frozen=True, tag=1):
     """A run exists. First record of every run.
 
@@ -117,6 +134,8 @@ class Started(Record, frozen=True, tag=1):
     """The caller's OpenTelemetry context, as headers. Empty below format level 2 (K-4)."""
     format_level: int = INITIAL_LEVEL
     """The group's level at the start. It decides how the run behaves and what it may write."""
+    parent: OpRef | None = None
+    """The call that started the run or its chain as a child. From format level 4 on (K-4)."""
 
 
 class Scheduled(Record, frozen=True, tag=2):
@@ -415,6 +434,99 @@ class CompletionStarted(Record, frozen=True, tag=29):
     ordinal: int
 
 
+class ClosePolicy(IntEnum):
+    """What the end of a run does to one of its open children."""
+
+    TERMINATE = 0
+    CANCEL = 1
+    ABANDON = 2
+    UNOWNED = 3
+    """Nothing, because the call has only attached itself to an existing run."""
+
+
+class ChildScheduled(Scheduled, frozen=True, tag=18):
+    """The code called `ctx.child`. `target` is the child's ID, and `input` has its arguments."""
+
+    origin: int = 0
+    """The ordinal of the run that made the call. A reset copies the record to a later run."""
+    workflow: str = ""
+    version: str = ""
+    is_registered: bool = True
+    """If False, the caller's engine did not know the workflow, and the start is refused."""
+    is_lookup: bool = False
+    """The call is `ctx.get_child`, which starts nothing."""
+    python: str = ""
+    retention_s: int = RETENTION_S
+    close_policy: int = ClosePolicy.TERMINATE
+    on_conflict: Literal["fail", "use_existing", "terminate_existing"] = "fail"
+    reuse: Literal["allow_failed_only", "allow", "reject"] = "allow_failed_only"
+    attributes: Attributes = {}
+    start_us: int = 0
+    deadline_us: int = 0
+    grace_us: int = 0
+    memo: bytes = b""
+    """These four become the child's `Configured` record."""
+
+
+class MessageScheduled(Scheduled, frozen=True, tag=19):
+    """The code put a signal or a cancellation for the ID `target` into its outbox.
+
+    `child` is the position of the `ctx.child` call whose run is meant, or 0 for the ID's open run.
+    A `SEND` without a `signal` sends nothing: it reports whether that child was started.
+    """
+
+    origin: int = 0
+    signal: str = ""
+    child: int = 0
+    reason: str = ""
+
+
+class ChildStarted(Record, frozen=True, tag=20):
+    """The receipt of a `ChildScheduled`: the call now waits for this run of its target."""
+
+    position: int
+    ordinal: int
+    at_us: int
+    is_new: bool = True
+    """False if the call did not start the run."""
+
+
+class ChildLink(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """An open child. `origin` and `position` name the call, and `ordinal` the child's first run."""
+
+    origin: int
+    position: int
+    workflow_id: str
+    ordinal: int
+    close_policy: int
+
+
+class ChildrenInherited(Record, frozen=True, tag=21):
+    """The open children that run `ordinal` has from the run it continues. In its first group."""
+
+    ordinal: int
+    at_us: int
+    children: tuple[ChildLink, ...]
+
+
+class ChildEnded(Record, frozen=True, tag=22):
+    """An inherited child has ended."""
+
+    origin: int
+    position: int
+    at_us: int
+
+
+class WaiterAdded(Record, frozen=True, tag=23):
+    """A call of `ctx.child` that did not start this run waits for its end."""
+
+    waiter: OpRef
+    at_us: int
+
+
+LinkRecord = ChildStarted | ChildrenInherited | ChildEnded | WaiterAdded
+"""Records that only the outbox reads. They are no operations, so a replay ignores them."""
+
 Immediate = Drawn | Described
 """Records that hold a whole operation: the call and its outcome.
 
@@ -436,6 +548,9 @@ AnyRecord = (
     | Closed
     | Parked
     | Continues
+    | ChildScheduled
+    | MessageScheduled
+    | LinkRecord
     | Heartbeat
     | CompletionStarted
     | Configured

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.errors import UnknownWorkflow
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL
 from fusee.base.version import __version__
 from fusee.engine.list_types import NO_CODE
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from fusee.journal.texts import RunFacts
     from fusee.sdk.ops.search import RunAttributes
     from fusee.sdk.registry import Registry
+    from fusee.sdk.workflow import Workflow
 
 
 def _no_code(registry: Registry, run: RunState, facts: RunFacts) -> Hold:
@@ -48,7 +50,7 @@ class Loader:
         self._registry = registry
         self._core_of = core_of
         self.entropy = entropy
-        self._python = python
+        self.python = python
         self.public_url = public_url
 
     def load(self, run: RunState, machine: Machine) -> Program | Hold:
@@ -68,6 +70,15 @@ class Loader:
     def group_level(self) -> int:
         """Return the format level that the group has committed."""
         return self._core_of().log.format_level
+
+    def find_workflow(self, name: str, version: str | None) -> Workflow[Any, Any] | None:
+        """Return a registered workflow, by default its highest version; None if there is none."""
+        if version is not None:
+            return self._registry.find(name, version)
+        try:
+            return self._registry.newest(name)
+        except UnknownWorkflow:
+            return None
 
     def stage(
         self, run: RunState, position: int, target_id: str, name: str, payload: bytes
@@ -96,7 +107,7 @@ class Loader:
             payload,
             started.request_id,
             self.now_us(),
-            self._python,
+            self.python,
             __version__,
             code.retention_s,
             search.attributes,

@@ -49,6 +49,7 @@ from fusee.sdk.context import Context, RunIdentity
 from fusee.sdk.main_task import describe_state, error_of, is_fully_closed
 from fusee.sdk.op import NO_DEFAULT, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
+from fusee.sdk.ops.children import send_signal
 from fusee.sdk.ops.completion import check_value
 from fusee.sdk.ops.conditions import Conditions
 from fusee.sdk.ops.patches import Patches
@@ -86,6 +87,13 @@ class RunServices(Protocol):
 
     public_url: str | None
     """The base URL of the HTTP API, if it is configured."""
+
+    python: str
+    """The version of Python that new runs record."""
+
+    def find_workflow(self, name: str, version: str | None) -> Workflow[Any, Any] | None:
+        """Return a registered workflow, by default its highest version; None if there is none."""
+        ...
 
     def entropy(self, size_bytes: int, /) -> bytes:
         """Return random bytes."""
@@ -141,6 +149,8 @@ class Activation:
 
     updates: Updates | None = None
     """The update handlers, once the code has registered one."""
+    cancelled_children = 0
+    """How many children the code has cancelled that have not ended yet."""
     is_cancelled = False
     """Whether the code has received a request to cancel the run."""
 
@@ -486,6 +496,15 @@ class Activation:
         """Take the handle of an operation from `schedule_call`."""
         self._add(op)
 
+    def number_call(self, kind: OpKind, name: str, data: bytes, target: str) -> int:
+        """Record a call that is addressed to another run, and return its position."""
+        return self._schedule(kind, name, data, 0, 0, target)
+
+    @property
+    def is_in_query(self) -> bool:
+        """Whether a query handler is executing."""
+        return self.queries.answering
+
     def check_legacy_wait(self, signal: Signal[Any], due_us: int) -> None:
         """Raise `EncodeError` if format levels 1 and 2 refuse the type of a signal."""
         try:
@@ -516,7 +535,9 @@ class Activation:
         return op
 
     def call_message(self, target_id: str, name: str, payload: bytes) -> Op[None]:
-        """Send a signal to another run. The outcome is known within this turn."""
+        """Send a signal to another run. Without an outbox, its outcome is known in this turn."""
+        if self.machine.uses_outbox:  # It must not overtake an earlier message (OB-2).
+            return send_signal(self, target_id, name, payload)
         position = self._schedule(
             OpKind.MESSAGE, f"{name} to {target_id}", payload, 0, 0, target_id
         )

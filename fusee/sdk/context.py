@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import uuid
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from datetime import datetime
 from random import Random
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
@@ -24,7 +24,20 @@ from fusee.sdk.messages import (
     update_of,
 )
 from fusee.sdk.op import NO_DEFAULT, Op, WaitOp
+from fusee.sdk.ops.children import (
+    NO_CHILD_OPTIONS,
+    Child,
+    ChildOptions,
+    ClosePolicyName,
+    OnConflict,
+    Reuse,
+    call_child,
+    default_child_id,
+    is_workflow,
+    send_cancel,
+)
 from fusee.sdk.ops.completion import Completion, call_completion
+from fusee.sdk.ops.fan_out import map_items
 from fusee.sdk.ops.search import SearchChange, collect
 from fusee.sdk.ops.status_text import record_status_text
 from fusee.sdk.ops.updates import UpdateDecorator
@@ -35,6 +48,7 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import OnCancel
     from fusee.sdk.activation import Activation
     from fusee.sdk.run_log import RunLog
+    from fusee.sdk.workflow import Workflow
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -70,13 +84,14 @@ class Context:
         info: The run's ID, ordinal, workflow name and version.
     """
 
-    __slots__ = ("_activation", "_options", "info")
+    __slots__ = ("_activation", "_child_options", "_options", "info")
 
     def __init__(
         self, activation: Activation, info: RunIdentity, options: StepOptions = NO_OPTIONS
     ) -> None:
         self._activation = activation
         self._options = options
+        self._child_options: ChildOptions = NO_CHILD_OPTIONS
         self.info = info
 
     # ------------------------------------------------------------ steps
@@ -134,16 +149,31 @@ class Context:
         read_only: bool | None = None,
         heartbeat: Duration | None = None,
         on_cancel: OnCancel | None = None,
+        close_policy: ClosePolicyName | None = None,
+        on_conflict: OnConflict | None = None,
+        reuse: Reuse | None = None,
+        version: str | None = None,
+        search: Iterable[SearchChange] | None = None,
+        delay: Duration | None = None,
+        memo: Mapping[str, Any] | None = None,
     ) -> Context:
-        """Return a context whose steps use these options instead of those of `@step`.
+        """Return a context whose steps and children use these options, which override `@step`.
 
         Args:
             name: The name of its steps and sleeps in the journal.
             retry: The retry policy.
-            timeout: The time limit of one attempt.
+            timeout: The time limit of one attempt of a step, or of a whole child.
             read_only: Whether the steps change nothing outside the process; see `fusee.step`.
             heartbeat: The longest time between two heartbeats of a step or a completion.
-            on_cancel: What a cancellation does to a running step; see `fusee.step`.
+            on_cancel: What a cancellation does to a running step or child; see `fusee.step`.
+            close_policy: What the end of this run does to a child that is still open: "terminate"
+                (the default), "cancel" or "abandon".
+            on_conflict: For a child whose ID has an open run; see `Engine.options`.
+            reuse: For a child whose ID has a finished run; see `Engine.options`.
+            version: The version of a child's workflow. The default is the highest registered one.
+            search: The initial search attributes of a child.
+            delay: How long after its start a child's code begins.
+            memo: The memo of a child.
 
         Returns:
             A new context for the same run. Options that are None keep their current values.
@@ -151,7 +181,109 @@ class Context:
         options = make_options(
             name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat
         ).over(self._options)
-        return Context(self._activation, self.info, options)
+        context = Context(self._activation, self.info, options)
+        context._child_options = self._child_options.updated(
+            close_policy, on_conflict, reuse, version, search, on_cancel, timeout, delay, memo
+        )
+        return context
+
+    # ------------------------------------------------------------ children
+
+    def child(
+        self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
+    ) -> Child[R]:
+        """Start another workflow as a child of this run: `await ctx.child(ship, "ship-7", order)`.
+
+        The child is a run of its own. It starts exactly once, whether or not you await it. If it is
+        still open when this run ends, it is terminated, unless `ctx.options(close_policy=...)` says
+        otherwise.
+
+        Args:
+            workflow: A workflow that was passed to `Engine.open`.
+            workflow_id: The child's ID. It shares one namespace with the IDs of all other runs.
+            *args: The child's positional arguments after `ctx`.
+            **kwargs: The child's keyword arguments.
+
+        Returns:
+            A handle. Awaiting it returns the child's result, or raises as `Run.result` does. If the
+            start is refused, it raises `AlreadyRunning`, `AlreadyFinished`, `UnknownWorkflow` or
+            `ChildLimitExceeded`.
+
+        Raises:
+            PayloadMismatch: If the arguments do not fit the workflow.
+            UpgradeRequired: If this run started below format level 4.
+        """
+        call = args, kwargs
+        return call_child(self._activation, workflow, workflow_id, call, self._child_options)
+
+    def get_child(self, workflow: Workflow[P, R], workflow_id: str, /) -> Child[R]:
+        """Return the handle of a child that was started before `ctx.continue_as_new`.
+
+        Args:
+            workflow: The child's workflow, which gives the result its type.
+            workflow_id: The child's ID.
+
+        Returns:
+            A handle, as from `child`. It has the result even if the child has ended already.
+            Awaiting it raises `RunNotFound` unless the ID's newest run is a child of this run's ID.
+        """
+        return call_child(self._activation, workflow, workflow_id, None, self._child_options)
+
+    @overload
+    async def map(
+        self,
+        fn: Workflow[[T], R],
+        items: Iterable[T],
+        /,
+        *,
+        max_parallel: int = 100,
+        id: Callable[[T], str] | None = None,
+    ) -> list[R]: ...
+    @overload
+    async def map(
+        self, fn: Callable[[T], Awaitable[R]], items: Iterable[T], /, *, max_parallel: int = 100
+    ) -> list[R]: ...
+    @overload
+    async def map(
+        self, fn: Callable[[T], R], items: Iterable[T], /, *, max_parallel: int = 100
+    ) -> list[R]: ...
+    async def map(
+        self,
+        fn: Any,
+        items: Iterable[Any],
+        /,
+        *,
+        max_parallel: int = 100,
+        id: Callable[[Any], str] | None = None,
+    ) -> list[Any]:
+        """Run one step or one child for each item: `await ctx.map(resize, images, max_parallel=8)`.
+
+        The first error cancels the steps or children that are in progress, and is raised.
+
+        Args:
+            fn: A step function or a workflow that takes one item.
+            items: The items, in an order that is the same on every replay.
+            max_parallel: The most steps or children that are in progress at a time.
+            id: For a workflow, returns the ID of an item's child. The default ID consists of this
+                run's ID, its ordinal and the call's position, as in `batch-7:1:42`.
+
+        Returns:
+            The results, in the order of the items.
+
+        Raises:
+            ValueError: If `max_parallel` is less than 1.
+            TypeError: If `items` is a set, or `id` is given for a step function.
+        """
+        if not is_workflow(fn):
+            if id is not None:
+                raise TypeError(f"id= names children, and {fn!r} is no workflow; leave it out")
+            return await map_items(lambda item: self.step(fn, item), items, max_parallel)
+
+        def start(item: Any) -> Child[Any]:
+            child_id = default_child_id(self._activation) if id is None else id(item)
+            return call_child(self._activation, fn, child_id, ((item,), {}), self._child_options)
+
+        return await map_items(start, items, max_parallel)
 
     # ------------------------------------------------------------ time
 
@@ -387,7 +519,7 @@ class Context:
         await self._activation.conditions.wait(predicate, timeout_us)
 
     def external(self, workflow_id: str) -> ExternalRun:
-        """Return a handle through which this run can signal another one.
+        """Return a handle through which this run can signal or cancel another one.
 
         Args:
             workflow_id: The workflow ID of the other run.
@@ -525,3 +657,18 @@ class ExternalRun:
         """
         typed = signal_of(signal)
         return self._activation.call_message(self.id, typed.name, typed.encode(value))
+
+    def cancel(self, reason: str = "") -> Op[None]:
+        """Ask the run to cancel, as `Run.cancel` does. This does not wait for its end.
+
+        Args:
+            reason: The message of the `CancelledError` that its code gets.
+
+        Returns:
+            A handle. Awaiting it raises `RunNotFound` or `WorkflowFinished` if the ID has no open
+            run.
+
+        Raises:
+            UpgradeRequired: If this run started below format level 4.
+        """
+        return send_cancel(self._activation, self.id, reason)

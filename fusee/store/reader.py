@@ -20,7 +20,7 @@ from fusee.engine.run_index import Due, StoredRun
 from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started, Status
 from fusee.store.failures import is_damage
-from fusee.store.rows import PAGE, check_row, decoded, first_expiry_us, read_journals
+from fusee.store.rows import PAGE, check_row, decoded, first_expiry_us, read_journals, read_runs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence
@@ -132,6 +132,14 @@ class Reader:
             return None
         return run
 
+    def row(self, workflow_id: str, ordinal: int) -> RunRow | None:
+        """Return the row of a run, without reading its journal."""
+        key = workflow_id, ordinal
+        found = self._read(read_runs, self._connection, [key]).get(key)
+        if found is None:
+            self._ask_twice(_HAS, workflow_id, ordinal)  # One of the indexes may have lost it.
+        return None if found is None else found[0]
+
     def ordinal_of(
         self, workflow_id: str, request_id: bytes, without: Container[int] = ()
     ) -> int | None:
@@ -150,7 +158,7 @@ class Reader:
         return self._read(decoded, _decode_due, self._ask(_DUE, (until_us, *behind, runs_max)))
 
     def awake(self, after: int, runs_max: int) -> list[tuple[int, str, int]]:
-        """Return the open runs that are not parked and whose numbers are above `after`."""
+        """Return the active runs whose numbers are above `after`."""
         return self._read(decoded, _decode_awake, self._ask(_AWAKE, (after, runs_max)))
 
     def page(self, after: int, runs_max: int) -> list[tuple[int, StoredRun]]:

@@ -64,6 +64,8 @@ _READ_CHUNKS = "SELECT data FROM chunks WHERE number = ? ORDER BY start"
 _EXPIRY = "closed_us + retention_s * 1000000"
 _EXPIRING = (
     f"SELECT * FROM runs WHERE closed_us != 0 AND retention_s != 0 AND {_EXPIRY} <= ? "
+    # Keep a run whose outbox has messages (OB-4).
+    "AND +awake = 0 "
     # Keep a continued run until its successor has inherited its data (RS-11). The unary plus makes
     # SQLite use the index by ID instead of scanning all open runs.
     f"AND NOT (status = {Status.CONTINUED:d} AND EXISTS (SELECT 1 FROM runs AS next "
@@ -197,7 +199,7 @@ def write_runs(
         if change.is_described or (start == 0 and row.search):
             described.append(change)
         head = journal
-        if row.journal_bytes > HEAD_BYTES_MAX:
+        if journal and row.journal_bytes > HEAD_BYTES_MAX:
             chunks.append(((row.number, start), (journal,)))
             head = b""
         integers = (row.number, checksum_of(change.digest), *_grown_of(row))

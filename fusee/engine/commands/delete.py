@@ -17,6 +17,7 @@ from fusee.base.errors import StillRunning
 from fusee.base.ids import ShardId
 from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
+from fusee.engine.outbox.dispatch import send_before_deletion
 from fusee.engine.run_state import RunState
 from fusee.record.group import encode_deletion
 from fusee.record.kinds import Status
@@ -47,6 +48,7 @@ def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, 
             raise CommandRefusal(error, core.log.appended)
         return Deleted(error.gone, was_there=False), core.log.appended
     _check_deletable(core, run)
+    send_before_deletion(core, run)
     shard = ShardId(shard_of(workflow_id, core.table.shard_count))
     ticket = core.log.append(shard, encode_deletion(workflow_id, run.ordinal))
     core.gate.when(ticket, _is_committed, (core, run))

@@ -40,6 +40,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
+    from fusee.engine.turn_split import Part
     from fusee.record.kinds import AnyRecord
 
 OnConflict = Literal["fail", "use_existing", "terminate_existing"]
@@ -72,13 +73,16 @@ def start(
     started: Started,
     policy: StartPolicy,
     following: Sequence[AnyRecord] = (),
+    along: Sequence[Part] = (),
 ) -> StartAdmission:
     """Start a run, or return the existing one that the policy selects. Raises `CommandRefusal`.
 
     The records in `following` are appended in one group with `started`, if a run is started.
+    The groups in `along`, which belong to the run's parent, then share their ticket. A child is a
+    part of a run in progress, so it may start when the disk is nearly full.
     """
     if not core.table.last_ordinal(workflow_id):
-        return _begin(core, workflow_id, started, following)
+        return _begin(core, workflow_id, started, following, along)
     known = core.table.of_request(workflow_id, started.request_id)
     if known is not None:
         # Return the run that the request started. Its handle follows the chain from there (CN-4).
@@ -91,15 +95,15 @@ def start(
         )
     before = core.table.latest(workflow_id)
     if before is None:
-        return _begin(core, workflow_id, started, following)
+        return _begin(core, workflow_id, started, following, along)
     if not isinstance(before, FinishedRun) and before.is_open:
-        return _conflict(core, before, started, policy, following)
+        return _conflict(core, before, started, policy, following, along)
     status = before.closed_status
     assert status is not None, "a closed run has a final status"
     if policy.reuse == "allow" or (
         policy.reuse == "allow_failed_only" and status is not Status.COMPLETED
     ):
-        admitted = _begin(core, workflow_id, started, following)
+        admitted = _begin(core, workflow_id, started, following, along)
         if status is not Status.COMPLETED:
             admitted.warning = _repeat_warning(before, status, admitted.run.ordinal)
         return admitted
@@ -151,7 +155,12 @@ def _has_effects(record: Scheduled) -> bool:
 
 
 def _conflict(
-    core: Core, run: RunState, started: Started, policy: StartPolicy, following: Sequence[AnyRecord]
+    core: Core,
+    run: RunState,
+    started: Started,
+    policy: StartPolicy,
+    following: Sequence[AnyRecord],
+    along: Sequence[Part],
 ) -> StartAdmission:
     """Apply `on_conflict` to an ID that has an open run."""
     facts = run.facts()
@@ -164,9 +173,9 @@ def _conflict(
         case "use_existing":
             return StartAdmission(run, run.last_ticket, False, _input_differs(facts, started))
         case "terminate_existing":
-            if core.storage_full:
+            if core.storage_full and not along:
                 raise _storage_full(core)
-            return _replace(core, run, started, following)
+            return _replace(core, run, started, following, along)
         case "fail":
             error = AlreadyRunning(
                 f"run {run.key} of this ID is open; use another ID, or "
@@ -177,23 +186,34 @@ def _conflict(
 
 
 def _begin(
-    core: Core, workflow_id: str, started: Started, following: Sequence[AnyRecord]
+    core: Core,
+    workflow_id: str,
+    started: Started,
+    following: Sequence[AnyRecord],
+    along: Sequence[Part],
 ) -> StartAdmission:
-    if core.storage_full:
+    if core.storage_full and not along:
         raise _storage_full(core)
     run = core.table.add(workflow_id, started)
-    ticket = core.append(run, [started, *following], STARTS)
+    if along:
+        ticket = core.append_together([(run, [started, *following], STARTS), *along])
+    else:
+        ticket = core.append(run, [started, *following], STARTS)
     core.queue(run)
     return StartAdmission(run, ticket, True)
 
 
 def _replace(
-    core: Core, run: RunState, started: Started, following: Sequence[AnyRecord]
+    core: Core,
+    run: RunState,
+    started: Started,
+    following: Sequence[AnyRecord],
+    along: Sequence[Part],
 ) -> StartAdmission:
     """End the open run and begin the next one in one atomic group: no gap, no overlap."""
     end = begin_termination(core, run, "replaced by a newer start")
     fresh = core.table.add(run.workflow_id, started)
-    ticket = core.append_together([end, (fresh, [started, *following], STARTS)])
+    ticket = core.append_together([end, (fresh, [started, *following], STARTS), *along])
     finish_termination(core, run)
     core.queue(fresh)
     return StartAdmission(fresh, ticket, True)

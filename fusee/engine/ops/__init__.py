@@ -4,6 +4,7 @@
 of testing the kind. `message` and `continue_as_new` append records of two runs atomically.
 """
 
+from fusee.engine.ops.child import ChildHandler, QueuedMessageHandler
 from fusee.engine.ops.completion import CompletionHandler
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.ops.immediate import ImmediateHandler
@@ -21,6 +22,9 @@ HANDLERS: dict[OpKind, OpHandler] = {
     OpKind.UUID: ImmediateHandler(),
     OpKind.MESSAGE: ImmediateHandler(),
     OpKind.SEARCH: ImmediateHandler(),
+    OpKind.CHILD: ChildHandler(),
+    OpKind.SEND: QueuedMessageHandler(),
+    OpKind.CANCEL: QueuedMessageHandler(),
     OpKind.UPDATE: ImmediateHandler(),  # Never pending: the run's own code completes it.
     OpKind.COMPLETION: CompletionHandler(),
 }

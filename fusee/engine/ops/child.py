@@ -5,7 +5,7 @@ The outbox delivers these operations from their records (OB-1), so their handler
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any, cast
 
 from fusee.engine.ops.handler import OpHandler
 
@@ -31,7 +31,7 @@ class ChildHandler(OpHandler):
 
     def blocks_close(self, op: PendingOp) -> bool:
         """Return whether the child was cancelled: its parent waits for it to clean up (CH-4)."""
-        return op.cancel_requested
+        return op.cancel_requested and cast("Any", op).on_cancel == "wait"
 
     def may_park(self, run: RunState, op: PendingOp) -> bool:
         """Return True: the child's result loads the run again."""

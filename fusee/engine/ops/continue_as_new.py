@@ -24,6 +24,7 @@ from fusee.record.encryption.turns import UnreadableTurn, unreadable_in
 from fusee.record.group import CLOSES, INHERITED, STARTS
 from fusee.record.kinds import (
     AnyRecord,
+    ChildrenInherited,
     Closed,
     Completed,
     Continues,
@@ -63,6 +64,8 @@ def start_next_run(
     known = _known_after(run, set(numbers))
     continues = Continues(now_us, run.first_ordinal, len(left), known, tuple(sorted(unseen)))
     core.table.close(run, Status.CONTINUED)
+    if (parent := run.facts().parent) is not None:
+        started = replace(started, parent=parent)
     fresh = core.table.add(run.workflow_id, started)
     fresh.continues = continues
     marks = STARTS if left else STARTS | INHERITED
@@ -70,6 +73,8 @@ def start_next_run(
     records: list[AnyRecord] = [started, continues, *updates]
     if run.control is not None:
         records += inherited_records(run, now_us)
+    if run.links is not None and (children := run.links.owned()):
+        records.append(ChildrenInherited(fresh.ordinal, now_us, children))
     core.append_together([(run, [end], CLOSES), (fresh, records, marks)])
     if left:
         _copy_signals(core, fresh, _renumbered(left))

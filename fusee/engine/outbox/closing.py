@@ -44,7 +44,7 @@ def settle(core: Core, run: RunState, waiter: OpRef, child: RunState | FinishedR
     key = waiter.ordinal, waiter.position
     if child is None:
         name = links_of(run).children[key].workflow_id
-        error = RunNotFound(f"the child {name!r} is gone: it was deleted, or its retention was over")
+        error = RunNotFound(f"child {name!r} is gone: it was deleted, or its retention was over")
         end_link(core, run, key, refusal(core, waiter.position, error))
     elif not isinstance(child, RunState) or not child.is_open:
         end_link(core, run, key, result_of(core, waiter.position, child))

@@ -11,35 +11,44 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
-from fusee.base.errors import RunStoreDamaged
+from fusee.base.errors import PayloadError, RunStoreDamaged
 from fusee.base.ids import ShardId
 from fusee.base.limits import MESSAGES_PER_TURN_MAX
 from fusee.engine.core import WARNING
+from fusee.engine.encryption import has_no_key
+from fusee.engine.lifecycle import hold
 from fusee.engine.outbox.closing import apply_close_policy, send_result
 from fusee.engine.outbox.links import leaves_messages, links_of
 from fusee.engine.outbox.requests import check_reattached, send_request
-from fusee.engine.run_state import FinishedRun, RunState
+from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.turns import close_if_ended
 from fusee.record.group import encode_outbox_end, split_journal
 from fusee.record.kinds import OpRef
 
 if TYPE_CHECKING:
-    from fusee.record.kinds import ChildLink
     from fusee.engine.core import Core
     from fusee.engine.outbox.links import Links
+    from fusee.record.kinds import ChildLink
 
 
 def send_some(core: Core, run: RunState, links: Links) -> None:
     """Deliver the next messages of a run's outbox, and queue the run if work is left."""
-    if run.closed_status is None:
-        _send_requests(core, run, links)
-    if run.closed_status is not None and links.is_due:
-        try:
+    if core.refuses_data and has_no_key(core):
+        links.is_due = False  # The next engine with the key resumes the outbox (OB-8).
+        return
+    try:
+        if run.closed_status is None:
+            _send_requests(core, run, links)
+        if run.closed_status is not None and links.is_due:
             _send_closing(core, run, links)
-        except RunStoreDamaged as error:
-            links.is_due = False
-            text = f"the messages of {run.key} wait for a restart with a sound run store: {error}"
-            core.say([(WARNING, text)])
+    except (PayloadError, RunStoreDamaged) as error:
+        # A result cannot be decrypted or read. Nothing was appended for this message (OB-8).
+        links.is_due = False
+        text = f"the messages of run {run.key} wait until the engine is opened again: {error}"
+        if run.closed_status is None:
+            hold(core, run, Hold("decode", text))
+        else:
+            core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
     if links.is_due:
         core.queue(run)
 
@@ -48,7 +57,8 @@ def _send_requests(core: Core, run: RunState, links: Links) -> None:
     """Deliver the oldest messages of an open run. Once none is left, the run may go on."""
     if links.unchecked:
         for _ in range(min(MESSAGES_PER_TURN_MAX, len(links.unchecked))):
-            check_reattached(core, run, links.unchecked.pop())
+            check_reattached(core, run, links.unchecked[-1])
+            links.unchecked.pop()
         return
     for message in list(islice(links.unsent.values(), MESSAGES_PER_TURN_MAX)):
         send_request(core, run, message)
@@ -114,7 +124,7 @@ def resume_outbox(core: Core, workflow_id: str, ordinal: int) -> None:
 def _sender_of(core: Core, closed: RunState | FinishedRun) -> RunState:
     """Return a copy of a closed run that can take turns in the ready queue. It is in no table."""
     shard = ShardId(shard_of(closed.workflow_id, core.table.shard_count))
-    run = RunState(closed.workflow_id, closed.ordinal, shard, None)
+    run = RunState(closed.workflow_id, closed.ordinal, shard, None, closed.codec)
     run.closed_status = closed.closed_status
     is_finished = isinstance(closed, FinishedRun)
     run.groups.extend(split_journal(closed.journal) if is_finished else closed.groups)

@@ -6,10 +6,11 @@ each new record, so a message costs the same however many children a run has (OB
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
+from fusee.base.limits import CHILD_DEPTH_MAX, OPEN_CHILDREN_MAX
 from fusee.engine.run_state import records_of
 from fusee.record.group import OUTBOX
 from fusee.record.kinds import (
@@ -27,15 +28,22 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
-    from fusee.engine.core import Core
     from collections.abc import Iterable, Iterator
 
+    from fusee.engine.core import Core
     from fusee.engine.run_state import FinishedRun, RunState
     from fusee.record.kinds import AnyRecord
 
 LinkKey = tuple[int, int]
 """The ordinal of the run that called `ctx.child`, and the position of the call. The key stays the
 same when a later run of the ID takes over the child."""
+
+
+class ChildLimits(NamedTuple):
+    """The limits on children. They apply only to new starts, so processes may differ in them."""
+
+    open_children: int = OPEN_CHILDREN_MAX
+    depth: int = CHILD_DEPTH_MAX
 
 
 class Links:

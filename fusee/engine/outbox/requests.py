@@ -36,6 +36,7 @@ from fusee.record.kinds import (
     ChildStarted,
     ClosePolicy,
     Completed,
+    Configured,
     OpKind,
     OpRef,
     Outcome,
@@ -94,7 +95,7 @@ def _start_child(core: Core, run: RunState, call: ChildScheduled) -> None:
     ordinal = core.table.last_ordinal(call.target) + 1
     record = ChildStarted(call.position, ordinal, core.log.recent_us)
     policy = StartPolicy(call.on_conflict, call.reuse)
-    admitted = start(core, call.target, started, policy, along=[(run, [record], 0)])
+    admitted = start(core, call.target, started, policy, _options(core, call), [(run, [record], 0)])
     child = admitted.run
     if child.ordinal != ordinal:
         _attach(core, run, call, child)
@@ -154,6 +155,14 @@ def _start_record(core: Core, run: RunState, call: ChildScheduled) -> Started:
         core.log.format_level,
         parent=OpRef(run.workflow_id, call.origin, call.position, depth),
     )
+
+
+def _options(core: Core, call: ChildScheduled) -> list[AnyRecord]:
+    """Return the record of a child's delay, time limit and memo, if it has any of them."""
+    if not (call.start_us or call.deadline_us or call.memo):
+        return []
+    now_us = core.log.recent_us
+    return [Configured(now_us, call.start_us, call.deadline_us, call.grace_us, call.memo)]
 
 
 def _earlier_child(core: Core, run: RunState, workflow_id: str) -> RunState | FinishedRun:
@@ -223,7 +232,8 @@ def _send_message(core: Core, run: RunState, message: MessageScheduled) -> None:
     else:
         child = _open_child(core, run, message.child)
         if child is None and not is_cancel:
-            raise WorkflowFinished(f"the child {message.target!r} has finished; it takes no messages")
+            text = f"the child {message.target!r} has finished; it takes no messages"
+            raise WorkflowFinished(text)
         if child is None:
             record_in(core, run, done)
             return

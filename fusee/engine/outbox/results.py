@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import WorkflowCancelled, WorkflowTerminated, WorkflowTimedOut
+from fusee.engine.encryption import check_readable
 from fusee.engine.outbox.links import links_of
 from fusee.engine.program import OpResult
 from fusee.record.failure.encode import encode_failure
@@ -35,6 +36,7 @@ def result_of(core: Core, position: int, child: RunState | FinishedRun) -> Compl
     `Completed.number` is the child's ordinal.
     """
     closed, now_us = child.closed(), core.log.recent_us
+    check_readable(child, [closed])
     key = f"{child.workflow_id}/{child.ordinal}"
     why = f": {closed.reason}" if closed.reason else ""
     match Status(closed.status):

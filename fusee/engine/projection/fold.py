@@ -24,12 +24,20 @@ from fusee.base.checksum import NO_HASH
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import KIB
 from fusee.log.batch import joined_sections
-from fusee.record.attributes import attributes_text, changed, read_attributes
+from fusee.record.attributes import (
+    PARENT,
+    Attribute,
+    AttributeKind,
+    attributes_text,
+    changed,
+    read_attributes,
+)
 from fusee.record.group import (
     CLOSES,
     DELETES,
     DESCRIBES,
     INHERITED,
+    OUTBOX,
     PARKS,
     STARTS,
     decode_records,
@@ -57,7 +65,8 @@ class RunRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     `closed_us` and `status` are 0 while the run is open. `due_us` is 0 unless the run is parked and
     has a timer. `request` is the tag of the request that started it. `inherits` is 1 while the run
-    has not copied all unread signals of its predecessor.
+    has not copied all unread signals of its predecessor. `awake` is 1 for an open run that is not
+    parked, and for a closed run whose outbox has messages.
     """
 
     number: int
@@ -235,7 +244,7 @@ class Fold:
                 last_us,
                 started.retention_s,
                 inherits=int(continues),
-                search=attributes_text(started.attributes) if started.attributes else "",
+                search=_first_attributes(started) if started.attributes or started.parent else "",
             )
         self.state = msgspec.structs.replace(
             self.state, last_number=number, last_started_us=last_us
@@ -254,23 +263,32 @@ class Fold:
         content = int.from_bytes(self.state.content)
         open_count = self.state.open_count
         for key, groups in paced(self._groups.items(), self._pause):
-            turns = groups
-            if is_deleted := bool(groups[-1].marks & DELETES):
-                turns = [group for group in groups if not group.marks & DELETES]
+            turns, is_deleted, is_sending = groups, False, False
+            if groups[-1].marks & (DELETES | OUTBOX):
+                turns = [g for g in groups if not g.marks & DELETES and g.marks != OUTBOX]
+                after_end = [group.marks for group in groups[len(turns) :]]
+                is_deleted, is_sending = DELETES in after_end, not after_end
             if key in self._new:
                 row = self._new[key]
                 open_count += 1
             elif key in rows:
                 row, digest_before = rows[key]
-                if not turns:
+                if not turns and is_deleted:
                     self._delete(row, digest_before)
                     continue
                 content -= digest_before
+                if not turns:
+                    unchanged = Change(row, digest_before, row.journal_bytes, b"")
+                    changes.append(_with_outbox(unchanged, is_sending=False))
+                    content += changes[-1].digest
+                    continue
             elif turns:
                 raise RunStoreDamaged(f"records of run {key[0]}/{key[1]}, which is not there")
             else:
                 continue  # A mark or another deletion came first.
             change = _grow(row, turns)
+            if is_sending:
+                change = _with_outbox(change, is_sending=True)
             content += change.digest
             open_count -= change.row.status != 0
             if is_deleted:
@@ -296,6 +314,20 @@ def _start_records(group: Group) -> tuple[Started, bool]:
     if not isinstance(record, Started):
         raise RunStoreDamaged(f"run {group.workflow_id}/{group.ordinal} begins with {record!r}")
     return record, Continues in map(type, rest)
+
+
+def _first_attributes(started: Started) -> str:
+    """Return the `search` text of a new run."""
+    if started.parent is None:
+        return attributes_text(started.attributes)
+    parent = Attribute(AttributeKind.TEXT, started.parent.workflow_id)
+    return attributes_text(changed(started.attributes, {PARENT: parent}))
+
+
+def _with_outbox(change: Change, *, is_sending: bool) -> Change:
+    """Return the change with a closed run's row marked as having messages left, or none (OB-4)."""
+    row = msgspec.structs.replace(change.row, awake=int(is_sending))
+    return msgspec.structs.replace(change, row=row, digest=digest_of(row))
 
 
 def _grow(row: RunRow, groups: list[Group]) -> Change:

@@ -14,7 +14,15 @@ from fusee.base.checksum import NO_HASH
 from fusee.base.errors import DirectoryRefused
 from fusee.engine.run_table import DamagedTable, RunTable
 from fusee.log.batch import DATA, joined_sections
-from fusee.record.group import CLOSES, DELETES, PARKS, STARTS, decode_records, decode_sections
+from fusee.record.group import (
+    CLOSES,
+    DELETES,
+    OUTBOX,
+    PARKS,
+    STARTS,
+    decode_records,
+    decode_sections,
+)
 from fusee.record.kinds import Closed, Status
 
 if TYPE_CHECKING:
@@ -83,6 +91,9 @@ class Recovery:
         if group.marks & DELETES:
             self.table.delete(group.workflow_id, group.ordinal, self.op)
             return
+        if group.marks == OUTBOX:
+            self.table.sending.pop((group.workflow_id, group.ordinal), None)
+            return
         records = bytes(group.records)
         if group.marks & STARTS:
             run = self.table.add(group.workflow_id, None)
@@ -96,6 +107,8 @@ class Recovery:
             assert isinstance(closed, Closed), "a closing group ends with its end"
             self.table.close(run, Status(closed.status))
             self.table.compact(run, self.op)
+            if group.marks & OUTBOX:
+                self.table.sending[group.workflow_id, group.ordinal] = None
             if self.dues is not None:
                 self.dues.forget(run)
             return

@@ -194,6 +194,10 @@ class RunParker:
                 self.wants_pass = True
             elif not self._core.draining and can_park(run, now_us):
                 rest_us = REST_US_PER_TURN * (len(run.groups) - SHORT_TURNS_MAX)
+                links = run.links
+                if links is not None and links.awaited and links.started_count > SHORT_TURNS_MAX:
+                    # Each replay for a result then needs twice as long a wait as the last (OB-7).
+                    rest_us = max(rest_us, 2 * links.longest_gap_us)
                 if rest_us > 0 and now_us < run.program.machine.now_us + rest_us:
                     self.wants_pass = True
                 else:
@@ -291,7 +295,9 @@ def can_park(run: RunState, now_us: int) -> bool:
     """Return whether a run may be parked: only a future timer or a message can advance it."""
     program = run.program
     assert program is not None
-    if run.queued or run.inbox or run.in_flight or run.queries or program.ending is not None:
+    if run.queued or run.inbox or run.in_flight or run.queries:
+        return False
+    if program.ending is not None and not program.cancelled_children:
         return False
     if program.machine.history is not None or not (program.pending or program.updates):
         return False

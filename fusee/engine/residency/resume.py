@@ -12,6 +12,7 @@ from fusee.engine.run_state import RunState
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
+    from fusee.engine.run_state import FinishedRun
     from fusee.engine.run_table import RunTable
 
 
@@ -26,8 +27,11 @@ class ActiveRunLoader:
         self._number_max = table.index.last_number
         self.is_done = not self._number_max
 
-    def read(self, runs_max: int) -> Iterator[RunState]:
-        """Bring the next page of runs into the run table, and yield those that are still active."""
+    def read(self, runs_max: int) -> Iterator[RunState | FinishedRun]:
+        """Bring the next page of runs into the run table, and yield those that are still active.
+
+        A closed run is active until its outbox is empty (OB-4).
+        """
         if self.is_done:
             return
         page = self._table.index.awake(self._number, runs_max)
@@ -36,4 +40,8 @@ class ActiveRunLoader:
             run = self._table.find(workflow_id, ordinal)
             if isinstance(run, RunState) and run.is_open and not run.is_parked:
                 yield run
+            elif run is not None and run.closed_status is not None:
+                row = self._table.index.row(workflow_id, ordinal)
+                if row is not None and row.status and row.awake:
+                    yield run
         self.is_done = len(page) < runs_max or self._number >= self._number_max

@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 ENCRYPTED = frozenset(
     {
         "AttemptFailed.failure",
+        "ChildScheduled.input",
+        "ChildScheduled.memo",
         "Closed.payload",
         "Closed.reason",
         "Completed.payload",
@@ -29,6 +31,8 @@ ENCRYPTED = frozenset(
         "Continues.known",  # Digests of signal values, from which short values could be guessed.
         "Drawn.value",
         "Heartbeat.details",
+        "MessageScheduled.input",
+        "MessageScheduled.reason",
         "Scheduled.input",
         "SignalReceived.payload",
         "Started.input",

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar, get_args, overload
 
 import msgspec
 
+from fusee.api.run_options import RunOptions
 from fusee.base.errors import StepFailed, UpgradeRequired, WorkflowFailed
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.names import check_id, check_name
@@ -20,11 +21,13 @@ from fusee.sdk.op import Op
 from fusee.sdk.ops.search import SearchChange, check_count, collect
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Iterable, Mapping
 
     from fusee.engine.program import OpResult
     from fusee.journal.machine import Machine
     from fusee.sdk.activation import Activation
+    from fusee.sdk.retry import Duration
+    from fusee.sdk.step import OnCancel
     from fusee.sdk.workflow import Workflow
 
 R = TypeVar("R")
@@ -38,13 +41,15 @@ _POLICIES = {name: ClosePolicy[name.upper()] for name in get_args(ClosePolicyNam
 
 
 class ChildOptions(msgspec.Struct, frozen=True):
-    """The options of `ctx.options` that only children use."""
+    """The options of `ctx.options` as children use them."""
 
     close_policy: ClosePolicyName = "terminate"
     on_conflict: OnConflict = "fail"
     reuse: Reuse = "allow_failed_only"
     version: str | None = None
     attributes: Attributes = {}
+    on_cancel: OnCancel = "wait"
+    run: RunOptions = RunOptions()
 
     def updated(
         self,
@@ -53,9 +58,14 @@ class ChildOptions(msgspec.Struct, frozen=True):
         reuse: Reuse | None,
         version: str | None,
         search: Iterable[SearchChange] | None,
+        on_cancel: OnCancel | None,
+        timeout: Duration | None,
+        delay: Duration | None,
+        memo: Mapping[str, Any] | None,
     ) -> ChildOptions:
         """Return a copy with the given options replaced. Raises `ValueError` for a bad one."""
-        if close_policy is on_conflict is reuse is version is search is None:
+        given = close_policy, on_conflict, reuse, version, search, on_cancel, timeout, delay, memo
+        if given.count(None) == len(given):
             return self
         for name, value, allowed in (
             ("close_policy", close_policy, get_args(ClosePolicyName)),
@@ -70,6 +80,8 @@ class ChildOptions(msgspec.Struct, frozen=True):
             reuse or self.reuse,
             self.version if version is None else check_name(version, what="version"),
             check_count(changed(self.attributes, collect(search or ()))),
+            on_cancel or self.on_cancel,
+            self.run.updated(delay=delay, timeout=timeout, memo=memo),
         )
 
 
@@ -86,9 +98,10 @@ class Child(Op[R]):
         id: The child's workflow ID.
     """
 
-    __slots__ = ("_activation", "id")
+    __slots__ = ("_activation", "id", "on_cancel")
 
     id: str
+    on_cancel: OnCancel
     _activation: Activation
 
     def started(self) -> Op[None]:
@@ -125,8 +138,9 @@ class Child(Op[R]):
     def cancel(self, msg: Any | None = None) -> bool:
         """Ask the child to cancel. Code that awaits this handle gets `CancelledError` at once.
 
-        The parent does not end before the child has. Await `outcome()` to learn how it ended.
-        Cancelling a task that awaits the child has the same effect.
+        The parent does not end before the child has, unless `ctx.options(on_cancel=...)` says
+        otherwise. Await `outcome()` to learn how the child ended. Cancelling a task that awaits the
+        child has the same effect as this call.
 
         Args:
             msg: The reason, which the child gets as the message of its `CancelledError`.
@@ -137,7 +151,9 @@ class Child(Op[R]):
         if not super().cancel(msg):
             return False
         activation = self._activation
-        activation.cancelled_children += 1
+        activation.cancelled_children += self.on_cancel == "wait"
+        if self.on_cancel == "abandon":
+            return True
         machine = activation.machine
         if activation.loop.evicting or machine.mismatch is not None or activation.is_in_query:
             return True
@@ -150,7 +166,7 @@ class Child(Op[R]):
 
     def arrive(self, arrival: OpResult) -> None:
         """Complete the handle with the child's end."""
-        self._activation.cancelled_children -= self.cancel_requested
+        self._activation.cancelled_children -= self.cancel_requested and self.on_cancel == "wait"
         super().arrive(arrival)
 
     def _read(self, arrival: OpResult) -> tuple[bool, Any]:
@@ -162,6 +178,11 @@ class Child(Op[R]):
         failure = WorkflowFailed(f"run {self.id}/{arrival.number} failed: {name}: {text_of(error)}")
         failure.__cause__ = error
         return True, failure
+
+
+def is_workflow(value: object) -> bool:
+    """Return whether a value is a `Workflow`. That class imports this module, through `Context`."""
+    return hasattr(type(value), "hold_reason")
 
 
 def _check_level(activation: Activation, feature: str) -> None:
@@ -209,7 +230,7 @@ def call_child(
     options: ChildOptions,
 ) -> Child[R]:
     """Record the start of a child. Without `call`, the arguments, look up an earlier child."""
-    if not hasattr(workflow, "retention_s"):
+    if not is_workflow(workflow):
         raise TypeError(f"a child is a function decorated with @fusee.workflow, not {workflow!r}")
     check_id(workflow_id)
     _check_level(activation, "a child workflow")
@@ -222,6 +243,7 @@ def call_child(
     name = f"{workflow.name} as {workflow_id}"
     position = activation.number_call(OpKind.CHILD, name, data, workflow_id)
     if (plain := _new_record(machine, position)) is not None:
+        times = options.run.record(plain.at_us)
         machine.out.append(
             ChildScheduled(
                 position,
@@ -241,10 +263,14 @@ def call_child(
                 on_conflict=options.on_conflict,
                 reuse=options.reuse,
                 attributes=options.attributes,
+                start_us=times.start_us,
+                deadline_us=times.deadline_us,
+                grace_us=times.grace_us,
+                memo=times.memo,
             )
         )
     child: Child[R] = Child(activation, OpKind.CHILD, position, name, code.signature.result_codec)
-    child.id, child._activation = workflow_id, activation
+    child.id, child.on_cancel, child._activation = workflow_id, options.on_cancel, activation
     activation.pending[position] = child
     return child
 

@@ -23,7 +23,7 @@ from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.describe import RunListRow, RunStatus
 from fusee.engine.list_types import NO_CODE, RunCount, RunPage
 from fusee.engine.projection.fold import RunRow as StoredRow
-from fusee.record.attributes import AttributeKind, read_attributes
+from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
 from fusee.search.expressions import All, IsNull
 from fusee.search.parser import parse
@@ -73,7 +73,7 @@ class _Keys(Mapping[str, frozenset[AttributeKind]]):
 
     def __init__(self, connection: sqlite3.Connection, declared: Mapping[str, int]) -> None:
         self._execute = connection.execute
-        self._declared = declared
+        self._declared = {**declared, PARENT: AttributeKind.TEXT}
         self.asked: dict[str, AttributeKind] = {}
         """The attributes that were looked up, each with one of its kinds."""
 

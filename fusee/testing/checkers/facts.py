@@ -23,11 +23,14 @@ from fusee.record.group import DELETES, decode_records, decode_section
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
     AttemptFailed,
+    ChildScheduled,
     Closed,
     Completed,
     Continues,
     Controlled,
     Described,
+    LinkRecord,
+    MessageScheduled,
     Outcome,
     Parked,
     Scheduled,
@@ -105,7 +108,9 @@ class Facts:
         """Add one record."""
         if run in self.closed:
             self.contradictions.append(f"{run}: {record!r} after its end")
-        if not isinstance(record, SignalReceived | Controlled):
+        if not self._is_from_outbox(run, record) and not isinstance(
+            record, SignalReceived | Controlled
+        ):
             # These can arrive during a replay, so the run's next turn may have an earlier time.
             self._passes(run, record.at_us)
         match record:
@@ -141,6 +146,13 @@ class Facts:
                 self._once(self.continues, run, record)
             case _:
                 pass
+
+    def _is_from_outbox(self, run: str, record: AnyRecord) -> bool:
+        """Return whether a record is a receipt or a result, which the code has not seen yet."""
+        if isinstance(record, Completed) and not record.delivered:
+            call = self.scheduled.get(f"{run}/{record.position}")
+            return isinstance(call, ChildScheduled | MessageScheduled)
+        return isinstance(record, LinkRecord)
 
     def _whole(self, run: str, record: Scheduled) -> Scheduled:
         """Return a record with its whole input. A delta must fit an earlier input (J-11)."""

@@ -80,6 +80,8 @@ def _can_wake(run: RunState, op: PendingOp) -> bool:
         return any(
             op.position in where for where in (run.in_flight, run.timers, run.completions or ())
         )
+    if op.kind is OpKind.CHILD:
+        return run.links is not None and op.position in run.links.awaited
     if op.kind is OpKind.WAIT:
         assert run.signals is not None
         assert run.program is not None

@@ -9,7 +9,16 @@ import pytest
 
 import fusee
 from fusee.testing import Faults, Simulator
-from tests.embed.children.flows import FLOWS, Policy, awaiter, double, go, spawner, status_of, waiter
+from tests.embed.children.flows import (
+    FLOWS,
+    Policy,
+    awaiter,
+    double,
+    go,
+    spawner,
+    status_of,
+    waiter,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -100,7 +109,9 @@ def test_a_parked_parent_learns_that_its_child_was_stopped(action: str, error: t
 def test_a_child_has_its_own_delay_timeout_and_memo() -> None:
     @fusee.workflow
     async def parent(ctx: fusee.Context) -> str:
-        return await error_of(ctx.options(delay="1d", timeout="1h", memo={"a": 1}).child(waiter, "c"))
+        return await error_of(
+            ctx.options(delay="1d", timeout="1h", memo={"a": 1}).child(waiter, "c")
+        )
 
     async def scenario(sim: Simulator) -> None:
         began = sim.now()
