@@ -12,12 +12,13 @@ from typing import TYPE_CHECKING
 
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.gate import Gate
-from fusee.engine.outbox.links import ChildLimits, closing_marks
+from fusee.engine.outbox.links import closing_marks
 from fusee.engine.run_state import Hold, RunState
 from fusee.engine.run_table import RunTable
 from fusee.engine.timers import TimerKey, Timers
 from fusee.engine.turn_monitor import TurnMonitor
 from fusee.engine.turn_split import CHUNK_BYTES_MAX, split_turn
+from fusee.journal.links import ChildLimits
 from fusee.journal.machine import USUAL_LIMITS
 from fusee.record.group import CLOSES, ENCODED_MARKS, encode_records
 

@@ -31,10 +31,10 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from fusee.engine.outbox.links import Links
     from fusee.engine.program import OpResult, PendingOp, Program, Wait
     from fusee.engine.update_index import UpdateIndex
     from fusee.journal.control import ControlState
+    from fusee.journal.links import Links
     from fusee.record.kinds import AttemptFailed, CompletionStarted, Heartbeat
 
 

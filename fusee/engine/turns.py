@@ -24,7 +24,8 @@ from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import signal_arrival
-from fusee.engine.outbox.links import has_unsent, is_awaited_by_run, links_of, note_closed
+from fusee.engine.outbox.links import has_unsent, links_of
+from fusee.engine.outbox.run_end import is_awaited_by_run, note_closed
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION

@@ -27,7 +27,7 @@ from fusee.record.kinds import OpRef
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.outbox.links import Links
+    from fusee.journal.links import Links
     from fusee.record.kinds import ChildLink
 
 

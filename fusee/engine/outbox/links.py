@@ -1,156 +1,24 @@
-"""What the journal of a run says about other runs: its children, its waiters and its outbox.
-
-`Links` is a cache of the journal. It is built once while a run is in memory and then updated with
-each new record, so a message costs the same however many children a run has (OB-7).
-"""
+"""Read the links of a run from its journal, and keep them while the run is in memory."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.base.limits import CHILD_DEPTH_MAX, OPEN_CHILDREN_MAX
 from fusee.engine.run_state import records_of
+from fusee.journal.links import Links
 from fusee.record.group import OUTBOX
 from fusee.record.kinds import (
-    ChildEnded,
-    ChildLink,
-    ChildrenInherited,
     ChildScheduled,
-    ChildStarted,
-    ClosePolicy,
-    Completed,
     MessageScheduled,
-    OpRef,
-    Status,
-    WaiterAdded,
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Iterator
+    from collections.abc import Iterable
 
-    from fusee.engine.core import Core
     from fusee.engine.run_state import FinishedRun, RunState
     from fusee.record.kinds import AnyRecord
-
-LinkKey = tuple[int, int]
-"""The ordinal of the run that called `ctx.child`, and the position of the call. The key stays the
-same when a later run of the ID takes over the child."""
-
-
-class ChildLimits(NamedTuple):
-    """The limits on children. They apply only to new starts, so processes may differ in them."""
-
-    open_children: int = OPEN_CHILDREN_MAX
-    depth: int = CHILD_DEPTH_MAX
-
-
-class Links:
-    """The children, the waiters and the undelivered messages of one run."""
-
-    __slots__ = (
-        "_last_result_us",
-        "awaited",
-        "children",
-        "closing",
-        "id_bytes",
-        "is_due",
-        "longest_gap_us",
-        "ordinal",
-        "refusals",
-        "started_count",
-        "unchecked",
-        "unsent",
-        "waiters",
-    )
-
-    def __init__(self, ordinal: int) -> None:
-        self.ordinal = ordinal
-        self.unsent: dict[int, ChildScheduled | MessageScheduled] = {}
-        """By position, the messages that have no receipt yet, in the order of their calls."""
-        self.children: dict[LinkKey, ChildLink] = {}
-        """The runs whose end this run has not recorded yet."""
-        self.awaited: dict[int, LinkKey] = {}
-        """By position, the key of each child whose result goes to an operation of this run."""
-        self.refusals: dict[int, bytes] = {}
-        """By position, the recorded error of each start that was refused."""
-        self.waiters: dict[OpRef, None] = {}
-        """The operations of other runs, apart from its parent's, that wait for this run's end."""
-        self.unchecked: list[LinkKey] = []
-        """Children that a reset has re-attached. They may have ended before it (CH-7)."""
-        self.closing: Iterator[OpRef | ChildLink] | None = None
-        """For a closed run, the receivers that its outbox has not reached yet."""
-        self.is_due = False
-        """The outbox has work, which comes before the run's next turn."""
-        self.id_bytes = 0
-        """The total size of the IDs in `children`."""
-        self.started_count = 0
-        self.longest_gap_us = 0
-        """The longest time that the run has waited between two results of its children."""
-        self._last_result_us = 0
-
-    def add(self, records: Iterable[AnyRecord]) -> None:
-        """Update the links with records that were appended to the journal."""
-        for record in records:
-            if type(record) is Completed:
-                self._complete(record)
-            elif type(record) is ChildScheduled or type(record) is MessageScheduled:
-                self.unsent[record.position] = record
-            elif type(record) is ChildStarted:
-                self._start(record)
-            elif type(record) is ChildEnded:
-                self._remove((record.origin, record.position))
-            elif type(record) is ChildrenInherited:
-                for link in record.children:
-                    self._insert(link, is_copied=record.ordinal != self.ordinal)
-            elif type(record) is WaiterAdded:
-                self.waiters[record.waiter] = None
-
-    def _start(self, record: ChildStarted) -> None:
-        call = self.unsent.pop(record.position)
-        assert isinstance(call, ChildScheduled), "only a child is started"
-        policy = call.close_policy if record.is_new else ClosePolicy.UNOWNED
-        link = ChildLink(call.origin, call.position, call.target, record.ordinal, policy)
-        self._insert(link, is_copied=call.origin != self.ordinal)
-        self.awaited[call.position] = call.origin, call.position
-        self.started_count += 1
-        self._last_result_us = record.at_us
-
-    def _complete(self, record: Completed) -> None:
-        key = self.awaited.pop(record.position, None)
-        if key is not None:
-            self._remove(key)
-            self.longest_gap_us = max(self.longest_gap_us, record.at_us - self._last_result_us)
-            self._last_result_us = record.at_us
-        elif type(self.unsent.pop(record.position, None)) is ChildScheduled:
-            self.refusals[record.position] = record.payload
-
-    def _insert(self, link: ChildLink, *, is_copied: bool) -> None:
-        self.children[link.origin, link.position] = link
-        self.id_bytes += len(link.workflow_id.encode())
-        if is_copied:
-            self.unchecked.append((link.origin, link.position))
-
-    def _remove(self, key: LinkKey) -> None:
-        self.id_bytes -= len(self.children.pop(key).workflow_id.encode())
-
-    def owned(self) -> tuple[ChildLink, ...]:
-        """Return the open children that this run or an earlier run of its chain has started."""
-        return tuple(
-            link for link in self.children.values() if link.close_policy != ClosePolicy.UNOWNED
-        )
-
-    def receivers(self, parent: OpRef | None, status: int) -> Iterator[OpRef | ChildLink]:
-        """Yield everyone to whom the end of the run sends a message: waiters first."""
-        yield from self.waiters
-        if status == Status.CONTINUED:
-            return  # The next run has the same parent and the same children (CH-6).
-        if parent is not None:
-            yield parent
-        for link in self.children.values():
-            if link.close_policy in (ClosePolicy.TERMINATE, ClosePolicy.CANCEL):
-                yield link
 
 
 def read_links(run: RunState | FinishedRun) -> Links:
@@ -190,24 +58,3 @@ def has_unsent(run: RunState, records: Iterable[AnyRecord]) -> bool:
     return bool(links_of(run).unsent) or any(
         type(record) is ChildScheduled or type(record) is MessageScheduled for record in records
     )
-
-
-def is_awaited_by_run(core: Core, run: RunState) -> bool:
-    """Return whether the end of a run goes to another run that is still open."""
-    parent = run.facts().parent
-    if run.links is not None and run.links.waiters:
-        return True
-    return parent is not None and core.table.latest_open(parent.workflow_id) is not None
-
-
-def note_closed(core: Core, run: RunState) -> None:
-    """Have the outbox of a run that has just closed deliver what its end causes.
-
-    Requests that were still unsent are dropped, like steps that have not passed the gate (OB-3).
-    """
-    links = links_of(run)
-    links.is_due = leaves_messages(run)
-    if links.is_due:
-        core.table.sending[run.workflow_id, run.ordinal] = None
-        if core.watch.run is not run:  # Otherwise the scheduler goes on after the current turn.
-            core.queue(run)

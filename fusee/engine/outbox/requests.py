@@ -28,9 +28,10 @@ from fusee.engine.core import WARNING
 from fusee.engine.lookup import CommandRefusal, find_open, not_found
 from fusee.engine.ops.wait import next_signal, offer, signals_of
 from fusee.engine.outbox.closing import current_run, is_parent, settle
-from fusee.engine.outbox.links import Links, links_of
+from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.results import note_recorded, receipt, record_in, refusal, result_of
 from fusee.engine.run_state import RunState
+from fusee.journal.links import Links
 from fusee.record.kinds import (
     ChildScheduled,
     ChildStarted,

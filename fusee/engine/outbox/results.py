@@ -14,8 +14,8 @@ from fusee.record.kinds import ChildEnded, Completed, Outcome, Status
 if TYPE_CHECKING:
     from fusee.base.errors import FuseeError
     from fusee.engine.core import Core
-    from fusee.engine.outbox.links import LinkKey
     from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.journal.links import LinkKey
     from fusee.record.kinds import AnyRecord
 
 
