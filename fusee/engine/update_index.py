@@ -28,6 +28,7 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
+    from fusee.engine.run_state import RunState
     from fusee.record.kinds import AnyRecord
 
 _DIGEST_BYTES = 16
@@ -120,10 +121,10 @@ class UpdateIndex:
         """Add an update that is not validated yet."""
         self.entries[entry.update_id] = self.waiting[entry.update_id] = entry
 
-    def read_groups(self, groups: Sequence[bytes | memoryview]) -> list[UpdateEntry]:
+    def read_groups(self, run: RunState) -> list[UpdateEntry]:
         """Read the groups that are new since the last call. Return the updates that changed."""
-        new, self._groups_read = groups[self._groups_read :], len(groups)
-        return self.read_turns(map(decode_records, new))
+        first, self._groups_read = self._groups_read, len(run.groups)
+        return self.read_turns(map(run.turn, range(first, len(run.groups))))
 
     def read_turns(self, turns: Iterable[Sequence[AnyRecord]]) -> list[UpdateEntry]:
         """Read the records of some turns. Return the updates that changed."""

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import Backlogged, RunNotFound, UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import UPDATES_IN_FLIGHT_MAX
+from fusee.engine.encryption import unreadable_error
 from fusee.engine.lookup import CommandRefusal, find_open, not_found, ticket_of
 from fusee.engine.ops.wait import signals_of
 from fusee.engine.run_state import FinishedRun, RunState, records_of
@@ -27,6 +28,7 @@ from fusee.engine.update_index import (
     ordinal_in,
 )
 from fusee.record.codec.exact import is_same_payload
+from fusee.record.encryption.turns import Unreadable
 from fusee.record.kinds import UpdateRequested, UpdatesKnown
 
 if TYPE_CHECKING:
@@ -119,7 +121,7 @@ def index_of(core: Core, run: RunState | FinishedRun) -> UpdateIndex:
         return index
     if run.updates is None:
         run.updates = UpdateIndex()
-    for entry in run.updates.read_groups(run.groups):
+    for entry in run.updates.read_groups(run):
         answer_callers(core, run, entry)
     return run.updates
 
@@ -160,6 +162,9 @@ def answer_callers(core: Core, run: RunState | FinishedRun, entry: UpdateEntry) 
         if run.closed_status is not None:
             text = f"run {run.workflow_id}/{run.ordinal} has finished; it takes no messages"
             fail_callers(core, entry, CommandRefusal(WorkflowFinished(text), ticket))
+        return
+    if isinstance(entry.outcome, Unreadable):
+        fail_callers(core, entry, CommandRefusal(unreadable_error(run, entry.outcome), ticket))
         return
     if stage is UpdateStage.ACCEPTED and run.closed_status is not None:
         stage, closed = UpdateStage.ABORTED, run.closed()

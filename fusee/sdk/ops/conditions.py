@@ -9,6 +9,7 @@ therefore wakes the same waiters, so only the timer of a timeout is recorded.
 from __future__ import annotations
 
 import inspect
+import weakref
 from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING
@@ -32,14 +33,12 @@ class Conditions:
     """The conditions that the tasks of one loaded run wait for."""
 
     def __init__(self, activation: Activation) -> None:
-        self._activation = activation
+        self._activation: Activation = weakref.proxy(activation)  # It refers to this object.
         self._waiting: dict[WorkflowFuture[None], Callable[[], bool]] = {}
 
     def close(self) -> None:
         """Drop all waiters, because the run's code has left memory."""
-        self._activation.loop.on_idle = None
         self._waiting.clear()
-        del self._activation
 
     async def wait(self, predicate: Callable[[], object], timeout_us: int | None) -> None:
         """Return once `predicate` is true. Raises `TimeoutError`, or the predicate's exception."""

@@ -8,6 +8,7 @@ the handler ends records the result. Registering a handler records nothing.
 from __future__ import annotations
 
 import inspect
+import weakref
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
 from functools import partial
@@ -123,7 +124,7 @@ class Updates:
     """The update handlers of one loaded run. Implements `engine.program.UpdateHandlers`."""
 
     def __init__(self, activation: Activation, variables: VarContext, module: str) -> None:
-        self._activation = activation
+        self._activation: Activation = weakref.proxy(activation)  # It refers to this object.
         self._variables = variables
         self._module = module
         self.handlers: dict[str, UpdateHandler[Any, Any]] = {}
@@ -138,7 +139,6 @@ class Updates:
         """Drop all handlers, because the run's code has left memory."""
         self.handlers.clear()
         self.running.clear()
-        del self._activation
 
     # ------------------------------------------------------------ driven by the engine
 

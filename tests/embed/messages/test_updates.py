@@ -485,11 +485,11 @@ async def test_a_bad_message_starts_no_run() -> None:
 @in_loop
 async def test_the_first_update_follows_a_run_that_continues_in_its_first_turn() -> None:
     @workflow
-    async def restless(ctx: Context, hops: int) -> None:
+    async def restless(ctx: Context, hops: int) -> str:
         if hops:
             return ctx.continue_as_new(hops - 1)
         ctx.on_update(peek)(lambda: ctx.info.ordinal)
-        await ctx.wait_for(end)
+        return await ctx.wait_for(end)
 
     async with opened(restless) as world:
         _, ordinal = await world.engine.update_with_start(restless, "r", peek, None, 2)
