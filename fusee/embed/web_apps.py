@@ -25,4 +25,4 @@ def create_frontend(config: EngineConfig, runtime_of: Callable[[], Runtime | Non
     from fusee.web.frontend import WebFrontend
     from fusee.web.target import EngineTarget
 
-    return WebFrontend(EngineTarget(runtime_of), config)
+    return WebFrontend(EngineTarget(runtime_of, decrypts=config.web.decrypt), config)

@@ -5,8 +5,9 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
-from fusee.api.requests import Caller
-from fusee.base.errors import EngineStopped
+from fusee.api.encryption import needs_key, without_key
+from fusee.api.requests import Caller, SignalRequest, StartRequest
+from fusee.base.errors import EngineStopped, KeyMissing
 from fusee.runtime.admin_target import OwnerTarget
 
 if TYPE_CHECKING:
@@ -17,6 +18,20 @@ if TYPE_CHECKING:
 
 R = TypeVar("R")
 
+_WRITE_ONLY_REQUESTS = (StartRequest, SignalRequest)
+"""These requests send user data, and get none back."""
+
+
+def without_decryption(request: Request[R]) -> Request[R]:
+    """Return a request in a form whose result has no user data, or raise `KeyMissing`."""
+    if isinstance(request, _WRITE_ONLY_REQUESTS):
+        return request
+    if needs_key(request):
+        raise KeyMissing(
+            "the answer would hold values that are stored encrypted; set web.decrypt to allow that"
+        )
+    return without_key(request)
+
 
 class WebTarget(Caller, Protocol):
     """An engine, a directory or a group. It may be called from any event loop."""
@@ -25,8 +40,9 @@ class WebTarget(Caller, Protocol):
 class EngineTarget:
     """An engine in this process. Requests run on the engine's loop, whichever loop sends them."""
 
-    def __init__(self, runtime_of: Callable[[], Runtime | None]) -> None:
+    def __init__(self, runtime_of: Callable[[], Runtime | None], *, decrypts: bool) -> None:
         self._runtime_of = runtime_of
+        self._decrypts = decrypts
 
     @property
     def format_level(self) -> int:
@@ -35,7 +51,13 @@ class EngineTarget:
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""
-        return await self.run_on_engine(lambda runtime: OwnerTarget(runtime).call(request))
+
+        def call(runtime: Runtime) -> Awaitable[R]:
+            owner = OwnerTarget(runtime)
+            hides_data = not self._decrypts and owner.is_confidential
+            return owner.call(without_decryption(request) if hides_data else request)
+
+        return await self.run_on_engine(call)
 
     async def run_on_engine(self, function: Callable[[Runtime], Awaitable[R]]) -> R:
         """Await a function on the engine's loop. Raises `EngineStopped` if it takes no calls."""

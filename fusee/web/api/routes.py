@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -10,16 +11,19 @@ from fusee.api import requests
 from fusee.api.run_options import RunOptions
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
+from fusee.base.errors import OutcomeUnknown
 from fusee.base.limits import WEB_WAIT_S_MAX
 from fusee.base.names import check_id, check_name, check_reason
+from fusee.client.updates import result_of, send_update
 from fusee.engine.describe import RunInfo, RunStatus, status_word
 from fusee.record.codec.exact import plain_payload
 from fusee.record.failure.encode import describe_failure
 from fusee.record.kinds import Status
-from fusee.web.api.route import ApiCall, ApiRoute
+from fusee.web.api.route import IDEMPOTENCY_HEADER, ApiCall, ApiRoute
 from fusee.web.api.schemas import (
     EmptyResponse,
     ErrorDetail,
+    FailureBody,
     ListParameters,
     ListResponse,
     NoParameters,
@@ -97,7 +101,7 @@ async def get_result(call: ApiCall[WaitParameters, None]) -> ResultResponse:
     run that has continued as new is that of the last run of its chain.
     """
     workflow_id, ordinal = _id_of(call), call.parameters.run
-    wait_s = max(_wait_s(call.parameters.wait), _WAIT_S_MIN)
+    wait_s = _wait_s(call.parameters.wait)
     try:
         _, closed = await call.target.call(requests.ResultRequest(workflow_id, ordinal, wait_s))
     except TimeoutError:
@@ -137,6 +141,27 @@ async def query_run(call: ApiCall[RunParameters, Any]) -> ValueResponse:
     return ValueResponse(_json_of(await call.target.call(request)))
 
 
+async def update_run(call: ApiCall[WaitParameters, Any]) -> ValueResponse:
+    """Send an update to a run, and wait for its result. The body is its input.
+
+    If the wait ends first, the status is 504 and the update may still take effect. Repeat the
+    request with the same idempotency key to wait again.
+    """
+    workflow_id, name = _id_of(call), _name_of(call)
+    request = requests.UpdateRequest(
+        workflow_id, call.parameters.run, name, _value_of(call), call.key
+    )
+    try:
+        async with asyncio.timeout(_wait_s(call.parameters.wait)):
+            reply = await send_update(call.target, request)
+    except TimeoutError:
+        raise OutcomeUnknown(
+            f"update {name!r} has not ended yet; to wait again, repeat the request with the header"
+            f" `{IDEMPOTENCY_HEADER}: {call.key}`"
+        ) from None
+    return ValueResponse(_json_of(result_of(workflow_id, name, reply)))
+
+
 async def cancel_run(call: ApiCall[RunParameters, ReasonBody]) -> EmptyResponse:
     """Ask a run to stop. Its code may clean up first."""
     return await _control(call, "cancel")
@@ -159,6 +184,32 @@ async def _control(
     return EmptyResponse()
 
 
+async def complete(call: ApiCall[NoParameters, Any]) -> EmptyResponse:
+    """Complete an awaited operation by its token. The body is the value.
+
+    The token is the credential. Repeating the request with the same value changes nothing.
+    """
+    await call.target.call(requests.CompleteRequest(_token_of(call), encode_value(call.body)))
+    return EmptyResponse()
+
+
+async def fail_completion(call: ApiCall[NoParameters, FailureBody]) -> EmptyResponse:
+    """Make an awaited operation raise `CompletionFailed` in its workflow."""
+    failure = encode_error(call.body.message)
+    await call.target.call(requests.CompleteRequest(_token_of(call), failure, True))
+    return EmptyResponse()
+
+
+async def send_heartbeat(call: ApiCall[NoParameters, Any]) -> EmptyResponse:
+    """Report that the holder of a token is still working. The body is its progress."""
+    await call.target.call(requests.HeartbeatRequest(_token_of(call), encode_details(call.body)))
+    return EmptyResponse()
+
+
+def _token_of(call: ApiCall[Any, Any]) -> CompletionToken:
+    return parse_token(call.path["token"])
+
+
 def _id_of(call: ApiCall[Any, Any]) -> str:
     return check_id(call.path["id"], what="workflow ID")
 
@@ -179,10 +230,11 @@ def _wait_s(text: str) -> float:
     wait_s = seconds(float(text) if text.replace(".", "", 1).isdecimal() else text)
     if wait_s > WEB_WAIT_S_MAX:
         raise ValueError(f"wait={text} is over {WEB_WAIT_S_MAX:g} s; ask again when a wait ends")
-    return wait_s
+    return max(wait_s, _WAIT_S_MIN)
 
 
 _RUN = "/runs/{id}"
+_COMPLETION = "/completions/{token}"
 ROUTES = (
     ApiRoute("POST", "/runs", start_run, StartResponse, body=StartBody, takes_key=True),
     ApiRoute("GET", "/runs", list_runs, ListResponse, ListParameters),
@@ -200,6 +252,15 @@ ROUTES = (
     ApiRoute("POST", _RUN + "/queries/{name}", query_run, ValueResponse, RunParameters, Any),
     ApiRoute(
         "POST",
+        _RUN + "/updates/{name}",
+        update_run,
+        ValueResponse,
+        WaitParameters,
+        Any,
+        takes_key=True,
+    ),
+    ApiRoute(
+        "POST",
         _RUN + "/cancel",
         cancel_run,
         EmptyResponse,
@@ -215,5 +276,17 @@ ROUTES = (
         RunParameters,
         ReasonBody,
         takes_key=True,
+    ),
+    ApiRoute("POST", _COMPLETION, complete, EmptyResponse, body=Any, is_public=True),
+    ApiRoute(
+        "POST",
+        _COMPLETION + "/fail",
+        fail_completion,
+        EmptyResponse,
+        body=FailureBody,
+        is_public=True,
+    ),
+    ApiRoute(
+        "POST", _COMPLETION + "/heartbeat", send_heartbeat, EmptyResponse, body=Any, is_public=True
     ),
 )

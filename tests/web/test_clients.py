@@ -1,0 +1,57 @@
+"""Real clients use the HTTP API: curl as the manual shows it, and a generated TypeScript client."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import textwrap
+from pathlib import Path
+
+import pytest
+
+from tests.support.children import ROOT
+from tests.support.web import served_api
+
+pytestmark = pytest.mark.real
+
+
+def run(*command, cwd=None):
+    environment = {**os.environ, "no_proxy": "127.0.0.1"}
+    done = subprocess.run(
+        command, cwd=cwd, env=environment, capture_output=True, text=True, check=False
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+@pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
+def test_the_curl_commands_of_the_manual_print_what_it_shows():
+    page = (ROOT / "docs" / "http-api.md").read_text()
+    block = textwrap.dedent(re.search(r"(?m)^    \$ API=.*\n(    .*\n)+", page)[0]).splitlines()
+    script = "\n".join(line[2:] for line in block if line.startswith("$ "))
+
+    with served_api() as api:
+        printed = run("sh", "-ec", script.replace("127.0.0.1:7118", f"127.0.0.1:{api.port}"))
+
+    assert printed.splitlines() == [line for line in block if not line.startswith("$ ")]
+
+
+@pytest.mark.slow
+@pytest.mark.skipif(not shutil.which("npm"), reason="needs Node.js")
+def test_a_typescript_client_is_generated_from_the_document_and_works(tmp_path):
+    shutil.copytree(Path(__file__).parent / "typescript", tmp_path, dirs_exist_ok=True)
+    run("npm", "install", "--no-audit", "--no-fund", "--ignore-scripts", cwd=tmp_path)
+    tools = tmp_path / "node_modules" / ".bin"
+
+    with served_api() as api:
+        (tmp_path / "openapi.json").write_bytes(api.get("/openapi.json").data)
+        generate = ["openapi.json", "-o", "fusee.d.ts", "--default-non-nullable=false"]
+        run(tools / "openapi-typescript", *generate, cwd=tmp_path)
+        options = ["--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022"]
+        run(tools / "tsc", *options, "client.ts", cwd=tmp_path)
+        printed = run("node", "client.js", f"http://127.0.0.1:{api.port}/api/v1", cwd=tmp_path)
+
+    assert json.loads(printed) == [1, 2, ["eu/cart 7"], "running", "19.80", "WorkflowFinished"]
