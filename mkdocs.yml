@@ -74,6 +74,7 @@ nav:
       - docs/workflows.md
       - docs/controlling-runs.md
       - docs/step-functions.md
+      - docs/updates.md
       - docs/values.md
       - docs/errors.md
       - docs/search.md
@@ -111,6 +112,7 @@ nav:
       - docs/internals/payloads.md
       - docs/internals/failures.md
       - docs/internals/journal.md
+      - docs/internals/updates.md
       - docs/internals/control.md
       - docs/internals/log.md
       - docs/internals/store.md

@@ -13,14 +13,17 @@ import pytest
 ROOT = Path(__file__).parent.parent.parent
 PREFIX = """
 import asyncio
+import time
 from typing import Any
 import fusee
 from datetime import datetime
 from fusee import Context, Engine, Query, SearchKey, Signal, workflow
 from fusee.testing import Faults, Simulator
+from tests.typing.test_cart import Item, add_item, paid, shopping
 from tests.typing.test_checkout import Order, Quote, charge, checkout, price, review
 
 count = Query[None, int]("count")
+bump = fusee.Update[None, int]("bump")
 at = Query[int, str]("at")
 stop = Signal[None]("stop")
 customer = SearchKey[str]("Customer")
@@ -50,6 +53,20 @@ WRONG = {
     "wrong query input": 'await engine.get(checkout, "id").query(at, "one")',
     "missing query input": 'await engine.get(checkout, "id").query(at)',
     "wrong query answer": 'x: str = await engine.get(checkout, "id").query(count)',
+    "wrong update input": 'await engine.get(shopping, "id").update(add_item, "tea")',
+    "missing update input": 'await engine.get(shopping, "id").update(add_item)',
+    "wrong update result": 'u1: str = await engine.get(shopping, "id").update(bump)',
+    "a query as an update": 'await engine.get(shopping, "id").update(count)',
+    "wrong update input of a sync caller": 'engine.sync.get(shopping, "id").update(add_item, 3)',
+    "a handler of another input": "ctx.on_update(fusee.Update[Item, str]('u'))(sync_step)",
+    "a handler of another result": "ctx.on_update(fusee.Update[int, int]('u'))(sync_step)",
+    "an async handler of another result": "ctx.on_update(fusee.Update[Order, int]('u'))(price)",
+    "a handler without the input": "ctx.on_update(add_item)(lambda: 3)",
+    "a validator of another input": "ctx.on_update(add_item)(lambda i: 3).validator(time.sleep)",
+    "a wrong update at a start": "await engine.update_with_start(shopping, 'id', add_item, 3, 'a')",
+    "a wrong input beside an update": "await engine.update_with_start(shopping, '', bump, None, 3)",
+    "a wrong signal at a start": "await engine.signal_with_start(shopping, 'id', paid, 3, 'anna')",
+    "a condition that is no function": "await ctx.condition(True)",
     "a plain function as workflow": 'await engine.start(price, "id")',
     "a sync workflow": "workflow(sync_step)",
     "a stub of another result": "sim.stub(charge, lambda quote: 3)",
@@ -93,6 +110,14 @@ RIGHT = [
     "i: int = await engine.get(checkout, 'id').query(count)",
     "print(await engine.get(checkout, 'id').query(at, 3))",
     "ctx.on_query(count)(lambda: 3)",
+    "u2: int = await engine.get(shopping, 'id').update(add_item, Item('tea', 1), update_id='u')",
+    "print(await engine.get(shopping, 'id').update(bump), await ctx.condition(lambda: [1]))",
+    "ctx.on_update(bump)(lambda: 3).validator(lambda: None)",
+    "q2: Quote = await ctx.on_update(fusee.Update[Order, Quote]('u'))(price)(Order('tea', 1))",
+    "ctx.on_update('by name')(sync_step)",
+    "u3: int = (await engine.update_with_start(shopping, 'id', bump, None, customer='anna'))[1]",
+    "await engine.update_with_start(shopping, 'id', 'by name', 3, 'anna')",
+    "engine.sync.signal_with_start(shopping, 'id', paid, 'receipt', 'anna').result().sqrt()",
     "sim.stub(charge, lambda quote: 'ch'); sim.stub(sync_step, lambda x: 's')",
     "sim.stub(charge, charge); sim.stub(price, price, varies=True).effects()[0].key",
     "r4: str | None = await sim.engine.run(checkout, 'id', Order('tea', 1))",

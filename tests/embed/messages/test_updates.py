@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ import pytest
 import fusee
 from fusee import (
     Context,
+    Engine,
     Query,
     Reject,
     Run,
@@ -495,3 +497,20 @@ async def test_the_first_update_follows_a_run_that_continues_in_its_first_turn()
         _, ordinal = await world.engine.update_with_start(restless, "r", peek, None, 2)
 
         assert (ordinal, len(accepted(world))) == (3, 1)
+
+
+@in_loop
+async def test_an_encrypted_result_is_returned_only_with_its_key(tmp_path: Path) -> None:
+    pytest.importorskip("cryptography")
+    old, new = b"o" * 32, b"n" * 32
+    async with Engine.open(tmp_path / "data", workflows=[account], key=old) as engine:
+        first = engine.options(request_id="u")
+        run, result = await first.update_with_start(account, "a", add, 123_456_789)
+        await run.signal(end, "return")
+        assert result == await run.result() == 246_913_578
+
+    async with Engine.open(tmp_path / "data", workflows=[account], key=[new, old]) as engine:
+        assert await engine.get(account, "a").update(add, 123_456_789, update_id="u") == result
+    async with Engine.open(tmp_path / "data", workflows=[account], key=new) as engine:
+        with pytest.raises(fusee.KeyMissing):
+            await engine.get(account, "a").update(add, 123_456_789, update_id="u")
