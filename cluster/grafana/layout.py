@@ -231,6 +231,16 @@ OVERVIEW = Dashboard(
                 {"level": f"max(fusee_group_format_level{{{GROUP}}})"},
                 "tile",
             ),
+            Panel(
+                "Encryption keys",
+                "Replicas by key. Each key should be on every replica that uses encryption.",
+                "short",
+                {
+                    "uses encryption": f"sum(fusee_encryption_enabled{{{GROUP}}})",
+                    "{{key_id}} {{state}}": "count by (key_id, state)"
+                    f" (fusee_encryption_key_info{{{GROUP}}})",
+                },
+            ),
         ],
     },
 )

@@ -24,17 +24,20 @@ R = TypeVar("R")
 
 KEYLESS_REQUESTS: frozenset[type] = frozenset(
     {
+        requests.BackupRequest,
+        requests.ControlRequest,
         requests.CountRunsRequest,
         requests.DeleteRequest,
+        requests.EndRestorePauseRequest,
         requests.ListRunsRequest,
         requests.NewestRequest,
         requests.ShowRequest,
     }
 )
 """The requests whose results hold no user data, or can be given without it."""
-DATA_FIELDS: frozenset[str] = frozenset()
+DATA_FIELDS = frozenset({"ControlRequest.reason"})
 """The fields of those requests that hold user data. A caller needs the key to fill them."""
-CLEAR_FIELDS: frozenset[str] = frozenset()
+CLEAR_FIELDS = frozenset({"ControlRequest.request_id"})
 """Their other `bytes` fields. A test checks that each one is in one of the two sets."""
 
 KEY_NEEDED = (

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from fusee.archive.layout import Archive
     from fusee.archive.progress import Progress
     from fusee.log.batch import Batch
-    from fusee.record.kinds import AnyRecord
+    from fusee.record.kinds import StoredRecord
     from fusee.store.database import Database
 
 FILE = "repeated-steps.jsonl"
@@ -121,6 +121,6 @@ def _scheduled_in(batch: Batch) -> Iterator[RepeatedStep]:
                 yield RepeatedStep(key, step.name, "forgotten")
 
 
-def _steps_in(records: Iterable[AnyRecord]) -> Iterator[Scheduled]:
+def _steps_in(records: Iterable[StoredRecord]) -> Iterator[Scheduled]:
     calls = (record for record in records if isinstance(record, Scheduled))
     return (c for c in calls if c.op == OpKind.STEP and not c.flags & SCHEDULED_READ_ONLY)

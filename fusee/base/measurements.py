@@ -110,6 +110,9 @@ class Measurements:
         self.held_runs: dict[tuple[str, str], int] | None = None
         """By workflow label and reason. It is replaced as a whole, never changed."""
         self.pending_timers: int | None = None
+        self.is_encrypted: bool | None = None
+        self.key_ids: tuple[str, ...] = ()
+        """The IDs of the encryption keys. The first is the active key."""
         self.replayed_events = 0
         self.timer_lateness = Histogram(SLOW_S)
         self.loop_lag = Histogram(FAST_S)

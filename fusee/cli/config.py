@@ -14,7 +14,7 @@ from fusee.base.errors import ConfigError
 from fusee.cli.host_config import config_option, loaded_config
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
-from fusee.embed.arguments import cluster_of
+from fusee.embed.arguments import cluster_of, resolve_cipher
 from fusee.io.net.tls import TlsRefused
 from fusee.runtime.config import SETTINGS, check_backup, json_schema
 from fusee.runtime.config_loader import DEFAULT_ORIGIN
@@ -34,7 +34,7 @@ def config() -> None:
 @config.command()
 @config_option
 def check() -> None:
-    """Check the configuration and its certificates without opening the data directory.
+    """Check the configuration, its certificates and its keys without opening the data directory.
 
     Exits with 0 if an engine would accept the configuration, and with 2 otherwise.
     """
@@ -42,6 +42,7 @@ def check() -> None:
     for warning in loaded.warnings:
         click.echo(f"fusee: warning: {warning}", err=True)
     _check_directory(loaded)
+    resolve_cipher(None, loaded.config)
     check_backup(loaded.config)
     cluster = cluster_of(loaded)
     role = "a standalone engine"

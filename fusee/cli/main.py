@@ -24,6 +24,7 @@ MODULES = {
     "dev": "fusee.cli.dev.command",
     "disk-check": "fusee.cli.disk_check",
     "export": "fusee.cli.export",
+    "keys": "fusee.cli.keys",
     "log": "fusee.cli.log",
     "node": "fusee.cli.node",
     "replay": "fusee.cli.replay",

@@ -9,6 +9,7 @@ import click
 from fusee.base.escapes import escape_message
 from fusee.cli.app_loader import load_workflows
 from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.key_option import command_keys, key_option
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv, print_warning, visible
 from fusee.testing.replay.replayer import Replayer, Replays
@@ -30,14 +31,16 @@ _RUNS_NAMED_MAX = 5
 @click.option(
     "--strict", is_flag=True, help="Also fail if a run's workflow or version is not in MODULE:ATTR."
 )
+@key_option
 @output_option
 def replay(directory: Path, target: str, hash_seeds: int, strict: bool, output: str) -> None:
     """Replay the runs in DIR, which `fusee export` wrote, with the workflows MODULE:ATTR.
 
     No step runs, and DIR is only read. It exits with 1 if a run does not match the code.
     """
+    keys = command_keys() or None
     try:
-        replayer = Replayer(load_workflows(target), hash_seeds=hash_seeds)
+        replayer = Replayer(load_workflows(target), hash_seeds=hash_seeds, key=keys)
     except (TypeError, ValueError) as error:
         raise CommandFailed(ExitCode.USAGE, str(error)) from error
     try:

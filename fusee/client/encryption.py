@@ -16,6 +16,7 @@ from fusee.engine.encryption import (
     LEVEL_NEEDED,
     NO_KEY,
     begin_encryption,
+    has_marker,
     is_confidential,
     wants_encryption,
 )
@@ -62,7 +63,7 @@ async def forward(core: Core, request: Request[Any], send: Send) -> Any:
     """Send a request to the primary, encrypted if the group uses encryption; return the reply."""
     cipher = core.table.codec.cipher
     if cipher is None:
-        if core.table.is_encrypted and needs_key(request):
+        if has_marker(core) and needs_key(request):
             raise KeyMissing(NO_KEY)
         return value_of(await send(request))
     if is_confidential(core):

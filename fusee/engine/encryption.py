@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.base.errors import DecodeError, KeyMissing
+from fusee.base.errors import DecodeError, KeyMissing, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.engine.core import WARNING
 from fusee.engine.run_state import FinishedRun, Hold, records_of
@@ -23,7 +23,7 @@ from fusee.record.group import CLOSES, STARTS, encode_deletion, encode_group, en
 from fusee.record.kinds import Closed, Started, Status
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
 
     from fusee.base.errors import PayloadError
     from fusee.engine.core import Core
@@ -31,13 +31,14 @@ if TYPE_CHECKING:
     from fusee.record.encryption.turns import Unreadable
     from fusee.record.kinds import AnyRecord
 
+_LEVEL = FormatLevel.ENCRYPTION
 KEY_MISSING = "key-missing"
 """The reason of a hold. The ID of the key follows after a colon, if one key is meant."""
 NO_KEY = (
-    "this directory uses payload encryption, and the engine has no key; open it with"
-    " Engine.open(key=...) or the setting encryption_key_file"
+    "this directory uses payload encryption, and the engine has no key; give it one with"
+    " Engine.open(key=...), the setting encryption_key_file or the option --key-file"
 )
-LEVEL_NEEDED = level_needed("payload encryption", FormatLevel.ENCRYPTION)
+LEVEL_NEEDED = level_needed("payload encryption", _LEVEL)
 
 
 def begin_encryption(core: Core) -> None:
@@ -48,7 +49,7 @@ def begin_encryption(core: Core) -> None:
     has_key = core.table.codec.cipher is not None
     core.encrypts = core.table.is_encrypted
     wants_to = wants_encryption(core)
-    if not core.encrypts and wants_to and core.log.format_level >= FormatLevel.ENCRYPTION:
+    if not core.encrypts and wants_to and core.log.format_level >= _LEVEL:
         _append_marker(core)
         core.encrypts = True
     core.refuses_data = not has_key if core.encrypts else wants_to
@@ -85,9 +86,20 @@ def is_confidential(core: Core) -> bool:
 
     Unlike `Core.encrypts`, this is also known on a backup.
     """
-    if core.table.is_encrypted:
+    if has_marker(core):
         return True
-    return wants_encryption(core) and core.log.format_level >= FormatLevel.ENCRYPTION
+    return wants_encryption(core) and core.log.format_level >= _LEVEL
+
+
+def has_marker(core: Core) -> bool:
+    """Return whether the directory is known to use encryption.
+
+    A backup whose run store is damaged still forwards calls, and the primary checks them.
+    """
+    try:
+        return core.table.is_encrypted
+    except RunStoreDamaged:
+        return core.table.codec.cipher is not None and core.log.format_level >= _LEVEL
 
 
 def wants_encryption(core: Core) -> bool:

@@ -25,7 +25,13 @@ from fusee.io.disk.new_directory import create_directory
 from fusee.io.wal.clone import write_log
 from fusee.io.wal.files import NewGroup
 from fusee.store.catch_up import apply_missing_batches
-from fusee.store.checkpoint.export import StoreBuilder, checkpoint_at, only, read_chunks
+from fusee.store.checkpoint.export import (
+    StoreBuilder,
+    checkpoint_at,
+    only,
+    read_chunks,
+    with_journals,
+)
 from fusee.store.location import FileLocation
 from fusee.store.read_only_copy import open_copy
 from fusee.store.validation import doubt
@@ -34,7 +40,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable
     from pathlib import Path
 
-    from fusee.engine.projection.fold import RunKey
+    from fusee.engine.projection.fold import RunKey, RunRow
     from fusee.io.disk.file_device import FileDevice
     from fusee.io.wal.read_only import ReadOnlyLog, WholeLog
     from fusee.log.batch import Batch
@@ -99,15 +105,18 @@ def copy_store(
     keys: Collection[RunKey] | None = None,
     *,
     format_level: int = NEWEST_LEVEL,
+    turns_of: Callable[[RunRow], bytes] | None = None,
 ) -> CloneResult:
     """Create a directory with all or some runs of a store, and a log that begins after them.
+
+    `turns_of` replaces the journals of the runs in `keys`; see `with_journals`.
 
     Every row is verified as it is copied (RS-7). Raises `RunStoreDamaged` and the errors of
     `create_directory`, in which case the directory is not created.
     """
     if not store.state.applied_op:  # A log cannot begin after an empty store.
         return copy_log(path, (), origin, shard_count, format_level=format_level)
-    build = partial(_build, store, keys)
+    build = partial(_build, store, keys, turns_of)
     return create_from_store(path, build, origin, shard_count, format_level=format_level)
 
 
@@ -150,12 +159,18 @@ def _new_group(origin: Origin, shard_count: int, format_level: int) -> NewGroup:
     )
 
 
-def _build(store: Database, keys: Collection[RunKey] | None, directory: Path) -> Database:
+def _build(
+    store: Database,
+    keys: Collection[RunKey] | None,
+    turns_of: Callable[[RunRow], bytes] | None,
+    directory: Path,
+) -> Database:
     """Build a copy of the run store in a directory."""
     builder = StoreBuilder(FileLocation(directory))
     try:
         for data in read_chunks(store.connection):
-            builder.add(data if keys is None else only(data, keys))
+            chunk = data if keys is None else only(data, keys)
+            builder.add(chunk if turns_of is None else with_journals(chunk, turns_of))
         built = builder.finish()
     except sqlite3.OperationalError as error:
         raise OSError(error) from error  # The target disk failed; the source is not damaged.

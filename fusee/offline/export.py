@@ -15,11 +15,16 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
+from fusee.engine.encryption import unreadable_error
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
 from fusee.engine.run_state import RunState, records_of
+from fusee.engine.run_table import ENCRYPTION_MARKER
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
+from fusee.offline.key_usage import key_ids_of
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
+from fusee.record.encryption.turns import UnreadableTurn
+from fusee.record.group import encode_records
 from fusee.record.kinds import Drawn, Scheduled
 
 if TYPE_CHECKING:
@@ -28,6 +33,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.run_table import RunTable
+    from fusee.record.encryption.cipher import Cipher
 
 
 class ExportResult(msgspec.Struct, frozen=True):
@@ -42,18 +48,32 @@ class ExportResult(msgspec.Struct, frozen=True):
     closed: int
     open: int
     commit_op: int
+    key_ids: list[str] = []
+    """The encryption keys that are needed to read the copy."""
 
 
-def export_sample(source: Path, target: Path, runs_max: int) -> ExportResult:
+def export_sample(
+    source: Path, target: Path, runs_max: int, cipher: Cipher | None = None
+) -> ExportResult:
     """Write a sample of the runs in `source` to the new directory `target`.
 
-    The source is only read, and an engine may have it open. Raises the errors of
+    Encrypted data stays encrypted, unless there is a `cipher` to decrypt it with.
+
+    The source is only read, and an engine may have it open. Raises `KeyMissing`, and the errors of
     `OfflineDirectory.ask` and `create_directory`.
     """
 
-    def copy(found: OfflineRuns) -> tuple[list[RunSummary], int]:
+    def copy(found: OfflineRuns) -> tuple[list[RunSummary], int, set[str]]:
         chosen = choose(_standing_alone(found.table), runs_max)
         keys = {(run.workflow_id, run.ordinal) for run in chosen}
+        key_ids: set[str] = set()
+        for key in keys:
+            if cipher is None:
+                key_ids.update(filter(None, key_ids_of(_find(found, *key))))
+            else:
+                _decrypted_turns(found, *key)  # A missing key must fail before anything is written.
+        if cipher is None:
+            keys.add((ENCRYPTION_MARKER, 1))  # An engine without the key must not write there.
         superblock = found.superblock
         origin = Origin("exported", time.time_ns() // 1000, superblock.group_id)
         copy_store(
@@ -63,15 +83,35 @@ def export_sample(source: Path, target: Path, runs_max: int) -> ExportResult:
             superblock.shard_count,
             keys,
             format_level=superblock.format_level,
+            turns_of=cipher and (lambda row: _decrypted_turns(found, row.id, row.ordinal)),
         )
-        return chosen, found.store.state.applied_op
+        return chosen, found.store.state.applied_op, key_ids
 
-    chosen, commit_op = OfflineDirectory(source).ask(copy)
+    chosen, commit_op, key_ids = OfflineDirectory(source, cipher).ask(copy)
     workflows = Counter(f"{run.workflow}@{run.version}" for run in chosen)
     open_count = sum(run.is_open for run in chosen)
     return ExportResult(
-        str(target), dict(workflows), len(chosen) - open_count, open_count, commit_op
+        str(target),
+        dict(workflows),
+        len(chosen) - open_count,
+        open_count,
+        commit_op,
+        sorted(key_ids),
     )
+
+
+def _find(found: OfflineRuns, workflow_id: str, ordinal: int) -> RunState | FinishedRun:
+    run = found.table.find(workflow_id, ordinal)
+    assert run is not None, "it was chosen from this store"
+    return run
+
+
+def _decrypted_turns(found: OfflineRuns, workflow_id: str, ordinal: int) -> bytes:
+    run = _find(found, workflow_id, ordinal)
+    try:
+        return b"".join(map(encode_records, records_of(run, strict=True)))
+    except UnreadableTurn as error:
+        raise unreadable_error(run, error.unreadable) from None
 
 
 def _standing_alone(table: RunTable) -> Iterator[RunState | FinishedRun]:

@@ -14,6 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineError, RunStoreDamaged
 from fusee.engine.run_table import RunTable
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
     from fusee.io.disk.file_device import FileDevice
     from fusee.log.batch import Batch
     from fusee.log.recovery.log_end import LogEnd
+    from fusee.record.encryption.cipher import Cipher
 
 T = TypeVar("T")
 
@@ -47,19 +49,24 @@ class OfflineRuns(msgspec.Struct, frozen=True):
     store: Database
     """A private, up-to-date copy of the run store."""
     reports: tuple[str, ...] = ()
+    cipher: Cipher | None = None
+    """Decrypts the data of the runs in `table`."""
 
     @property
     def table(self) -> RunTable:
         """The run table, which reads runs on demand."""
         index = Reader(self.store.connection, self.store.state)
-        return RunTable(self.superblock.shard_count, index)
+        table = RunTable(self.superblock.shard_count, index)
+        table.codec.cipher = self.cipher
+        return table
 
 
 class OfflineDirectory:
     """Answers questions about the runs of one directory."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: Path, cipher: Cipher | None = None) -> None:
         self._path = path
+        self._cipher = cipher
         self._runs: OfflineRuns | None = None
 
     def ask(self, ask: Callable[[OfflineRuns], T]) -> T:
@@ -68,7 +75,7 @@ class OfflineDirectory:
         Raises the errors of `read_runs`, and `RunStoreDamaged` if the log cannot rebuild the store.
         """
         if self._runs is None:
-            self._runs = read_runs(self._path)
+            self._runs = replace(read_runs(self._path), cipher=self._cipher)
         try:
             return ask(self._runs)
         except DirectoryRefused:
@@ -80,7 +87,7 @@ class OfflineDirectory:
                     " backup of the whole directory or, in a group, the directory of another"
                     " replica"
                 ) from error
-            self._runs = read_runs(self._path, trusts_store=False)
+            self._runs = replace(read_runs(self._path, trusts_store=False), cipher=self._cipher)
             return ask(self._runs)
 
 
@@ -124,7 +131,7 @@ def _follow(store: Database, device: FileDevice, superblock: Superblock) -> list
         return []  # Formatted, never used.
     if resume is not None and base.op < resume.op <= store.state.applied_op:
         base = resume  # Skip the segments that the store covers (RS-12).
-    known = msgspec.structs.replace(superblock, base=base)
+    known = replace(superblock, base=base)
     scan = LogScan(device.read, device.files(), known)
     batches = _batches_through(scan, store.state.applied_op)
     apply_missing_batches(store, BatchId(base.op, base.hash), batches)

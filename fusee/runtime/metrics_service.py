@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
 from fusee.base.measurements import DiskUsage, Measurements
+from fusee.engine.encryption import has_marker
 from fusee.engine.list_types import NO_CODE, ListRequest
 from fusee.engine.meter import Meter
 from fusee.io.host.background import StillWorking
@@ -63,6 +64,8 @@ class MetricsService(Service):
         runtime.backend.measure(self._measurements)
         if runtime.backend.device is not None:
             self._measurements.calibrated_write_s = runtime.backend.device.flush_ns / 1e9
+        if runtime.cipher is not None:
+            self._measurements.key_ids = runtime.cipher.key_ids
         runtime.measurements = self._measurements
         self._set_timer()
 
@@ -71,6 +74,7 @@ class MetricsService(Service):
         core, measurements = self._runtime.core, self._measurements
         self._meter.count_committed()
         measurements.applied_op = core.table.index.applied_op
+        measurements.is_encrypted = has_marker(core)
         if core.gate.shut:  # Only the primary knows these (MX-2).
             measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
             return

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 from fusee.base.durations import to_us
 from fusee.base.exceptions import add_note
 from fusee.base.limits import FRAME_BYTES_MAX, MIB
+from fusee.io.encryption.keys import KeySource, cipher_of, load_keys
 from fusee.log.segment import SegmentSizes
 from fusee.record.codec.payload import clear_codec_cache
 from fusee.sdk.registry import Registry
@@ -71,8 +72,11 @@ class Simulator:
         faults: The faults to inject. By default there are none.
         events_max: How many events may occur before an unfinished scenario fails. A step takes 10
             to 20 events.
+        key: Encrypts payloads, as in `Engine.open`. Use a key that is only for tests, because the
+            nonces come from the seed.
 
     Raises:
+        ConfigError: `key` is invalid.
         TypeError: An argument has the wrong type.
         ValueError: `seed` is negative, `events_max` is not a positive integer, or
             `Faults(cold_process=True)` cannot import a workflow again.
@@ -85,6 +89,7 @@ class Simulator:
         seed: int = 0,
         faults: Faults | None = None,
         events_max: int = 200_000,
+        key: KeySource | None = None,
     ) -> None:
         self.seed = _check_seed(seed)
         self.faults = _check_faults(faults)
@@ -95,11 +100,14 @@ class Simulator:
         self._idle = _IdleWatcher(self.faults.evict, seed)
         self._calls = CallRecorder()
         self._was_run = False
+        keys = () if key is None else tuple(load_keys(key))
+        if keys:
+            cipher_of(keys)  # Import the library now: a simulated process may not read files.
         self.world = World(
             seed,
             self._boot,
             plan=self.faults.plan(stream(seed, "faults")),
-            settings=Settings(sizes=SIZES),
+            settings=Settings(sizes=SIZES, keys=keys),
             watcher=self._idle,
             events_max=_check_events(events_max),
         )

@@ -1,6 +1,6 @@
 """Every field that can hold user data is classified."""
 
-from typing import get_args
+from typing import Annotated, get_args, get_origin
 
 import msgspec
 import pytest
@@ -8,6 +8,10 @@ import pytest
 from fusee.api import encryption as calls
 from fusee.record.encryption import fields
 from fusee.record.kinds import AnyRecord, Record
+
+
+def plain(annotation):
+    return get_args(annotation)[0] if get_origin(annotation) is Annotated else annotation
 
 
 def problems(kinds, encrypted, clear):
@@ -18,7 +22,7 @@ def problems(kinds, encrypted, clear):
             known.add(entry)
             if entry in encrypted and entry in clear:
                 found.append(f"{entry} is in both sets")
-            elif entry in encrypted and field.type not in (bytes, str, bytes | None):
+            elif entry in encrypted and plain(field.type) not in (bytes, str, bytes | None):
                 found.append(f"{entry} cannot be encrypted: make it plain bytes")
             elif fields.holds_bytes(field.type) and entry not in encrypted | clear:
                 found.append(f"{entry} is not classified")

@@ -95,6 +95,13 @@ def _runs_held(measurements: Measurements) -> Samples:
     return samples
 
 
+def _encryption_keys(measurements: Measurements) -> Samples:
+    return {
+        (key_id, "decrypts" if index else "active"): 1
+        for index, key_id in enumerate(measurements.key_ids)
+    }
+
+
 def _steps(measurements: Measurements) -> Samples:
     return {
         (workflow, outcome): count
@@ -225,6 +232,17 @@ WORK_METRICS = (
         "TLS handshakes that failed, in either direction.",
         _handshake_failures,
         ("reason",),
+    ),
+    Metric(
+        "fusee_encryption_enabled",
+        "1 if the directory uses payload encryption, whether or not this engine has a key.",
+        _single(lambda it: it.is_encrypted),
+    ),
+    Metric(
+        "fusee_encryption_key_info",
+        "1 for each encryption key that this engine has. The state is active or decrypts.",
+        _measured(_encryption_keys),
+        ("key_id", "state"),
     ),
 )
 HISTOGRAMS = (

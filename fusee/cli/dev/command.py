@@ -18,6 +18,7 @@ from fusee.cli.app_loader import load_workflows
 from fusee.cli.dev.reload import run_reloading
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
+from fusee.cli.key_option import key_file, key_option
 from fusee.cli.options import Seconds, dir_option, output_option
 from fusee.cli.output import JSON, TABLE, print_json, print_tsv
 from fusee.embed.engine import Engine
@@ -49,6 +50,7 @@ class StartupBanner(msgspec.Struct, frozen=True):
 @click.command()
 @click.argument("target", metavar="MODULE:ATTR")
 @dir_option
+@key_option
 @click.option(
     "--drain",
     "drain_s",
@@ -81,13 +83,18 @@ def dev(
     Open runs in the data directory resume. On Ctrl-C or SIGTERM, running step functions may finish.
     A second signal interrupts them, and they run again after the next start.
     """
+    keys = key_file()
     if reloads:
         arguments = ["--dir", str(directory), "--drain", str(drain_s), "--output", output, "--"]
+        if keys is not None:
+            arguments = ["--key-file", str(keys), *arguments]
         ctx.exit(run_reloading(arguments, target, drain_s))
     workflows = load_workflows(target)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     try:
-        engine = Engine.open(directory, workflows=workflows, drain=drain_s, on_stop="exit")
+        engine = Engine.open(
+            directory, workflows=workflows, drain=drain_s, on_stop="exit", key=keys
+        )
     except ValueError as error:  # Two workflows have the same name and version.
         raise click.UsageError(str(error)) from None
 

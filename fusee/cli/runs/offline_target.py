@@ -24,6 +24,7 @@ from fusee.admin.messages import (
 from fusee.api.requests import Caller, DeleteRequest, Request, ShowRequest, SignalRequest
 from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.cli.key_option import command_cipher
 from fusee.embed.engine import Engine
 from fusee.engine.describe import RunInfo, RunStatus, describe, journal
 from fusee.engine.list_types import ListRequest, RunCount, RunPage
@@ -34,6 +35,7 @@ from fusee.journal.history import build_history
 from fusee.offline.directory import read_superblock
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.runtime.backends.standalone import open_directory_backend
+from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.store.search.executor import SearchExecutor
 
@@ -113,7 +115,7 @@ def _read_run(
             raise not_found(table, workflow_id, ordinal)
         return FromFiles(read(table, run), found.reports)
 
-    return OfflineDirectory(directory).ask(ask)
+    return OfflineDirectory(directory, command_cipher()).ask(ask)
 
 
 def _build_tree(table: RunTable, root: RunState | FinishedRun) -> TreeReply:
@@ -166,7 +168,11 @@ def _with_temporary_engine(directory: Path, act: Callable[[Caller], Awaitable[A]
     # No admin socket: this short-lived engine has no workflows, so its answers would mislead other
     # commands.
     engine = Engine(
-        functools.partial(open_directory_backend, directory), Registry(()), has_admin=False
+        functools.partial(open_directory_backend, directory),
+        Registry(()),
+        EngineConfig(defer_encryption=True),  # A command never turns encryption on.
+        has_admin=False,
+        cipher=command_cipher(),
     )
 
     async def carry() -> A:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from fusee.admin.messages import Refusal, RefusalKind, decode_answer, encode_message
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
-from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
+from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.group_target import failure_of_call, unreachable_failure
 from fusee.wire.admin_messages import (
     GetStatus,
@@ -29,7 +29,9 @@ PROBE_S = 2.0
 
 
 def ask_replicas(group: GroupTarget, request: Request, timeout_s: float, changes: bool) -> Answer:
-    """Return the answer of the first replica that gives one. Raises `CommandFailed`.
+    """Return the answer of the first replica that gives one, which may be a refusal.
+
+    Raises `CommandFailed` if none does.
 
     A request that `changes` something is not sent to a second replica if the first may have
     carried it out.
@@ -59,10 +61,8 @@ async def _ask_in_turn(
             unreachable.append(NoReply(address, error.trouble, str(error), 0))
             continue
         answer = _decoded(reply, changes) if isinstance(reply, RunsAnswer) else _refusal(reply)
-        if not isinstance(answer, Refusal):
+        if not isinstance(answer, Refusal) or answer.kind != RefusalKind.CLOSING:
             return answer
-        if answer.kind != RefusalKind.CLOSING:
-            raise failure_of_refusal(answer, changes=changes)
         declined.append(f"{address}: {answer.text}")
     if not declined:
         raise unreachable_failure(unreachable)

@@ -15,15 +15,18 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
+from fusee.admin.encryption import ask_encrypted
 from fusee.admin.messages import Answer, Refusal, RefusalKind, Request
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
 from fusee.base.errors import DirectoryLocked
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
 from fusee.cli.group_target import GroupTarget, optional_group_options
+from fusee.cli.key_option import command_cipher, key_option
 from fusee.cli.options import dir_option, timeout_option
 from fusee.cli.runs.remote_target import ask_replicas
 from fusee.io.disk.directory import LockHolder, find_holder
 from fusee.offline.directory import DirectoryChanged, check_directory, read_superblock
+from fusee.record.encryption.cipher import Cipher
 
 A = TypeVar("A", bound=Answer)
 T = TypeVar("T")
@@ -41,6 +44,8 @@ class Target(msgspec.Struct, frozen=True):
     timeout_s: float
     group: GroupTarget | None = None
     """If set, requests go to this group's replicas instead of the directory."""
+    cipher: Cipher | None = None
+    """If set, requests and answers are encrypted, and may have the data of encrypted runs."""
 
     def ask(
         self,
@@ -52,12 +57,12 @@ class Target(msgspec.Struct, frozen=True):
     ) -> A | T:
         """Return the owner's answer, or what `otherwise` returns when there is no owner."""
         if self.group is not None:
-            return _checked(ask_replicas(self.group, request, self.timeout_s, changes), expected)
+            return _checked(self._ask_group(self.group, request, changes), expected)
         check_directory(self.directory)
         deadline = time.monotonic() + min(SETTLE_S, self.timeout_s)
         while True:
             try:
-                answer = self._ask_owner(request)
+                answer = ask_encrypted(self.cipher, request, self._ask_owner)
                 if not isinstance(answer, Refusal):
                     return _checked(answer, expected)
                 if answer.kind != RefusalKind.CLOSING or time.monotonic() >= deadline:
@@ -103,6 +108,14 @@ class Target(msgspec.Struct, frozen=True):
                 f" its group: use --seed {seeds} instead of --dir",
             ) from error
 
+    def _ask_group(self, group: GroupTarget, request: Request, changes: bool) -> Answer:
+        answer = ask_encrypted(
+            self.cipher, request, lambda sent: ask_replicas(group, sent, self.timeout_s, changes)
+        )
+        if isinstance(answer, Refusal):
+            raise failure_of_refusal(answer, changes=changes)
+        return answer
+
     def _ask_owner(self, request: Request) -> Answer:
         with OwnerClient.connect(self.directory, self.timeout_s) as owner:
             return owner.ask(request)
@@ -115,9 +128,10 @@ def target_options(command: F) -> F:
     def run(
         *args: Any, directory: Path, timeout_s: float, group: GroupTarget | None, **kwargs: Any
     ) -> Any:
-        return command(*args, target=Target(directory, timeout_s, group), **kwargs)
+        target = Target(directory, timeout_s, group, command_cipher())
+        return command(*args, target=target, **kwargs)
 
-    return cast("F", dir_option(timeout_option(optional_group_options(run))))
+    return cast("F", dir_option(timeout_option(key_option(optional_group_options(run)))))
 
 
 def _checked(answer: Answer, expected: type[A]) -> A:

@@ -71,7 +71,8 @@ def control(
         ticket = set_paused(core, run, is_paused=is_paused, reason=reason, request_id=request_id)
     has_changed = len(run.groups) > group_count
     if action is Action.CANCEL and reason and not has_changed and not core.encrypts:
-        text = f"run {run.key} was asked to cancel again, with the reason {reason!r}"
+        why = "" if core.encrypts else f", with the reason {reason!r}"
+        text = f"run {run.key} was asked to cancel again{why}"
         core.gate.when(ticket, core.say, [(_INFO, text)])
     held = None if run.held is None else run.held.reason
     return ControlResult(run.ordinal, has_changed, state_of(run).is_paused, held), ticket

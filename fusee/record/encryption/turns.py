@@ -91,13 +91,14 @@ class TurnCodec:
         values: list[bytes | str] = []
         stored: list[StoredRecord] = []
         for record in records:
+            emptied = record
             for name in fields_by_kind[type(record)]:
                 value = getattr(record, name)
                 if value:
                     values.append(value)
                     moved = _MOVED_TEXT if type(value) is str else _MOVED
-                    record = replace(record, **{name: moved})
-            stored.append(record)
+                    emptied = replace(emptied, **{name: moved})
+            stored.append(emptied)
         clear = encode_records(stored)
         if not values:
             return clear
@@ -156,7 +157,7 @@ class TurnCodec:
         for place, record in enumerate(clear):
             for name in fields_by_kind[type(record)]:
                 if getattr(record, name):
-                    record = clear[place] = replace(record, **{name: next(values)})
+                    clear[place] = replace(clear[place], **{name: next(values)})
         return clear
 
 
@@ -170,6 +171,12 @@ def encrypted_in(records: Sequence[StoredRecord]) -> Encrypted | None:
         if type(record) is Encrypted:
             return record
     return None
+
+
+def has_data(records: Sequence[StoredRecord]) -> bool:
+    """Return whether any of these records has user data."""
+    fields = _fields_by_kind()
+    return any(getattr(one, name) for one in records for name in fields.get(type(one), ()))
 
 
 def unreadable_in(records: Sequence[AnyRecord]) -> Unreadable | None:

@@ -35,7 +35,7 @@ from fusee.store.validation import create_database, read_state, set_journal
 
 if TYPE_CHECKING:
     import sqlite3
-    from collections.abc import Collection, Iterator
+    from collections.abc import Callable, Collection, Iterator
 
     from fusee.engine.projection.fold import RunKey
     from fusee.store.database import Database
@@ -96,6 +96,19 @@ def only(data: bytes, keys: Collection[RunKey]) -> bytes:
     return _encode(
         StoreChunk(chunk.state, runs, [row for row in chunk.gone if row.id_hash in hashes])
     )
+
+
+def with_journals(data: bytes, turns_of: Callable[[RunRow], bytes]) -> bytes:
+    """Return the chunk with other journals. `turns_of` gives a run's turns, concatenated."""
+    chunk = _decode(data)
+    runs: list[tuple[RunRow, int, bytes]] = []
+    for row, start, _ in chunk.runs:
+        if start == 0:  # The new journal is not split, so the later pieces are left out.
+            turns = turns_of(row)
+            size_bytes, crc = len(turns), crc32(turns)
+            resized = msgspec.structs.replace(row, journal_bytes=size_bytes, journal_crc=crc)
+            runs.append((resized, 0, turns))
+    return _encode(StoreChunk(chunk.state, runs, chunk.gone))
 
 
 def _all_runs(connection: sqlite3.Connection) -> Iterator[tuple[RunRow, bytes]]:

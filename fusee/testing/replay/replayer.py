@@ -12,6 +12,8 @@ from typing import Any
 
 import msgspec
 
+from fusee.base.errors import KeyMissing
+from fusee.io.encryption.keys import KeySource, load_keys
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
 from fusee.testing.replay.worker import ReplayResult, Task, workflow_at
@@ -69,14 +71,22 @@ class Replayer:
         workflows: The workflows to replay. Each must be defined at the top level of an importable
             module.
         hash_seeds: How many values of `PYTHONHASHSEED` to try.
+        key: The keys of an encrypted directory, as for `Engine.open`.
 
     Raises:
+        ConfigError: `key` is invalid.
         TypeError: `workflows` is not a list of workflows.
         ValueError: A subprocess could not import a workflow, or `hash_seeds` is not a positive
             integer.
     """
 
-    def __init__(self, workflows: Iterable[Workflow[Any, Any]], *, hash_seeds: int = 1) -> None:
+    def __init__(
+        self,
+        workflows: Iterable[Workflow[Any, Any]],
+        *,
+        hash_seeds: int = 1,
+        key: KeySource | None = None,
+    ) -> None:
         if type(hash_seeds) is not int or hash_seeds < 1:
             raise ValueError(f"hash_seeds={hash_seeds!r}: expected an integer of at least 1")
         given: Any = workflows
@@ -84,6 +94,7 @@ class Replayer:
             raise TypeError(f"Replayer takes a list of workflows, not {given!r}")
         registry = Registry(workflows)
         self._hash_seeds = hash_seeds
+        self._keys = [] if key is None else load_keys(key)
         self._places = [_place_of(workflow) for workflow in registry]
 
     def replay_dir(self, directory: str | os.PathLike[str]) -> Replays:
@@ -98,13 +109,15 @@ class Replayer:
         Raises:
             DirectoryRefused: The path is not an engine's data directory.
             AcknowledgedDataLost: The directory is corrupt.
+            KeyMissing: A run is encrypted with a key that was not given.
             RuntimeError: A replay subprocess failed. The message contains its error output.
         """
         from fusee.offline.directory import check_directory
 
         path = Path(directory)
         check_directory(path)
-        task = Task(str(path.absolute()), self._places, [os.path.abspath(p) for p in sys.path])
+        import_path = [os.path.abspath(p) for p in sys.path]
+        task = Task(str(path.absolute()), self._places, import_path, self._keys)
         found = [_replay(task, hash_seed) for hash_seed in range(1, self._hash_seeds + 1)]
         different: dict[str, str] = {}
         for hash_seed, replayed in enumerate(found, start=1):
@@ -140,7 +153,14 @@ def _replay(task: Task, hash_seed: int) -> ReplayResult:
     if done.returncode != 0:
         words = done.stderr.decode(errors="replace").strip()
         raise RuntimeError(f"{task.directory} could not be replayed:\n{words}")
-    return msgspec.json.decode(done.stdout.rpartition(b"\n")[2], type=ReplayResult)
+    result = msgspec.json.decode(done.stdout.rpartition(b"\n")[2], type=ReplayResult)
+    if key_id := result.missing_key:
+        raise KeyMissing(
+            f"{task.directory} has runs that are encrypted with key {key_id}; pass that key"
+            " (key=, or --key-file), or export the runs with --decrypt",
+            key_id,
+        )
+    return result
 
 
 def _pythonpath() -> str:

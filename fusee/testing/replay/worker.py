@@ -18,10 +18,12 @@ import msgspec
 
 from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
+from fusee.engine.encryption import KEY_MISSING
 from fusee.engine.lifecycle import unload
 from fusee.engine.list_types import NO_CODE
 from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.scheduler import RunScheduler
+from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.clock import SystemClock
 from fusee.offline.runs import OfflineDirectory
 from fusee.record.kinds import Status
@@ -47,6 +49,7 @@ class Task(msgspec.Struct, frozen=True):
     directory: str
     workflows: list[tuple[str, str]]
     path: list[str]
+    keys: list[bytes] = []
 
 
 class ReplayResult(msgspec.Struct):
@@ -57,6 +60,8 @@ class ReplayResult(msgspec.Struct):
     """The difference, by run key."""
     without_code: list[str] = []
     """Runs of workflows that were not given."""
+    missing_key: str = ""
+    """The ID of an encryption key that a run needs, and that was not given."""
 
 
 class NoSteps:
@@ -108,6 +113,8 @@ class Replay:
             key = f"{found.workflow_id}/{found.ordinal}"
             if reason == NO_CODE:
                 result.without_code.append(key)
+            elif reason.startswith(KEY_MISSING):
+                result.missing_key = reason.partition(":")[2]
             elif text:
                 result.different[key] = text
             else:
@@ -170,7 +177,8 @@ def main() -> None:
     task = msgspec.json.decode(sys.stdin.buffer.read(), type=Task)
     sys.path[:] = task.path
     workflows = [workflow_at(module, name) for module, name in task.workflows]
-    replayed = OfflineDirectory(Path(task.directory)).ask(
+    cipher = cipher_of(task.keys) if task.keys else None
+    replayed = OfflineDirectory(Path(task.directory), cipher).ask(
         lambda found: Replay(workflows, found.table).all()
     )
     answer = msgspec.json.encode(replayed)

@@ -19,6 +19,7 @@ from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused, EngineStop
 from fusee.embed.engine import Engine
 from fusee.engine.lifecycle import reload
 from fusee.engine.run_state import RunState
+from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.runtime.config import EngineConfig
@@ -92,6 +93,9 @@ class Process:
         self._asides: list[SimBackgroundJob] = []
         self._calls: dict[int, Callable[[Answer | None], None]] = {}
         self._called = 0
+        cipher = None
+        if keys := world.settings.keys:
+            cipher = cipher_of(keys, stream(world.seed, f"nonces {number}").randbytes)
         self.engine = Engine(
             self._assemble,
             registry,
@@ -104,6 +108,7 @@ class Process:
                 memory_bytes=world.settings.memory_bytes,
             ),
             has_admin=False,
+            cipher=cipher,
             environment=self._environment(),
         )
         self._is_asked = False

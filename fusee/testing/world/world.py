@@ -64,6 +64,8 @@ class Settings:
     memory_bytes: int = MEMORY_BYTES
     turns_max: int = TURNS_PER_ITERATION_MAX
     restart_us_max: int = 1_000_000
+    keys: tuple[bytes, ...] = ()
+    """The keys of payload encryption, if it is used."""
     latency_us_max: int = 300
     shuffles_ties: bool = False
     drift_ppm: int = 0

@@ -1,0 +1,54 @@
+"""Find out which encryption keys the runs of a directory need. This needs no key."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.engine.run_state import FinishedRun
+from fusee.offline.runs import OfflineDirectory, OfflineRuns
+from fusee.record.encryption.cipher import key_id_of
+from fusee.record.encryption.turns import encrypted_in, has_data
+from fusee.record.group import decode_journal, encode_journal
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from fusee.engine.run_state import RunState
+
+
+class KeyUsage(msgspec.Struct, frozen=True):
+    """How many runs have data under one key. A `key_id` of None stands for unencrypted data."""
+
+    key_id: str | None
+    open: int
+    closed: int
+
+
+def key_ids_of(run: RunState | FinishedRun) -> set[str | None]:
+    """Return the IDs of the keys that a run's data needs, and None if it has unencrypted data."""
+    journal = run.journal if isinstance(run, FinishedRun) else encode_journal(run.groups)
+    found: set[str | None] = set()
+    for turn in decode_journal(journal):
+        if (encrypted := encrypted_in(turn)) is not None:
+            found.add(key_id_of(encrypted.ciphertext))
+        elif has_data(turn):
+            found.add(None)
+    return found
+
+
+def read_key_usage(directory: Path) -> list[KeyUsage]:
+    """Count the runs of a directory by key. Raises the errors of `OfflineDirectory.ask`."""
+
+    def count(found: OfflineRuns) -> Counter[tuple[str | None, bool]]:
+        return Counter(
+            (key_id, run.closed_status is None)
+            for run in found.table.all()
+            for key_id in key_ids_of(run)
+        )
+
+    counts = OfflineDirectory(directory).ask(count)
+    key_ids = sorted({key_id for key_id, _ in counts}, key=lambda key_id: key_id or "")
+    return [KeyUsage(key_id, counts[key_id, True], counts[key_id, False]) for key_id in key_ids]
