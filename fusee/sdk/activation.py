@@ -406,7 +406,8 @@ class Activation:
         refused = self.loop.evict()
         # Break the reference cycles, so that the run is freed without the garbage collector.
         self.loop.host = DETACHED_HOST
-        for part in self._parts:
+        parts, self._parts = self._parts, ()  # A crashed simulated process may evict a run twice.
+        for part in parts:
             part.close()
         self._main = None
         self.pending.clear()
