@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.program import OpResult
-from fusee.record.kinds import Completed, Outcome
+from fusee.record.kinds import CANCEL_POSITION, Completed, OpKind, Outcome
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -54,6 +54,7 @@ def record_inbox(core: Core, run: RunState) -> None:
     Without this, a step would run again although the process did not crash.
     """
     now_us = core.log.now_us()
+    _drop_late_timers(run)
     arrived = [
         item for item in run.inbox if type(item) is OpResult and item.outcome is not Outcome.SIGNAL
     ]
@@ -67,6 +68,22 @@ def record_inbox(core: Core, run: RunState) -> None:
     if records:
         core.append(run, records)
         core.wake()
+
+
+def _drop_late_timers(run: RunState) -> None:
+    """Drop the fired timers that wait behind a message or a cancellation. They fire again later.
+
+    A loaded run receives its recorded outcomes first. If these timers were recorded, they would
+    overtake a signal that came before they were due (SG-4).
+    """
+    is_behind = False
+    for item in list(run.inbox):
+        if isinstance(item, str) or item.position == CANCEL_POSITION:
+            is_behind = True
+        elif is_behind and not item.recorded and run.program is not None:
+            op = run.program.pending.get(item.position)
+            if op is not None and op.kind in (OpKind.SLEEP, OpKind.WAIT):
+                run.inbox.remove(item)
 
 
 def release_weight(core: Core, arrival: OpResult) -> None:
