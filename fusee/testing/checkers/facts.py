@@ -80,12 +80,13 @@ class Facts:
         """The latest time that each run's code has seen."""
         self.batch_count = 0
         self.record_count = 0
-        self.records: list[tuple[str, AnyRecord]] = []
-        """Every record with its run, in the order of the log."""
+        self.batches: list[list[tuple[str, AnyRecord]]] = []
+        """The records of each batch, with their runs."""
 
     def add(self, batch: Batch) -> None:
         """Add what a durable batch holds."""
         self.batch_count += 1
+        self.batches.append([])
         for _, section in sections(batch):
             for group in decode_section(section):
                 run = f"{group.workflow_id}/{group.ordinal}"
@@ -93,7 +94,7 @@ class Facts:
                     self._deletes(run)
                 for record in decode_records(bytes(group.records)):
                     self.record_count += 1
-                    self.records.append((run, record))
+                    self.batches[-1].append((run, record))
                     if type(record) is Started:
                         self._begins(group.workflow_id, group.ordinal)
                     self.learn(run, record)
