@@ -1,0 +1,13 @@
+"""Generated programs and client calls, checked against a model of the workflow semantics.
+
+    programs       generates the programs
+    interpreter    executes a program, both as workflow code and inside the model
+    application    the workflow, its steps, and the outside world that they call
+    clients        make random calls, aimed at the moments when timers are due
+    history        translates the durable records into the model's events
+    races          counts the races of a seed by their winners
+    workload       connects these parts to a level
+    semantics/     the model, which imports nothing from Fusee
+
+docs/internals/model.md lists the rules that the model checks.
+"""

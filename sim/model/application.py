@@ -1,0 +1,132 @@
+"""The workflow that executes generated programs, its steps, and the outside world of the steps."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any
+
+import fusee
+from fusee import Context, Retry
+from sim.model.interpreter import Interpreter
+from sim.model.semantics.events import StepCall
+
+if TYPE_CHECKING:
+    from fusee.sdk.workflow import Workflow
+    from fusee.testing.checkers.ledger import Ledger
+    from sim.workloads.interpreter import Service
+
+
+class Declined(Exception):
+    """The error of a step that is planned to fail."""
+
+
+class Application:
+    """The workflow and its step functions. It records every call of a function for the model."""
+
+    def __init__(self, service: Service, ledger: Ledger) -> None:
+        self.step_calls: list[StepCall] = []
+        self.is_deployed = False
+        """Whether runs that are loaded from now on get the second release, which has the patches."""
+        self._service = service
+        self._ledger = ledger
+
+        # The engine caches information per function, so these cannot be methods.
+        async def work(label: int, plan: dict[str, Any], digest: int) -> str:
+            value = self._begin(label, plan, digest)
+            if plan["time_us"]:
+                await _take_time(plan)
+            return _end(plan, value)
+
+        def work_sync(label: int, plan: dict[str, Any], digest: int) -> str:
+            return _end(plan, self._begin(label, plan, digest))
+
+        @fusee.workflow
+        async def perform(ctx: Context, program: list[dict[str, Any]]) -> dict[str, Any]:
+            interpreter = Interpreter(EngineHost(ctx, self))
+            ctx.on_query("state")(lambda: interpreter.state)
+            ctx.on_update("update")(interpreter.handle).validator(interpreter.validate)
+            return await interpreter.main(program)
+
+        self.work, self.work_sync = work, work_sync
+        self.workflow: Workflow[Any, Any] = perform
+
+    def _begin(self, label: int, plan: dict[str, Any], digest: int) -> str:
+        """Record the call of a step's function, and return a value that no other call returns."""
+        step, ledger = fusee.current_step(), self._ledger
+        overlaps, index = getattr(ledger, "overlaps", 0), ledger.facts.record_count
+        value = self._service.call(
+            is_read_only=plan["kind"] == "read",
+            ends=not plan["time_us"],
+            label=label,
+            plan=plan,
+            digest=digest,
+        )
+        is_deposed = getattr(ledger, "overlaps", 0) > overlaps
+        self.step_calls.append(StepCall(step.key, label, step.attempt, index, is_deposed, value))
+        return value
+
+
+async def _take_time(plan: dict[str, Any]) -> None:
+    try:
+        await asyncio.sleep(plan["time_us"] / 1e6)
+    except asyncio.CancelledError:
+        if not plan["is_stubborn"]:
+            raise
+        await asyncio.sleep(plan["time_us"] / 1e6)
+
+
+def _end(plan: dict[str, Any], value: str) -> str:
+    if fusee.current_step().attempt <= plan["failures"]:
+        raise Declined(value)
+    return value
+
+
+class EngineHost:
+    """Gives the interpreter the real operations. `ModelHost` documents the methods."""
+
+    def __init__(self, ctx: Context, application: Application) -> None:
+        self._ctx = ctx
+        self._application = application
+        self._is_second_release = application.is_deployed
+
+    def step(self, label: int, plan: dict[str, Any], digest: int) -> Any:
+        application = self._application
+        ctx = self._ctx.options(
+            name=str(label),
+            retry=Retry(plan["attempts"], initial=0.01) if plan["attempts"] > 1 else None,
+            timeout=plan["timeout_us"] / 1e6 or None,
+            read_only=plan["kind"] == "read",
+            on_cancel=plan["on_cancel"],
+        )
+        function = application.work_sync if plan["kind"] == "sync" else application.work
+        return ctx.step(function, label, plan, digest)
+
+    def sleep(self, time_us: int) -> Any:
+        return self._ctx.sleep(time_us / 1e6) if time_us % 2 else asyncio.sleep(time_us / 1e6)
+
+    def wait_for(self, signal: str, time_us: int) -> Any:
+        return self._ctx.wait_for(signal, timeout=time_us / 1e6)
+
+    def tell(self, workflow_id: str, signal: str, value: str) -> Any:
+        return self._ctx.external(workflow_id).signal(signal, value)
+
+    def condition(self, predicate: Any, time_us: int) -> Any:
+        return self._ctx.condition(predicate, timeout=time_us / 1e6)
+
+    def patched(self, name: str) -> bool:
+        return self._is_second_release and self._ctx.patched(name)
+
+    def continue_as_new(self, program: Any) -> Any:
+        return self._ctx.continue_as_new(program)
+
+    def task_group(self) -> Any:
+        return asyncio.TaskGroup()
+
+    def timeout(self, time_us: int) -> Any:
+        return asyncio.timeout(time_us / 1e6)
+
+    def create_task(self, coroutine: Any) -> Any:
+        return asyncio.create_task(coroutine)
+
+    def first_of(self, tasks: list[Any]) -> Any:
+        return asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -1,0 +1,127 @@
+"""Translate the durable records into the model's events. Only this module knows both."""
+
+from __future__ import annotations
+
+import json
+from typing import TYPE_CHECKING
+
+from fusee.record import kinds
+from fusee.record.failure.encode import describe_failure
+from fusee.record.kinds import OpKind, Outcome, Status
+from sim.model.semantics import events
+from sim.model.semantics.events import Result
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from fusee.testing.checkers.facts import Facts
+
+Head = tuple[str, int, range, int]
+"""The fields that all events have."""
+
+
+def events_of(facts: Facts) -> list[events.Event]:
+    """Return the events of all durable records, in the order of the log."""
+    translator = _Translator(facts)
+    found: list[events.Event] = []
+    count = 0
+    for records in facts.batches:
+        batch = range(count, count + len(records) + 1)
+        for run, record in records:
+            count += 1
+            found += translator.translate((run, count, batch, record.at_us), record)
+    return found
+
+
+def _value(payload: bytes) -> Result:
+    return Result(json.loads(payload or b"null"))
+
+
+def _error(payload: bytes) -> Result:
+    return Result(error=describe_failure(payload)[0].rpartition(":")[2])
+
+
+class _Translator:
+    def __init__(self, facts: Facts) -> None:
+        self._facts = facts
+        self._updates: dict[str, str] = {}
+        self._signals: dict[tuple[str, int], Result] = {}
+
+    def translate(self, head: Head, record: kinds.AnyRecord) -> Iterator[events.Event]:
+        run = head[0]
+        match record:
+            case kinds.Started():
+                program = json.loads(record.input)["program"]
+                yield events.Started(*head, program)
+            case kinds.Scheduled(op=OpKind.UPDATE):
+                update = _value(record.input).value
+                yield events.UpdateAccepted(*head, record.position, update["name"], update)
+            case kinds.UpdateRequested():
+                name = self._updates[record.update_id] = _value(record.payload).value["name"]
+                yield events.UpdateRequested(*head, name)
+            case kinds.UpdateRefused():
+                yield events.UpdateRefused(*head, self._updates[record.update_id])
+            case kinds.Scheduled():
+                yield events.Called(*head, record.position, self._name(record), record.due_us)
+            case kinds.AttemptFailed():
+                yield events.AttemptFailed(*head, record.position, record.attempt)
+            case kinds.Completed():
+                yield events.Finished(*head, record.position, self._result(run, record))
+                if record.delivered:
+                    yield events.Delivered(*head, record.position)
+            case kinds.Delivered(position=kinds.CANCEL_POSITION):
+                yield events.CancelDelivered(*head)
+            case kinds.Configured():
+                yield events.Configured(*head, record.start_us, record.deadline_us, record.grace_us)
+            case kinds.Controlled():
+                action = kinds.Action(record.action).name.lower()
+                yield events.Controlled(*head, action, record.reason)
+            case kinds.Patched():
+                yield events.Patched(*head, record.patch_id)
+            case kinds.Delivered():
+                yield events.Delivered(*head, record.position)
+            case kinds.SignalReceived():
+                signal = self._signals[run, record.number] = _value(record.payload)
+                yield events.Signalled(*head, record.name, signal.value)
+            case kinds.Closed():
+                yield self._closed(head, record)
+            case kinds.Parked() | kinds.Continues() | kinds.UpdatesKnown():
+                pass
+            case _:
+                raise AssertionError(f"the model has no event for {record}")
+
+    def _name(self, record: kinds.Scheduled) -> str:
+        """Return the name that `semantics.code` gives the operation."""
+        time_us = record.due_us - record.at_us
+        match OpKind(record.op):
+            case OpKind.STEP:
+                return f"step {record.name}"
+            case OpKind.SLEEP:
+                return f"timer {time_us}"
+            case OpKind.WAIT:
+                return f"wait {record.name} {time_us}"
+            case OpKind.MESSAGE:
+                return f"message {_value(record.input).value}"
+            case _:
+                raise AssertionError(f"the model has no name for {record}")
+
+    def _result(self, run: str, record: kinds.Completed) -> Result:
+        match Outcome(record.outcome):
+            case Outcome.SIGNAL:
+                return self._signals[run, record.number]
+            case Outcome.TIMED_OUT:
+                return Result(error="TimeoutError")
+            case Outcome.FAILURE:
+                return _error(record.payload)
+            case _:
+                return _value(record.payload)
+
+    def _closed(self, head: Head, record: kinds.Closed) -> events.Closed:
+        status = Status(record.status)
+        result = Result()
+        if status is Status.COMPLETED:
+            result = _value(record.payload)
+        elif status is Status.FAILED:
+            result = _error(record.payload)
+        reason = "replaced" if record.reason == "replaced by a newer start" else record.reason
+        return events.Closed(*head, status.name.lower(), result, reason)

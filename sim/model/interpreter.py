@@ -1,0 +1,150 @@
+"""Execute a generated program. This is the user's code, so the engine and the model both run it.
+
+It reaches either of them through a *host*: `application.EngineHost` calls the real `Context` and
+asyncio, and `semantics.code.ModelHost` is the model's counterpart with the same methods.
+"""
+
+from __future__ import annotations
+
+from asyncio import CancelledError
+from typing import TYPE_CHECKING, Any
+from zlib import crc32
+
+if TYPE_CHECKING:
+    from sim.model.programs import Instruction, Program
+
+
+class Doomed(Exception):
+    """The error that a program raises on purpose."""
+
+
+def is_valid(update: dict[str, Any], state: dict[str, Any]) -> bool:
+    """Return whether a run in this state accepts an update."""
+    return len(state.get("updates", ())) < update["limit"]
+
+
+class Interpreter:
+    """The state of one run while it executes its program."""
+
+    def __init__(self, host: Any) -> None:
+        self.state: dict[str, Any] = {}
+        """The outcome of each instruction, by label. Queries and the run's result return it."""
+        self._host = host
+        self._next_program: Program | None = None
+
+    async def main(self, program: Program) -> Any:
+        """Execute the program of a run, and return its result."""
+        await self.execute(program)
+        if self._next_program is not None:
+            try:
+                return self._host.continue_as_new(self._next_program)
+            except Exception as error:
+                self.state["continue"] = type(error).__name__
+        return dict(self.state)
+
+    def validate(self, update: dict[str, Any]) -> None:
+        """Reject an update that is not valid."""
+        if not is_valid(update, self.state):
+            raise Doomed(update["name"])
+
+    async def handle(self, update: dict[str, Any]) -> list[str]:
+        """Execute the program of an update. The state lists every handler that has begun."""
+        self.state["updates"] = [*self.state.get("updates", ()), update["name"]]
+        await self.execute(update["program"])
+        return self.state["updates"]
+
+    async def execute(self, program: Program) -> None:
+        """Execute instructions in order, and note how each one ended."""
+        for instruction in program:
+            label = str(instruction["n"])
+            try:
+                self.state[label] = await getattr(self, f"_{instruction['do']}")(instruction)
+            except CancelledError:
+                self.state[label] = "CancelledError"
+                raise
+            except Exception as error:
+                self.state[label] = type(error).__name__
+                if instruction["strict"]:
+                    raise
+
+    def _call_step(self, instruction: Instruction) -> Any:
+        # The input depends on all earlier outcomes, so a replay that differs changes it.
+        digest = crc32(repr(self.state).encode())
+        return self._host.step(instruction["n"], instruction["plan"], digest)
+
+    # ------------------------------------------------------------ instructions
+
+    async def _mark(self, instruction: Instruction) -> None:
+        """Do nothing but appear in the state."""
+
+    async def _step(self, instruction: Instruction) -> Any:
+        return await self._call_step(instruction)
+
+    async def _background(self, instruction: Instruction) -> None:
+        """Call a step and never await it."""
+        self._call_step(instruction)
+
+    async def _withdraw(self, instruction: Instruction) -> Any:
+        """Cancel a step after a while, and ask for its real outcome."""
+        op = self._call_step(instruction)
+        if instruction["us"]:
+            await self._host.sleep(instruction["us"])
+        op.cancel()
+        return await op.outcome()
+
+    async def _sleep(self, instruction: Instruction) -> None:
+        await self._host.sleep(instruction["us"])
+
+    async def _wait(self, instruction: Instruction) -> Any:
+        return await self._host.wait_for(instruction["signal"], instruction["us"])
+
+    async def _tell(self, instruction: Instruction) -> None:
+        await self._host.tell(instruction["id"], instruction["signal"], f"told {instruction['n']}")
+
+    async def _patch(self, instruction: Instruction) -> None:
+        is_patched = self._host.patched(str(instruction["n"]))
+        await self.execute(instruction["new" if is_patched else "old"])
+
+    async def _condition(self, instruction: Instruction) -> None:
+        """Wait until other tasks or updates have made some progress."""
+        size = len(self.state) + instruction["more"]
+        await self._host.condition(lambda: len(self.state) >= size, instruction["us"])
+
+    async def _raise(self, instruction: Instruction) -> None:
+        raise Doomed(instruction["n"])
+
+    async def _continue(self, instruction: Instruction) -> None:
+        self._next_program = instruction["program"]
+
+    async def _group(self, instruction: Instruction) -> None:
+        async with self._host.task_group() as group:
+            for part in instruction["parts"]:
+                group.create_task(self.execute(part))
+
+    async def _first(self, instruction: Instruction) -> None:
+        """Run parts until one has ended, then cancel the others without waiting for them."""
+        tasks = [self._host.create_task(self._execute_quietly(p)) for p in instruction["parts"]]
+        await self._host.first_of(tasks)
+        for task in tasks:
+            task.cancel()
+
+    async def _execute_quietly(self, program: Program) -> None:
+        try:
+            await self.execute(program)
+        except Exception:
+            return  # The state has the error.
+
+    async def _timeout(self, instruction: Instruction) -> None:
+        async with self._host.timeout(instruction["us"]):
+            await self.execute(instruction["body"])
+
+    async def _try(self, instruction: Instruction) -> str:
+        """Compensate for an error or a cancellation, then raise it again or swallow it."""
+        try:
+            await self.execute(instruction["body"])
+        except (Exception, CancelledError):
+            await self.execute(instruction["cleanup"])
+            if not instruction["swallows"]:
+                raise
+            return "swallowed"
+        return "passed"

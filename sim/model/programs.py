@@ -1,0 +1,142 @@
+"""Generate the programs that the model checks, as plain JSON.
+
+A program is a list of instructions. An instruction is a dict with the name of the operation in
+"do", a label in "n" that is unique within the seed, and its arguments. Every wait has a timeout, so
+every program ends.
+
+A timer has no name in the journal. Each duration therefore ends in the digits of its label, which
+lets the model tell the timers of a run apart.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    from random import Random
+
+Instruction = dict[str, Any]
+Program = list[Instruction]
+
+SIGNALS: Final = ("paid", "packed")
+LEAVES: Final = {
+    "step": 8, "sleep": 3, "wait": 5, "tell": 2, "background": 2, "withdraw": 2, "raise": 1,
+    "patch": 2, "condition": 3,
+}  # fmt: skip
+BRANCHES: Final = {"group": 3, "timeout": 3, "first": 2, "try": 5}
+FEATURES: Final = (*LEAVES, *BRANCHES, "continue")
+"""The parts of programs that a seed can leave out."""
+DEPTH_MAX: Final = 2
+
+
+class ProgramGenerator:
+    """Generates the programs of one seed. Each seed uses a random subset of the features."""
+
+    def __init__(
+        self, random: Random, ids: list[str], without: frozenset[str], long_ms: int
+    ) -> None:
+        """`long_ms` is the longest duration. The features in `without` become empty instructions.
+
+        They are drawn all the same, so that leaving one out does not change the rest of a seed.
+        """
+        self._random = random
+        self._ids = ids
+        self._without = without
+        self._long_ms = long_ms
+        self._label = 0
+        share = random.choice([0.5, 0.75, 1.0])
+        self._features = {name for name in FEATURES if random.random() < share} | {"step", "try"}
+
+    def program(self, generation: int = 0) -> Program:
+        """Return the program of a run. `generation` counts the programs that contain it."""
+        program = [self._new("mark"), *self._block(0, 4)]
+        if generation < 2 and "continue" in self._features and self._random.random() < 0.3:
+            program.append(self._new("continue", program=self.program(generation + 1)))
+        return program
+
+    def update(self, name: str) -> dict[str, Any]:
+        """Return the input of an update. A run accepts it only while it has had fewer than `limit`."""
+        program = self._block(1) if self._random.random() < 0.7 else []
+        return {"name": name, "limit": self._random.choice([0, 1, 9, 9, 9, 9]), "program": program}
+
+    def _block(self, depth: int, length_max: int = 2) -> Program:
+        return [self._instruction(depth) for _ in range(self._random.randint(1, length_max))]
+
+    def _instruction(self, depth: int) -> Instruction:
+        is_branch = depth < DEPTH_MAX and self._random.random() < 0.4
+        weights = BRANCHES if is_branch else LEAVES
+        names = [name for name in weights if name in self._features]
+        (name,) = self._random.choices(names, [weights[name] for name in names])
+        return getattr(self, f"_{name}")(depth + 1)
+
+    def _new(self, name: str, **arguments: Any) -> Instruction:
+        self._label += 1
+        if name in self._without:
+            return {"do": "mark", "n": self._label}
+        # An instruction that is not strict catches the error of its operation.
+        return {"do": name, "n": self._label, "strict": self._label % 7 == 0, **arguments}
+
+    def duration_us(self) -> int:
+        """Draw a duration. A few values are common, so that timers often fall close together."""
+        self._label += 1
+        return self._random.choice([1, 5, 20, 20, 100, 300, self._long_ms]) * 1000 + self._label
+
+    # ------------------------------------------------------------ instructions
+
+    def _step_plan(self) -> dict[str, Any]:
+        random = self._random
+        kind = random.choice(["async", "async", "async", "sync", "read"])
+        time_us = 0 if kind == "sync" or random.random() < 0.4 else self.duration_us()
+        plan = {"kind": kind, "time_us": time_us, "attempts": random.choice([1, 1, 3])}
+        plan["failures"] = random.choice([0, 0, 0, 0, 1, 3])
+        plan["is_stubborn"] = random.random() < 0.3
+        plan["on_cancel"] = random.choice(["wait", "wait", "wait", "try", "abandon"])
+        has_timeout = time_us and random.random() < 0.25
+        plan["timeout_us"] = time_us + random.choice([-500, 0, 500]) if has_timeout else 0
+        return plan
+
+    def _step(self, depth: int) -> Instruction:
+        return self._new("step", plan=self._step_plan())
+
+    def _background(self, depth: int) -> Instruction:
+        return self._new("background", plan=self._step_plan())
+
+    def _withdraw(self, depth: int) -> Instruction:
+        after_us = self._random.choice([0, self.duration_us(), self.duration_us()])
+        return self._new("withdraw", plan=self._step_plan(), us=after_us)
+
+    def _sleep(self, depth: int) -> Instruction:
+        return self._new("sleep", us=self.duration_us())
+
+    def _wait(self, depth: int) -> Instruction:
+        return self._new("wait", signal=self._random.choice(SIGNALS), us=self.duration_us())
+
+    def _tell(self, depth: int) -> Instruction:
+        random = self._random
+        return self._new("tell", id=random.choice(self._ids), signal=random.choice(SIGNALS))
+
+    def _patch(self, depth: int) -> Instruction:
+        return self._new("patch", old=[self._step(depth)], new=[self._sleep(depth)])
+
+    def _condition(self, depth: int) -> Instruction:
+        return self._new("condition", more=self._random.randint(0, 3), us=self.duration_us())
+
+    def _raise(self, depth: int) -> Instruction:
+        return self._new("raise", strict=True)
+
+    def _parts(self, depth: int) -> list[Program]:
+        return [self._block(depth) for _ in range(self._random.randint(2, 3))]
+
+    def _group(self, depth: int) -> Instruction:
+        return self._new("group", parts=self._parts(depth))
+
+    def _first(self, depth: int) -> Instruction:
+        return self._new("first", parts=self._parts(depth))
+
+    def _timeout(self, depth: int) -> Instruction:
+        return self._new("timeout", us=self.duration_us(), body=self._block(depth))
+
+    def _try(self, depth: int) -> Instruction:
+        body, cleanup = self._block(depth, 3), self._block(depth)
+        swallows = self._random.random() < 0.3
+        return self._new("try", body=body, cleanup=cleanup, swallows=swallows)

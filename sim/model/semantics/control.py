@@ -1,0 +1,59 @@
+"""The rules for cancellation, pauses, delayed starts and time limits of one run."""
+
+from __future__ import annotations
+
+from sim.model.semantics.events import Configured, Controlled, require
+
+
+class Control:
+    """What was asked of a run from outside."""
+
+    def __init__(self) -> None:
+        self.options: Configured | None = None
+        self.events: list[Controlled] = []
+        self.is_cancel_delivered = False
+
+    @property
+    def deadline_us(self) -> int:
+        """The time limit of the run's chain, or 0."""
+        return self.options.deadline_us if self.options else 0
+
+    def first(self, *actions: str, index: float = float("inf")) -> Controlled | None:
+        """Return the first event of one of these actions, among those up to an index."""
+        return next((e for e in self.events if e.action in actions and e.index <= index), None)
+
+    def cancellation(self, index: float = float("inf")) -> Controlled | None:
+        """Return the request to cancel the run. The time limit is such a request too."""
+        return self.first("cancel", "time_out", index=index)
+
+    def is_paused(self, index: float = float("inf")) -> bool:
+        """Return whether the run is paused, now or at an index."""
+        actions = [e.action for e in self.events if e.index <= index]
+        return actions.count("pause") > actions.count("resume")
+
+    def would_change(self, action: str, index: float = float("inf")) -> bool:
+        """Return whether a request changes an open run. Otherwise it must not be recorded."""
+        if action in ("pause", "resume"):
+            return self.is_paused(index) == (action == "resume")
+        if action == "cancel":
+            return self.cancellation(index) is None
+        return self.first(action, index=index) is None
+
+    def apply(self, event: Controlled) -> None:
+        """Check and add a request."""
+        require(self.would_change(event.action), f"the {event.action} is recorded twice")
+        if event.action == "time_out":
+            require(0 < self.deadline_us <= event.at_us, "the run times out before its limit")
+        self.events.append(event)
+
+    def require_may_advance(self, at_us: int) -> None:
+        """Check that the code may take a turn. A cancellation ends the delay of a start."""
+        require(not self.is_paused(), "the code of a paused run advances")
+        start_us = self.options.start_us if self.options else 0
+        require(at_us >= start_us or self.cancellation(), "the code begins before its delay ends")
+
+    def is_past_grace(self, at_us: int) -> bool:
+        """Return whether the run may be closed as timed out without its code."""
+        options = self.options
+        is_noticed = self.first("time_out") is not None
+        return bool(options and is_noticed and at_us >= options.deadline_us + options.grace_us)

@@ -1,0 +1,184 @@
+"""The model's input. Runs are named "id/ordinal", and times are in microseconds.
+
+An *index* counts the durable records. An event with index n is durable from count n on. The log
+keeps the order of the events of one workflow ID, but a batch may reorder those of different IDs.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+
+class Mismatch(Exception):
+    """The engine did something that the semantics do not allow."""
+
+
+def require(condition: object, text: str) -> None:
+    """Raise `Mismatch` with the text unless the condition holds."""
+    if not condition:
+        raise Mismatch(text)
+
+
+class Result(NamedTuple):
+    """A value, or the name of an exception class."""
+
+    value: Any = None
+    error: str = ""
+
+
+@dataclass
+class Event:
+    """One durable fact about one run."""
+
+    run: str
+    index: int
+    batch: range = field(repr=False)
+    """The indexes from just before the event's batch to its end."""
+    at_us: int
+
+
+@dataclass
+class Started(Event):
+    """The run exists."""
+
+    program: Any = field(repr=False)
+
+    @property
+    def name(self) -> str:
+        """The name of the start. No two programs begin with the same label."""
+        return f"start {self.program[0]['n']}"
+
+
+@dataclass
+class Called(Event):
+    """The code called an operation. The name identifies it within the program."""
+
+    position: int
+    name: str
+    due_us: int
+
+
+@dataclass
+class Patched(Event):
+    """The code took the new branch of a patch."""
+
+    name: str
+
+
+@dataclass
+class Configured(Event):
+    """The run has a delayed start or a time limit. A time of 0 means none."""
+
+    start_us: int
+    deadline_us: int
+    grace_us: int
+
+
+@dataclass
+class Controlled(Event):
+    """The run was asked to "cancel", "terminate", "pause", "resume" or "time_out"."""
+
+    action: str
+    reason: str
+
+
+@dataclass
+class CancelDelivered(Event):
+    """The code received the request to cancel its run."""
+
+
+@dataclass
+class AttemptFailed(Event):
+    """An attempt of a step failed, and another is planned."""
+
+    position: int
+    attempt: int
+
+
+@dataclass
+class Finished(Event):
+    """An operation has its outcome. The code has not seen it yet."""
+
+    position: int
+    result: Result
+    attempt: int = 1
+
+
+@dataclass
+class Delivered(Event):
+    """The code saw the outcome of an operation."""
+
+    position: int
+
+
+@dataclass
+class Signalled(Event):
+    """The run accepted a signal. All signals of a seed have different values."""
+
+    name: str
+    value: str
+
+
+@dataclass
+class UpdateRequested(Event):
+    """An update is durable, but not validated yet."""
+
+    name: str
+
+
+@dataclass
+class UpdateRefused(Event):
+    """The run has refused an update that was durable."""
+
+    name: str
+
+
+@dataclass
+class UpdateAccepted(Event):
+    """The run accepted an update. A `Finished` event at its position is the handler's end."""
+
+    position: int
+    name: str
+    update: Any = field(repr=False)
+
+
+@dataclass
+class Closed(Event):
+    """The run ended."""
+
+    status: str
+    result: Result
+    reason: str
+
+
+@dataclass
+class StepCall:
+    """One call of a step's function, as the outside world saw it."""
+
+    key: str
+    label: int
+    attempt: int
+    index: int
+    """How many records were durable when the function started."""
+    is_deposed: bool
+    """The caller had lost its place as the primary, and did not know that yet."""
+    value: str
+
+
+@dataclass
+class Request:
+    """One attempt of a client to call the engine."""
+
+    kind: str
+    workflow_id: str
+    ordinal: int | None
+    name: str
+    """Identifies the effect: a request ID, a signal's value or a reason. A retry has the same."""
+    options: dict[str, Any] = field(default_factory=dict[str, Any], repr=False)
+    first_index: int = 0
+    """How many records were durable when the client sent the call."""
+    last_index: int = 0
+    """How many records were durable when the reply left."""
+    reply: Result | None = None
+    """None if the client never learned the outcome."""

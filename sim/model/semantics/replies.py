@@ -1,0 +1,133 @@
+"""The rules for replies: each must be true of a durable state between the call and the reply."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from sim.model.interpreter import is_valid
+from sim.model.semantics.events import Finished, Result, require
+from sim.model.semantics.system import OPEN, chain_of, newest_at, start_refusal
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from sim.model.semantics.events import Request
+    from sim.model.semantics.run import RunModel
+    from sim.model.semantics.system import SystemModel
+
+ERRORS: Final = {
+    "failed": "WorkflowFailed",
+    "cancelled": "WorkflowCancelled",
+    "terminated": "WorkflowTerminated",
+    "timed_out": "WorkflowTimedOut",
+}
+
+
+class ReplyChecker:
+    """Checks the replies of a seed against its finished model."""
+
+    def __init__(self, system: SystemModel) -> None:
+        self._system = system
+
+    def check(self, request: Request) -> None:
+        """Raise `Mismatch` unless the request has no reply, or one that the model allows."""
+        if request.reply is None:
+            return
+        allowed: list[Result] = []
+        for index in range(request.first_index, request.last_index + 1):
+            for reply in self._replies_at(request, index):
+                if reply == request.reply:
+                    return
+                if reply not in allowed:
+                    allowed.append(reply)
+        what = "is no recorded state" if request.kind == "query" else "is wrong"
+        require(
+            False,
+            f"the reply to {request.kind} {request.name!r} of {request.workflow_id}/"
+            f"{request.ordinal} {what}: {request.reply}; between the records"
+            f" {request.first_index} and {request.last_index} the model allows {allowed}",
+        )
+
+    def _replies_at(self, request: Request, index: int) -> Iterator[Result]:
+        run = self._addressed(request, index)
+        effect = self._system.effects.get(request.name)
+        if (start := request.options.get("start")) and not (effect and effect.index <= index):
+            yield from (reply for reply in self._replies_at(start, index) if reply.error)
+        if effect is not None and effect.index <= index and request.kind == "update":
+            yield from self._accepted_update(request, self._system.runs[effect.run], index)
+        elif effect is not None and effect.index <= index:
+            # A request that has taken effect gets the same reply however often it is repeated.
+            ordinal = self._system.runs[effect.run].ordinal
+            yield Result([ordinal, True] if request.kind == "start" else None)
+        elif request.kind == "start":
+            yield from self._start(request, run, index)
+        elif run is None:
+            yield Result(error="RunNotFound")
+        else:
+            yield from getattr(self, f"_{request.kind}")(request, run, index)
+
+    def _addressed(self, request: Request, index: int) -> RunModel | None:
+        """Return the newest run of the ID, or of the chain that the request names."""
+        runs = self._system.by_id[request.workflow_id]
+        if request.ordinal is not None:
+            named = runs[request.ordinal - 1 : request.ordinal]
+            runs = chain_of(named[0]) if named and request.kind != "describe" else named
+        return newest_at(runs, index)
+
+    def _start(self, request: Request, run: RunModel | None, index: int) -> Iterator[Result]:
+        refusal = start_refusal(run.status_at(index) if run else None, request.options)
+        if run and refusal:
+            yield Result([run.ordinal, False]) if refusal == "existing" else Result(error=refusal)
+
+    def _signal(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        if run.status_at(index) not in OPEN:
+            yield Result(error="WorkflowFinished")
+
+    def _update(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        """Yield the refusals of an update that was not accepted."""
+        if run.status_at(index) not in OPEN:
+            yield Result(error="WorkflowFinished")
+        is_finishing = run.finishing_index is not None and run.finishing_index <= index
+        states = [state for since, state in run.states if since <= index]
+        is_rejected = states and not is_valid(request.options["update"], states[-1])
+        refusals = (one.update_ends.get(request.name) for one in chain_of(run))
+        if is_finishing or is_rejected or any(e and e.index <= index for e in refusals):
+            yield Result(error="UpdateRejected")
+
+    def _accepted_update(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        """Every caller of an accepted update gets the one recorded outcome of its handler."""
+        end = run.update_ends.get(request.name)
+        if isinstance(end, Finished) and end.index <= index:
+            yield Result(error="UpdateFailed") if end.result.error else end.result
+        elif run.status_at(index) != "running":
+            yield Result(error="UpdateFailed")
+
+    def _query(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        states = [state for since, state in run.states if since <= index]
+        if states:
+            yield Result(states[-1])
+        elif run.status_at(index) != "running":
+            yield Result(run.first_state)  # It follows from the input alone.
+            yield Result(error="QueryFailed")
+        elif run.control.options or run.control.is_paused(index):
+            yield Result(error="QueryFailed")  # The code has not begun, and must not begin yet.
+
+    def _control(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        if run.status_at(index) not in OPEN:
+            yield Result(error="WorkflowFinished")
+        elif not run.control.would_change(request.kind, index):
+            yield Result()
+
+    _cancel = _terminate = _pause = _resume = _control
+
+    def _describe(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        status, control = run.status_at(index), run.control
+        is_paused = status == "running" and control.is_paused(index)
+        yield Result([run.ordinal, status, bool(control.cancellation(index)), is_paused])
+
+    def _result(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        status = run.status_at(index)
+        if status in ERRORS:
+            yield Result(error=ERRORS[status])
+        elif run.closed and status == "completed":
+            yield run.closed.result

@@ -1,0 +1,342 @@
+"""The rules for the events of one run."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from sim.model.interpreter import is_valid
+from sim.model.semantics.code import ModelHost, Operation
+from sim.model.semantics.control import Control
+from sim.model.semantics.events import (
+    AttemptFailed,
+    Called,
+    CancelDelivered,
+    Closed,
+    Configured,
+    Controlled,
+    Delivered,
+    Event,
+    Finished,
+    Patched,
+    Result,
+    Signalled,
+    Started,
+    UpdateAccepted,
+    UpdateRefused,
+    UpdateRequested,
+    require,
+)
+
+if TYPE_CHECKING:
+    from sim.model.semantics.events import StepCall
+
+GRACE_US: Final = 30_000_000
+"""How long a run whose code has ended waits for its steps with effects."""
+
+
+class RunModel:
+    """One run. `apply` takes its events in the order of the log, and raises `Mismatch`."""
+
+    def __init__(self, started: Started, events: list[Event], step_calls: list[StepCall]) -> None:
+        """`events` are all events of the run, and `step_calls` all calls of the seed."""
+        self.key = started.run
+        self.workflow_id, _, ordinal = started.run.rpartition("/")
+        self.ordinal = int(ordinal)
+        self.started = started
+        self.closed: Closed | None = None
+        self.previous: RunModel | None = None
+        """The run that this one continues."""
+        self.next: RunModel | None = None
+        self.signals: dict[str, Signalled] = {}
+        """All signals that the run accepted, by value."""
+        self.unread: list[Signalled] = []
+        self.inherited: list[Signalled] = []
+        """The signals of the previous run that this run has yet to record."""
+        self.operations: dict[int, Operation] = {}
+        self.updates: dict[int, UpdateAccepted] = {}
+        self.update_ends: dict[str, Finished | UpdateRefused] = {}
+        """The recorded outcome of each update, by name."""
+        self.requested: list[str] = []
+        """The updates that are durable, but not validated yet."""
+        self.finishing_index: int | None = None
+        """The index of the turn in which the main task ended."""
+        self.states: list[tuple[int, dict[str, Any]]] = []
+        """Each state of the code, with the index from which it is durable."""
+        self.host = ModelHost(started.program, self._outcome_of)
+        self.control = Control()
+        self._events = events
+        self._step_calls = step_calls
+        self._ended_us = 0
+        self.host.turn()
+        self.first_state = dict(self.host.interpreter.state)
+
+    def apply(self, event: Event) -> None:
+        """Check an event and update the run."""
+        require(self.closed is None, "the run has already ended")
+        match event:
+            case Called():
+                self._on_called(event)
+            case AttemptFailed():
+                self._on_attempt_failed(event)
+            case UpdateRequested():
+                self.requested.append(event.name)
+            case UpdateRefused():
+                self._on_update_refused(event)
+            case UpdateAccepted():
+                self._on_update_accepted(event)
+            case Finished() if event.position in self.updates:
+                self._on_update_finished(event)
+            case Delivered() if event.position in self.updates:
+                pass
+            case Finished():
+                self._on_finished(event)
+            case Delivered():
+                self._on_delivered(event)
+            case Patched():
+                self._on_patched(event)
+            case Configured():
+                self.control.options = event
+            case Controlled():
+                self.control.apply(event)
+            case CancelDelivered():
+                self._on_cancel_delivered(event)
+            case Signalled():
+                self._on_signalled(event)
+            case Closed():
+                self._on_closed(event)
+            case _:
+                raise AssertionError(f"the model has no rule for {event}")
+
+    def status_at(self, index: int) -> str:
+        """Return the status of the run when so many records were durable."""
+        return self.closed.status if self.closed and self.closed.index <= index else "running"
+
+    def _outcome_of(self, name: str) -> Result | None:
+        """Look ahead for the outcome of an operation. It is checked when its event comes."""
+        if any(isinstance(e, Patched) and f"patch {e.name}" == name for e in self._events):
+            return Result(True)
+        positions = {e.position for e in self._events if isinstance(e, Called) and e.name == name}
+        ends = (e for e in self._events if isinstance(e, Finished) and e.position in positions)
+        return next((event.result for event in ends), None)
+
+    def _on_code_event(self, event: Event) -> None:
+        """Check an event that only a turn of the code records. The first one ends the first turn."""
+        require(not self.inherited, "the code runs before the run has inherited its signals")
+        self.control.require_may_advance(event.at_us)
+        if not self.states:
+            self._turn(event)
+
+    def _turn(self, event: Event) -> None:
+        host = self.host
+        host.turn()
+        self.states.append((event.index, dict(host.interpreter.state)))
+        if host.is_finishing:
+            self.finishing_index = self.finishing_index or event.index
+        if host.ending is not None:
+            self._ended_us = self._ended_us or event.at_us
+            if host.ending[0] not in ("completed", "continued"):
+                for op in host.pending:
+                    op.is_cancel_requested = True
+        for op in (*host.pending, *host.unrecorded):
+            if op.is_cancel_requested and op.cancelled_index is None:
+                op.cancelled_index = event.index
+
+    def _require_calls_recorded(self) -> None:
+        names = [op.name for op in self.host.unrecorded] + self.host.patches
+        require(not names, f"the code should have called {names}")
+        ended = [self.updates[at].name for at, task in self.host.handlers.items() if task.is_done]
+        require(not ended, f"the handlers of {ended} have ended, and their results are missing")
+
+    def _require_next_position(self, position: int) -> None:
+        count = len(self.operations) + len(self.updates)
+        require(position == count + 1, "a position is skipped or repeated")
+
+    # ------------------------------------------------------------ operations
+
+    def _on_called(self, event: Called) -> None:
+        self._on_code_event(event)
+        self._require_next_position(event.position)
+        unrecorded = self.host.unrecorded
+        found = [op for op in unrecorded if op.name == event.name]
+        require(found, f"the code should call only {[op.name for op in unrecorded]}")
+        unrecorded.remove(found[0])
+        found[0].position, found[0].due_us = event.position, event.due_us
+        self.operations[event.position] = found[0]
+
+    def _on_patched(self, event: Patched) -> None:
+        self._on_code_event(event)
+        require(event.name in self.host.patches, "the code does not ask for this patch here")
+        self.host.patches.remove(event.name)
+
+    def _on_attempt_failed(self, event: AttemptFailed) -> None:
+        op = self.operations[event.position]
+        plan = op.details["plan"]
+        require(event.attempt < plan["attempts"], "the last attempt is retried")
+        require(event.attempt <= plan["failures"] or plan["timeout_us"], "the attempt cannot fail")
+        op.failed_attempts = event.attempt
+
+    def _on_finished(self, event: Finished) -> None:
+        op = self.operations[event.position]
+        require(op.result is None, f"{op.name} has a second outcome")
+        op.result = event.result
+        if op.kind == "step":
+            self._check_step(op, event)
+        elif op.kind == "wait" and not event.result.error:
+            self._read_signal(op, event.result.value)
+        elif op.kind != "message":
+            self._check_timer(op, event)
+
+    def _on_delivered(self, event: Delivered) -> None:
+        op = self.operations[event.position]
+        if op.kind == "message":
+            return
+        self._on_code_event(event)
+        self._require_calls_recorded()
+        require(op in self.host.pending, f"{op.name} is delivered, but no longer pending")
+        assert op.result is not None
+        op.deliver(op.result)
+        self._turn(event)
+
+    def _check_step(self, op: Operation, event: Finished) -> None:
+        plan, error = op.details["plan"], event.result.error
+        attempt = op.failed_attempts + 1
+        if not error:
+            key = f"{self.key}/{op.position}"
+            calls = (c for c in self._step_calls if c.key == key and c.attempt == attempt)
+            values = [call.value for call in calls if call.label == op.details["label"]]
+            require(event.result.value in values, f"attempt {attempt} returned only {values}")
+            require(attempt > plan["failures"], f"attempt {attempt} must fail")
+            return
+        causes = {"Declined"} if attempt <= plan["failures"] else set()
+        causes |= {"StepTimeout"} if plan["timeout_us"] else set()
+        allowed = causes | {"StepCancelled"} if op.is_cancel_requested else set()
+        if plan["attempts"] == 1:
+            allowed |= causes
+        elif causes and attempt == plan["attempts"]:
+            allowed.add("RetriesExhausted")
+        require(error in allowed, f"attempt {attempt} of {op.name} can only raise {allowed}")
+
+    def _check_timer(self, op: Operation, event: Finished) -> None:
+        """Timers fire in the order of their due times, and after the messages that came earlier."""
+        require(event.at_us >= op.due_us, f"{op.name} ends before it is due")
+        require(event.result.error == ("" if op.kind == "timer" else "TimeoutError"), "bad outcome")
+        for other in self.host.pending:
+            is_earlier = (other.due_us, other.position) < (op.due_us, op.position)
+            if other.due_us and other.result is None:
+                require(not is_earlier, f"{op.name} overtakes {other.name}, which is due earlier")
+        for signal in self._deliverable():
+            require(signal.at_us >= op.due_us, f"{op.name} overtakes the signal {signal.value!r}")
+        control = self.control
+        if (cancel := self._deliverable_cancellation()) is not None:
+            require(cancel.at_us >= op.due_us, f"{op.name} overtakes the cancellation")
+        if control.deadline_us and not control.first("time_out"):
+            require(control.deadline_us >= op.due_us, f"{op.name} overtakes the time limit")
+
+    # ------------------------------------------------------------ cancellation
+
+    def _deliverable_cancellation(self) -> Controlled | None:
+        """Return the pending cancellation, unless the code has ended or is continuing."""
+        if self.control.is_cancel_delivered or self.host.ending or self.host.is_continuing:
+            return None
+        return self.control.cancellation()
+
+    def _on_cancel_delivered(self, event: CancelDelivered) -> None:
+        self._on_code_event(event)
+        self._require_calls_recorded()
+        require(self._deliverable_cancellation(), "the code gets a cancellation that is not due")
+        self.control.is_cancel_delivered = True
+        self.host.cancel()
+        self._turn(event)
+
+    # ------------------------------------------------------------ signals
+
+    def _on_signalled(self, event: Signalled) -> None:
+        require(event.value not in self.signals, "the run has this signal already")
+        if self.inherited:
+            expected = self.inherited.pop(0).value
+            require(event.value == expected, f"the run should inherit {expected!r} next")
+        self.signals[event.value] = event
+        self.unread.append(event)
+
+    def _waits_for(self, signal: str) -> list[Operation]:
+        return [op for op in self.host.pending if op.details.get("signal") == signal]
+
+    def _deliverable(self) -> list[Signalled]:
+        """Return the unread signals for which the code waits, oldest first."""
+        if self.host.is_continuing:
+            return []
+        return [signal for signal in self.unread if self._waits_for(signal.name)]
+
+    def _read_signal(self, op: Operation, value: str) -> None:
+        """The oldest signal that has a wait goes to the oldest wait of its name."""
+        deliverable = self._deliverable()
+        require(deliverable, f"{op.name} receives {value!r}, but no signal is deliverable")
+        signal = deliverable[0]
+        require(signal.value == value, f"{value!r} is read before {signal.value!r}")
+        oldest = min(self._waits_for(signal.name), key=lambda wait: wait.position)
+        require(op is oldest, f"{value!r} should go to {oldest.name}")
+        self.unread.remove(signal)
+
+    # ------------------------------------------------------------ updates
+
+    def _on_update_accepted(self, event: UpdateAccepted) -> None:
+        self._on_code_event(event)
+        self._require_calls_recorded()
+        self._require_next_position(event.position)
+        host = self.host
+        require(not (host.is_finishing or host.is_continuing), "a finishing run accepts an update")
+        require(is_valid(event.update, host.interpreter.state), "the validator rejects the update")
+        require(event.name not in self.update_ends, "the update was refused before")
+        if event.name in self.requested:
+            self.requested.remove(event.name)
+        self.updates[event.position] = event
+        host.accept(event.position, event.update)
+        self._turn(event)
+
+    def _on_update_refused(self, event: UpdateRefused) -> None:
+        require(event.name in self.requested, "the update is not waiting for validation")
+        self.requested.remove(event.name)
+        self.update_ends[event.name] = event
+
+    def _on_update_finished(self, event: Finished) -> None:
+        handler = self.host.handlers.pop(event.position, None)
+        require(handler and handler.is_done, "the handler is still running, or has ended before")
+        assert handler is not None
+        if handler.cancelled():
+            require(event.result.error, "the handler was cancelled")
+        else:
+            expected = Result(handler.value, type(handler.error).__name__ if handler.error else "")
+            require(event.result == expected, f"the handler ends with {expected}")
+        self.update_ends[self.updates[event.position].name] = event
+
+    # ------------------------------------------------------------ the end
+
+    def _on_closed(self, event: Closed) -> None:
+        self.closed = event
+        control = self.control
+        if event.status == "terminated":
+            return
+        if event.status == "timed_out" and control.is_past_grace(event.at_us):
+            return
+        self._on_code_event(event)
+        self._require_calls_recorded()
+        ending = self.host.ending
+        require(ending, f"the code still waits for {[op.name for op in self.host.pending]}")
+        assert ending is not None
+        status, result = ending
+        require(event.status in self._end_statuses(status), f"the code ends as {status}")
+        if status in ("completed", "failed"):
+            require(event.result == result, f"the run should end with {result}")
+        running = [op.name for op in self.host.pending if op.blocks_close]
+        is_past_grace = status != "cancelled" and event.at_us >= self._ended_us + GRACE_US
+        require(not running or is_past_grace, f"the run must wait for {running}")
+
+    def _end_statuses(self, status: str) -> list[str]:
+        """Return the statuses with which a run may close whose code has ended with `status`."""
+        cancel = self.control.cancellation()
+        if status == "cancelled" and cancel and cancel.action == "time_out":
+            return ["timed_out"]
+        if status == "continued" and self.control.first("time_out"):
+            # A successor could still clean up, unless the code has had that chance.
+            return ["timed_out"] if self.control.is_cancel_delivered else ["timed_out", status]
+        return [status]
