@@ -88,6 +88,8 @@ nav:
       - docs/cluster.md
       - docs/deployment.md
       - docs/containers.md
+      - docs/http-api.md
+      - docs/web-access.md
   - Operate:
       - docs/troubleshooting.md
       - docs/monitoring.md
