@@ -248,8 +248,8 @@ class EngineCalls(CompletionCalls):
     async def tree(self, workflow_id: str, ordinal: int | None = None) -> RunTree:
         """Return a run together with the runs that are linked to it.
 
-        Those are the runs that it continues or that continue it, and the runs of the IDs to which
-        it has sent signals.
+        Those are its parent, its children, the runs that it continues or that continue it, and the
+        runs of the IDs to which it has sent signals.
 
         Args:
             workflow_id: The ID of the run.

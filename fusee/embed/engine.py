@@ -129,6 +129,8 @@ class Engine(EngineCalls):
         memory_bytes: int | UnsetType = UNSET,
         journal_operations: int | UnsetType = UNSET,
         journal_bytes: int | UnsetType = UNSET,
+        open_children: int | UnsetType = UNSET,
+        child_depth: int | UnsetType = UNSET,
         on_stop: OnStop | UnsetType = UNSET,
         blocked_after: Duration | UnsetType | None = UNSET,
         cluster: Cluster | None = None,
@@ -165,6 +167,8 @@ class Engine(EngineCalls):
                 memory and are replayed when they are needed. The default is 512 MiB.
             journal_operations: A run with more operations is held. The default is 100,000.
             journal_bytes: A run with a larger journal is held. The default is 256 MiB.
+            open_children: How many open children a run may have. The default and maximum is 10,000.
+            child_depth: How deeply children may be nested. The default is 64.
             on_stop: What happens when the engine stops, for example after a failed write. With
                 "raise" (the default), waiting and later calls raise `EngineStopped`, `stopped` has
                 the cause, and the application should exit. "exit" ends the process at once with
@@ -220,6 +224,8 @@ class Engine(EngineCalls):
             memory_bytes=memory_bytes,
             journal_operations=journal_operations,
             journal_bytes=journal_bytes,
+            open_children=open_children,
+            child_depth=child_depth,
             on_stop=on_stop,
             blocked_after=blocked_after,
             health=health,

@@ -14,6 +14,7 @@ import msgspec
 from fusee.base.durations import instant
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
 from fusee.engine.control_info import ControlEvent, control_fields
+from fusee.engine.link_info import ChildInfo, link_fields
 from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.journal.history import build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of
@@ -31,6 +32,7 @@ from fusee.record.kinds import (
     Completed,
     Delivered,
     Immediate,
+    MessageScheduled,
     OpKind,
     Outcome,
     Scheduled,
@@ -135,6 +137,15 @@ class RunInfo(msgspec.Struct, frozen=True):
     """Why the run was cancelled, terminated or timed out."""
     control_events: list[ControlEvent] = []
     """The newest 20 requests that changed the run's state, oldest first."""
+    parent: str | None = None
+    """The workflow ID of the run's parent, if the run is a child."""
+    parent_ordinal: int | None = None
+    """The ordinal of the parent's run that started it."""
+    children: list[ChildInfo] = []
+    """The first 200 children, open or not, in the order of their starts."""
+    child_count: int = 0
+    open_children: int = 0
+    """How many children have not ended yet. It is 0 once the run itself has ended."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -235,6 +246,7 @@ def describe(run: RunState | FinishedRun, limits: JournalLimits | None = None) -
         journal_bytes_max=None if limits is None else limits.size_bytes,
         finishing=isinstance(run, RunState) and run.finishing,
         **control_fields(history, turns),
+        **link_fields(run.ordinal, history, turns),
     )
 
 
@@ -254,15 +266,22 @@ def _signalled(history: History) -> list[str]:
     Runs below format level 3 record only the name "<signal> to <ID>". The ID is then taken from the
     name, which gives a wrong result if the signal's own name contains " to ".
     """
+    outcomes = history.immediate
+    if history.has_links:
+        outcomes = outcomes | history.undelivered | {c.position: c for c in history.deliveries}
     sent = (
         record.target or record.name.partition(" to ")[2]
         for position, record in history.scheduled.items()
         if isinstance(record, Scheduled)
-        and record.op == OpKind.MESSAGE
-        and position in history.immediate
-        and history.immediate[position].outcome == Outcome.VALUE
+        and (record.op == OpKind.MESSAGE or _is_queued_signal(record))
+        and position in outcomes
+        and outcomes[position].outcome == Outcome.VALUE
     )
     return list(dict.fromkeys(sent))[:TREE_RUNS_MAX]
+
+
+def _is_queued_signal(record: Scheduled) -> bool:
+    return isinstance(record, MessageScheduled) and bool(record.signal)
 
 
 def _code(run: RunState) -> str | None:

@@ -1,7 +1,9 @@
 """Build the tree of runs that are linked to one run, for display.
 
     trip-9/3                      the requested run
-    ├─ signalled   hotel-9/1      the newest run of each ID that it has signalled, and their links
+    ├─ parent      season-2/1     the run that started it, without that run's links
+    ├─ child       flight-9/1     its children, and their links
+    ├─ signalled   hotel-9/1      the newest run of each other ID that it has signalled, likewise
     ├─ continues   trip-9/2       the earlier and later runs of its chain, all at one depth
     └─ continues   trip-9/1
 
@@ -22,6 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Generator
 
 CONTINUES, CONTINUED_BY, SIGNALLED = "continues", "continued by", "signalled"
+PARENT, CHILD = "parent", "child"
 
 
 class Branch(msgspec.Struct, frozen=True):
@@ -75,9 +78,16 @@ def _links(branch: Branch, run: RunInfo) -> list[Branch]:
     # A chain may be long and its runs are peers, so they all get the same depth.
     beside = max(branch.depth, 1)
     links: list[Branch] = []
+    if branch.link == PARENT:
+        return links
     if run.continues is not None and branch.link in ("", CONTINUES):
         links.append(Branch(beside, CONTINUES, run.id, run.continues))
-    if run.continued_as is not None and branch.link in ("", CONTINUED_BY):
+    if run.continued_as is not None and branch.link in ("", CONTINUED_BY, CHILD):
         links.append(Branch(beside, CONTINUED_BY, run.id, run.continued_as))
-    links += [Branch(branch.depth + 1, SIGNALLED, name) for name in reversed(run.signalled)]
+    below, children = branch.depth + 1, {child.id for child in run.children}
+    signalled = [name for name in run.signalled if name not in children]
+    links += [Branch(below, SIGNALLED, name) for name in reversed(signalled)]
+    links += [Branch(below, CHILD, child.id, child.ordinal) for child in reversed(run.children)]
+    if run.parent is not None and not branch.link:
+        links.append(Branch(below, PARENT, run.parent, run.parent_ordinal))
     return links

@@ -20,9 +20,11 @@ from fusee.base.limits import (
     ASYNC_STEPS_MAX,
     BLOCKED_AFTER_S,
     BLOCKED_AFTER_S_MIN,
+    CHILD_DEPTH_MAX,
     JOURNAL_BYTES_MAX,
     JOURNAL_BYTES_MAX_MIN,
     MEMORY_BYTES,
+    OPEN_CHILDREN_MAX,
     OPERATIONS_MAX,
     OPERATIONS_MAX_MIN,
     SYNC_THREADS_MAX,
@@ -268,6 +270,14 @@ class EngineConfig:
         types.BOOLEAN,
         "Use the keys only if encryption is already on, while other replicas still lack them.",
         False,
+    )
+    open_children: int = _setting(
+        types.whole_number(1, OPEN_CHILDREN_MAX),
+        "How many open children a run may have.",
+        OPEN_CHILDREN_MAX,
+    )
+    child_depth: int = _setting(
+        types.whole_number(1), "How deeply children may be nested.", CHILD_DEPTH_MAX
     )
     cluster: ClusterConfig | None = None
     """Makes the engine one replica of a group."""

@@ -27,6 +27,7 @@ from fusee.executor.attempt import log_cut_off
 from fusee.executor.runner import StepRunner
 from fusee.io.host import fork
 from fusee.io.host.wakeup import Wake, wake_loop
+from fusee.journal.links import ChildLimits
 from fusee.journal.machine import JournalLimits
 from fusee.loop.illegal import refuse
 from fusee.loop.install import install_run_semantics
@@ -175,6 +176,7 @@ class Runtime:
             wake=lambda: None,  # The pump, once there is one.
             journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
         )
+        self.core.child_limits = ChildLimits(self.config.open_children, self.config.child_depth)
         self.core.table.codec.cipher = self.cipher
         self.core.defers_encryption = self.config.defer_encryption
         self.scheduler = RunScheduler(self.core)

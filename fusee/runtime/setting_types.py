@@ -129,13 +129,16 @@ def _check_http_url(value: object) -> None:
     _require(is_url, 'a URL such as "https://s3.example.com", without credentials')
 
 
-def whole_number(least: int) -> SettingType:
+def whole_number(least: int, most: int | None = None) -> SettingType:
     """Return the type of a count."""
     expected = f"a whole number of at least {least:,}"
+    schema: dict[str, Any] = {"type": "integer", "minimum": least}
+    if most is not None:
+        expected, schema["maximum"] = f"a whole number from {least:,} to {most:,}", most
     return SettingType(
         "number",
-        {"type": "integer", "minimum": least},
-        lambda value: _require(type(value) is int and value >= least, expected),
+        schema,
+        lambda value: _require(type(value) is int and least <= value <= (most or value), expected),
         _parse_whole_number,
     )
 

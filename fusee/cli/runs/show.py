@@ -120,6 +120,8 @@ def _print_control(info: RunInfo) -> None:
     }
     lines = {
         "state": ", ".join(name for name, is_set in flags.items() if is_set),
+        "parent": info.parent and f"{info.parent}/{info.parent_ordinal}",
+        "children": _children_text(info),
         "status text": info.status_text,
         "memo": info.memo and msgspec.json.encode(info.memo).decode(),
         "delayed until": info.delayed_until and timestamp(info.delayed_until),
@@ -132,6 +134,13 @@ def _print_control(info: RunInfo) -> None:
     for event in info.control_events:
         reason = f": {visible(event.reason)}" if event.reason else ""
         click.echo(f"{event.action.replace('_', ' ')} at {timestamp(event.at)}{reason}")
+
+
+def _children_text(info: RunInfo) -> str:
+    if not info.child_count:
+        return ""
+    still_open = f", {info.open_children:,} open" if info.closed_at is None else ""
+    return f"{info.child_count:,}{still_open}; `fusee runs tree` lists them"
 
 
 def _entry_cells(entry: JournalEntry, day: date) -> tuple[str, ...]:

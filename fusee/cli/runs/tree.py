@@ -33,7 +33,7 @@ HEADER = ("DEPTH", "LINK", "ID", "RUN", "WORKFLOW", "STATUS", "WAITS FOR")
 @target_options
 @output_option
 def tree(workflow_id: str, ordinal: int | None, target: Target, output: str) -> None:
-    """Show a run (ID or ID/N), the runs that it continues, and the runs that it has signalled."""
+    """Show a run (ID or ID/N) with its parent, its children, its chain and whom it signalled."""
     found = resolve_and_ask(
         target,
         workflow_id,

@@ -22,6 +22,9 @@ from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import Target, target_options
 from fusee.engine.describe import PendingOperation, RunInfo, RunStatus
 
+PENDING_SHOWN_MAX = 10
+"""How many pending operations one line names. A parent may wait for thousands."""
+
 
 @click.command("watch")
 @run_argument
@@ -110,7 +113,9 @@ def _ask(target: Target, name: str, ordinal: int | None) -> RunInfo:
 
 def state_of(info: RunInfo) -> tuple[str, ...]:
     """Return the run's name, status and what it waits for, as the cells of one line."""
-    what = [_pending_text(op) for op in info.pending]
+    what = [_pending_text(op) for op in info.pending[:PENDING_SHOWN_MAX]]
+    if len(info.pending) > PENDING_SHOWN_MAX:
+        what.append(f"and {len(info.pending) - PENDING_SHOWN_MAX:,} more")
     waits = f"waits for {', '.join(what)}" if what else ""
     held = f"held ({info.held})" if info.held else ""
     return f"{info.id}/{info.ordinal}", str(info.status), held or info.error or waits
