@@ -180,7 +180,9 @@ class RequestRouter:
         given = self._local.entropy(16).hex() if request.update_id is None else request.update_id
         update_id = check_id(given, what="update_id")
         # Fix the ordinal now, so that a retry cannot reach a later run that was started anew.
-        ordinal = request.ordinal or await self._execute(NewestRequest(request.workflow_id))
+        ordinal = request.ordinal
+        if ordinal is None:
+            ordinal = await self._execute(NewestRequest(request.workflow_id))
         self._check_updates_level("an update")
         return await self._execute(replace(request, ordinal=ordinal, update_id=update_id))
 

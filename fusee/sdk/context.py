@@ -478,7 +478,11 @@ class Context:
 
         return register
 
-    def on_update(self, update: Update[I, O] | str) -> UpdateDecorator[I, O]:
+    @overload
+    def on_update(self, update: Update[I, O]) -> UpdateDecorator[I, O]: ...
+    @overload
+    def on_update(self, update: str) -> UpdateDecorator[Any, Any]: ...
+    def on_update(self, update: Update[Any, Any] | str) -> UpdateDecorator[Any, Any]:
         """Return a decorator that registers the handler of an update: `@ctx.on_update(add_item)`.
 
         Register handlers before the first `await`, so that no update finds them missing. A handler

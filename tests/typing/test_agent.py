@@ -39,7 +39,7 @@ async def complete(history: tuple[Message, ...]) -> Message:
     return Message("assistant", f"you said: {history[-1].content}")
 
 
-@fusee.step(retry=Retry(3))
+@fusee.step(retry=Retry(3), heartbeat="20s")
 async def run_tool(call: ToolCall) -> Message:
     await tools_may_end[-1].wait()
     return Message("tool", f"{call.tool} done")

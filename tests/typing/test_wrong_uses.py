@@ -111,7 +111,7 @@ RIGHT = [
     "print(await engine.get(checkout, 'id').query(at, 3))",
     "ctx.on_query(count)(lambda: 3)",
     "u2: int = await engine.get(shopping, 'id').update(add_item, Item('tea', 1), update_id='u')",
-    "print(await engine.get(shopping, 'id').update(bump), await ctx.condition(lambda: [1]))",
+    "print(await engine.get(shopping, 'id').update(bump)); await ctx.condition(lambda: [1])",
     "ctx.on_update(bump)(lambda: 3).validator(lambda: None)",
     "q2: Quote = await ctx.on_update(fusee.Update[Order, Quote]('u'))(price)(Order('tea', 1))",
     "ctx.on_update('by name')(sync_step)",

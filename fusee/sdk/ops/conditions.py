@@ -58,7 +58,8 @@ class Conditions:
             due_us = activation.machine.until_us(timeout_us)
             timer = activation.start_timer(due_us, partial(_time_out, future), "condition")
         # The predicate sees the context variables of its task, whichever task ran last.
-        self._waiting[future] = partial(copy_context().run, self._evaluate, predicate)
+        variables = copy_context()
+        self._waiting[future] = lambda: variables.run(self._evaluate, predicate)
         loop.on_idle = self._wake_one
         try:
             await future
