@@ -29,7 +29,8 @@ class WebFrontend:
         return create_api(self._target, self._policy(is_mounted=True))
 
     def _policy(self, *, is_mounted: bool) -> AccessPolicy:
-        return AccessPolicy(self._config.web, is_mounted=is_mounted)
+        config = self._config
+        return AccessPolicy(config.web, is_mounted=is_mounted, public_url=config.public_url)
 
     def open(self) -> None:
         """Serve what the settings `ui` and `api` ask for. Raises `ConfigError` or `OSError`."""

@@ -6,7 +6,13 @@ import asyncio
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from fusee.api.encryption import needs_key, without_key
-from fusee.api.requests import Caller, SignalRequest, StartRequest
+from fusee.api.requests import (
+    Caller,
+    CompleteRequest,
+    HeartbeatRequest,
+    SignalRequest,
+    StartRequest,
+)
 from fusee.base.errors import EngineStopped, KeyMissing
 from fusee.runtime.admin_target import OwnerTarget
 
@@ -18,7 +24,7 @@ if TYPE_CHECKING:
 
 R = TypeVar("R")
 
-_WRITE_ONLY_REQUESTS = (StartRequest, SignalRequest)
+_WRITE_ONLY_REQUESTS = (StartRequest, SignalRequest, CompleteRequest, HeartbeatRequest)
 """These requests send user data, and get none back."""
 
 

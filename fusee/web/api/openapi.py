@@ -50,7 +50,9 @@ def openapi_document(base_path: str) -> Schema:
 @cache
 def _paths_and_schemas() -> tuple[Schema, Schema]:
     types = [ErrorResponse, *(one for r in ROUTES for one in (r.body, r.response) if one)]
-    references, schemas = msgspec.json.schema_components(types, "#/components/schemas/{name}")
+    references, schemas = msgspec.json.schema_components(
+        types, ref_template="#/components/schemas/{name}"
+    )
     schema_of = dict(zip(types, references, strict=True))
     paths: Schema = {}
     for route in ROUTES:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.api import requests
+from fusee.api.completion_values import encode_error, encode_value
 from fusee.api.run_options import RunOptions
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
@@ -17,8 +18,10 @@ from fusee.base.names import check_id, check_name, check_reason
 from fusee.client.updates import result_of, send_update
 from fusee.engine.describe import RunInfo, RunStatus, status_word
 from fusee.record.codec.exact import plain_payload
+from fusee.record.completion_token import Token, parse_token
 from fusee.record.failure.encode import describe_failure
 from fusee.record.kinds import Status
+from fusee.sdk.current import encode_details
 from fusee.web.api.route import IDEMPOTENCY_HEADER, ApiCall, ApiRoute
 from fusee.web.api.schemas import (
     EmptyResponse,
@@ -157,7 +160,8 @@ async def update_run(call: ApiCall[WaitParameters, Any]) -> ValueResponse:
     except TimeoutError:
         raise OutcomeUnknown(
             f"update {name!r} has not ended yet; to wait again, repeat the request with the header"
-            f" `{IDEMPOTENCY_HEADER}: {call.key}`"
+            f" `{IDEMPOTENCY_HEADER}: {call.key}`",
+            call.key,
         ) from None
     return ValueResponse(_json_of(result_of(workflow_id, name, reply)))
 
@@ -206,7 +210,7 @@ async def send_heartbeat(call: ApiCall[NoParameters, Any]) -> EmptyResponse:
     return EmptyResponse()
 
 
-def _token_of(call: ApiCall[Any, Any]) -> CompletionToken:
+def _token_of(call: ApiCall[Any, Any]) -> Token:
     return parse_token(call.path["token"])
 
 
