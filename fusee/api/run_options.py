@@ -10,11 +10,9 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from fusee.base.durations import LATEST_US, to_us
-from fusee.base.errors import PayloadTooLarge, UpgradeRequired
+from fusee.base.errors import EncodeError, PayloadTooLarge, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import MEMO_BYTES_MAX, TIMEOUT_GRACE_US
-from fusee.record.codec.exact import plain_payload
-from fusee.record.codec.payload import codec_for
 from fusee.record.kinds import Configured
 
 if TYPE_CHECKING:
@@ -82,7 +80,11 @@ def encode_memo(memo: object) -> bytes:
         raise TypeError("the keys of a memo are strings")
     if not entries:
         return b""
-    data = plain_payload(codec_for(Any, where="the memo").encode(entries))
+    try:
+        data = msgspec.json.encode(entries)
+        msgspec.msgpack.encode(msgspec.json.decode(data))  # A description is sent in this form.
+    except (TypeError, ValueError, OverflowError, RecursionError, msgspec.MsgspecError) as error:
+        raise EncodeError(f"the memo must consist of JSON values: {error}") from None
     if len(data) > MEMO_BYTES_MAX:
         text = (
             f"the memo has {len(data):,} bytes, and the limit is {MEMO_BYTES_MAX:,}; store the data"

@@ -1,4 +1,4 @@
-"""`TaskGroup.__aexit__` for runs, with the behaviour of the run's version of asyncio.
+"""Entering and leaving a `TaskGroup` in a run, with the behaviour of the run's version of asyncio.
 
 The versions differ when an outside cancellation meets a child's error:
 
@@ -6,16 +6,31 @@ The versions differ when an outside cancellation meets a child's error:
     from 3.13     the errors are raised, and the parent is cancelled again at its next await
     from 3.15     also, `aclose()` of a generator that yields inside a group raises no error group
 
+In the cleanup code of a cancelled run, a group ignores the requests to cancel its parent that came
+before it was entered. Otherwise a child's error would repeat the run's cancellation, and so
+interrupt the rest of the cleanup (CT-10).
+
 All other methods of the group behave alike on the supported versions, and stay asyncio's.
 """
 
 from __future__ import annotations
 
-from asyncio import CancelledError
+from asyncio import CancelledError, TaskGroup
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
     from fusee.loop.workflow_loop import WorkflowLoop
+
+_enter: Any = TaskGroup.__aenter__
+"""asyncio's own method. This module is imported before that is replaced."""
+
+
+async def enter_group(loop: WorkflowLoop, group: Any) -> Any:
+    """Implement `TaskGroup.__aenter__`."""
+    await _enter(group)
+    if loop.is_run_cancelled:
+        group._fusee_earlier_requests = group._parent_task.cancelling()
+    return group
 
 
 async def exit_group(
@@ -59,7 +74,7 @@ async def exit_group(
         if raised is not None and not is_cancelled:
             errors.append(raised)
         if errors:
-            if keeps_cancellation and group._parent_task.cancelling():
+            if keeps_cancellation and group._parent_task.cancelling() > _earlier_requests(group):
                 group._parent_task.uncancel()
                 group._parent_task.cancel()
             if version >= (3, 15) and isinstance(raised, GeneratorExit) and len(errors) == 1:
@@ -77,4 +92,11 @@ async def exit_group(
 
 def _withdraw_own_cancellation(group: Any) -> bool:
     """Undo the group's request to cancel its parent; return whether it was the only request."""
-    return bool(group._parent_cancel_requested and group._parent_task.uncancel() == 0)
+    if not group._parent_cancel_requested:
+        return False
+    return bool(group._parent_task.uncancel() <= _earlier_requests(group))
+
+
+def _earlier_requests(group: Any) -> int:
+    """Return how many requests to cancel its parent the group ignores."""
+    return getattr(group, "_fusee_earlier_requests", 0)

@@ -61,6 +61,8 @@ class WorkflowLoop(IllegalCalls):
     """An older run's loop gets other semantics before its first turn."""
     on_idle: Callable[[], bool] | None = None
     """Called when no callback is ready. It returns whether it has made one ready."""
+    is_run_cancelled = False
+    """Whether the code has received a request to cancel the run."""
     _polls: Counter[object] | None = None
     """How often each poller has polled in this turn."""
     _paused_polls: tuple[CallbackHandle, ...] = ()

@@ -151,8 +151,6 @@ class Activation:
     """The update handlers, once the code has registered one."""
     cancelled_children = 0
     """How many children the code has cancelled that have not ended yet."""
-    is_cancelled = False
-    """Whether the code has received a request to cancel the run."""
 
     def __init__(
         self, workflow: Workflow[Any, Any], machine: Machine, run: RunState, services: RunServices
@@ -288,7 +286,7 @@ class Activation:
         control = self._run.control
         assert control is not None
         assert control.state.cancel is not None, "only a recorded request is delivered"
-        self.is_cancelled = True
+        self.loop.is_run_cancelled = True
         self._main.cancel(control.state.cancel.reason or None)
         if self.updates is not None:
             self.updates.cancel_handlers(self._cancel_cause())
@@ -330,7 +328,7 @@ class Activation:
 
     def _end(self, main: Any) -> None:
         """Set `ending` from the main task, which is done."""
-        is_cancelled = self.is_cancelled and main.cancelled()
+        is_cancelled = self.loop.is_run_cancelled and main.cancelled()
         error = None if is_cancelled else error_of(main)
         if self.updates is not None and self._waits_for_handlers(self.updates, error, is_cancelled):
             return
