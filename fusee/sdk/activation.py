@@ -324,7 +324,8 @@ class Activation:
             pending = self.pending.values()
             self.ending = continue_as_new.hold_if_stuck(self.continued_at, pending, self.machine)
         if self.loop.errors:
-            self.run_log.log_unawaited(self.loop.take_errors())
+            hides_data = self._run.codec.cipher is not None
+            self.run_log.log_unawaited(self.loop.take_errors(), hides_data=hides_data)
 
     def _end(self, main: Any) -> None:
         """Set `ending` from the main task, which is done."""

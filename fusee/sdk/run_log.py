@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Iterable
-from traceback import format_exception
+from traceback import format_exception, format_tb
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.exits import pass_on_exit
@@ -40,10 +40,13 @@ class RunLog:
         """Discard all further messages, because the run has left memory."""
         self._mute = _always
 
-    def log_unawaited(self, contexts: Iterable[dict[str, Any]]) -> None:
+    def log_unawaited(
+        self, contexts: Iterable[dict[str, Any]], *, hides_data: bool = False
+    ) -> None:
         """Log the errors that no code awaited, given as contexts of a loop's exception handler.
 
         This also warns about sleeps and waits that no code awaits; see `fusee.sdk.unawaited`.
+        With `hides_data`, the errors' messages are left out, because payloads are encrypted.
         """
         for context in contexts:
             begun: list[TrackedOp] | None = context.get("begun")
@@ -52,7 +55,8 @@ class RunLog:
                     self.warning("%s", text)
                 continue
             error = context.get("exception")
-            trace = _trace_of(error) if error is not None else ""
+            describe = _frames_of if hides_data else _trace_of
+            trace = describe(error) if error is not None else ""
             text = f"{context.get('message')}\n{trace}".rstrip()
             self.error("%s", text.replace("\n", "\n  "))  # The log escapes unindented lines.
 
@@ -96,6 +100,11 @@ def _trace_of(error: BaseException) -> str:
     except BaseException as raised:
         pass_on_exit(raised)
         return repr_of(error)
+
+
+def _frames_of(error: BaseException) -> str:
+    """Return an error's traceback and class, without its message."""
+    return "".join([*format_tb(error.__traceback__), type(error).__qualname__])
 
 
 def _always() -> bool:

@@ -168,6 +168,9 @@ def answer_callers(core: Core, run: RunState | FinishedRun, entry: UpdateEntry) 
         return
     if stage is UpdateStage.ACCEPTED and run.closed_status is not None:
         stage, closed = UpdateStage.ABORTED, run.closed()
+        if isinstance(closed.payload, Unreadable):
+            fail_callers(core, entry, CommandRefusal(unreadable_error(run, closed.payload), ticket))
+            return
     callers, entry.callers = entry.callers, []
     for caller in callers:
         if stage is UpdateStage.ACCEPTED and caller.wants_result:

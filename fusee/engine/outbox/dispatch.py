@@ -11,12 +11,13 @@ from itertools import islice
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
-from fusee.base.errors import PayloadError, RunStoreDamaged
+from fusee.base.errors import KeyMissing, PayloadError, RunStoreDamaged
 from fusee.base.ids import ShardId
 from fusee.base.limits import MESSAGES_PER_TURN_MAX
 from fusee.engine.core import WARNING
-from fusee.engine.encryption import has_no_key
+from fusee.engine.encryption import KEY_MISSING, NO_KEY, check_readable, has_no_key
 from fusee.engine.lifecycle import hold
+from fusee.engine.lookup import CommandRefusal
 from fusee.engine.outbox.closing import apply_close_policy, send_result
 from fusee.engine.outbox.links import leaves_messages, links_of
 from fusee.engine.outbox.requests import check_reattached, send_request
@@ -46,7 +47,8 @@ def send_some(core: Core, run: RunState, links: Links) -> None:
         links.is_due = False
         text = f"the messages of run {run.key} wait until the engine is opened again: {error}"
         if run.closed_status is None:
-            hold(core, run, Hold("decode", text))
+            reason = f"{KEY_MISSING}:{error.key_id}" if isinstance(error, KeyMissing) else "decode"
+            hold(core, run, Hold(reason, text))
         else:
             core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
     if links.is_due:
@@ -61,6 +63,7 @@ def _send_requests(core: Core, run: RunState, links: Links) -> None:
             links.unchecked.pop()
         return
     for message in list(islice(links.unsent.values(), MESSAGES_PER_TURN_MAX)):
+        check_readable(run, [message])
         send_request(core, run, message)
         if core.log.is_full:
             break
@@ -98,7 +101,10 @@ def _send_to(core: Core, run: RunState, receiver: OpRef | ChildLink) -> None:
 
 
 def send_before_deletion(core: Core, closed: RunState | FinishedRun) -> None:
-    """Deliver all that is left in the outbox of a closed run, whose journal is about to go."""
+    """Deliver all that is left in the outbox of a closed run, whose journal is about to go.
+
+    Raises `CommandRefusal` if that needs a missing key.
+    """
     key = closed.workflow_id, closed.ordinal
     if key not in core.table.sending:
         row = core.table.index.row(*key)  # The engine may not have read it since it opened.
@@ -107,7 +113,12 @@ def send_before_deletion(core: Core, closed: RunState | FinishedRun) -> None:
     run = _sender_of(core, closed)
     assert run.closed_status is not None
     for receiver in links_of(run).receivers(run.facts().parent, run.closed_status):
-        _send_to(core, run, receiver)
+        if has_no_key(core):
+            raise CommandRefusal(KeyMissing(NO_KEY), core.log.appended)
+        try:
+            _send_to(core, run, receiver)
+        except PayloadError as error:
+            raise CommandRefusal(error, core.log.appended) from None
 
 
 def resume_outbox(core: Core, workflow_id: str, ordinal: int) -> None:

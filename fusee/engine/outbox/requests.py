@@ -14,7 +14,9 @@ from fusee.base.errors import (
     AlreadyRunning,
     Backlogged,
     ChildLimitExceeded,
+    DecodeError,
     FuseeError,
+    KeyMissing,
     RunNotFound,
     StepCancelled,
     UnknownWorkflow,
@@ -25,6 +27,7 @@ from fusee.base.version import __version__
 from fusee.engine.commands.cancel import begin_cancel, finish_cancel
 from fusee.engine.commands.start import StartPolicy, start
 from fusee.engine.core import WARNING
+from fusee.engine.encryption import check_readable
 from fusee.engine.lookup import CommandRefusal, find_open, not_found
 from fusee.engine.ops.wait import next_signal, offer, signals_of
 from fusee.engine.outbox.closing import current_run, is_parent, settle
@@ -61,6 +64,8 @@ def send_request(core: Core, run: RunState, message: ChildScheduled | MessageSch
             _send_message(core, run, message)
     except CommandRefusal as refused:
         _refuse(core, run, message, refused.error)
+    except (KeyMissing, DecodeError):
+        raise  # A result that cannot be decrypted here must not become the operation's outcome.
     except FuseeError as error:
         _refuse(core, run, message, error)
 
@@ -225,6 +230,7 @@ def _send_message(core: Core, run: RunState, message: MessageScheduled) -> None:
         if not is_cancel:
             failure = links.refusals[message.child]
             done = Completed(message.position, Outcome.FAILURE, done.at_us, failure, False)
+            check_readable(run, [done])
         record_in(core, run, done)
         return
     elif not is_cancel and not message.signal:

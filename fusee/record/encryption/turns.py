@@ -191,11 +191,15 @@ def unreadable_in(records: Sequence[AnyRecord]) -> Unreadable | None:
 
 
 def _hidden(record: AnyRecord, unreadable: Unreadable) -> AnyRecord:
-    for name in _fields_by_kind()[type(record)]:
-        if value := getattr(record, name):
-            shown = unreadable.text if type(value) is str else unreadable
-            record = replace(record, **{name: shown})
-    return record
+    """Put placeholders into a record.
+
+    The placeholder of a text is an ordinary string. Empty `bytes` fields beside it get one too, so
+    that `unreadable_in` detects the record.
+    """
+    values = {name: getattr(record, name) for name in _fields_by_kind()[type(record)]}
+    texts = {name: unreadable.text for name, v in values.items() if v and type(v) is str}
+    data = {name: unreadable for name, v in values.items() if type(v) is bytes and (v or texts)}
+    return replace(record, **texts, **data)
 
 
 def _without_texts(record: AnyRecord) -> AnyRecord:
