@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from functools import cache
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
@@ -53,11 +53,24 @@ def _paths_and_schemas() -> tuple[Schema, Schema]:
     references, schemas = msgspec.json.schema_components(
         types, ref_template="#/components/schemas/{name}"
     )
+    _open_free_objects(schemas)
     schema_of = dict(zip(types, references, strict=True))
     paths: Schema = {}
     for route in ROUTES:
         paths.setdefault(route.path, {})[route.method.lower()] = _operation(route, schema_of)
     return paths, schemas
+
+
+def _open_free_objects(node: object) -> None:
+    """State that a `dict[str, Any]` takes any key. Generators read a bare "object" as empty."""
+    if isinstance(node, dict):
+        schema = cast("Schema", node)
+        if schema.get("type") == "object" and "properties" not in schema:
+            schema.setdefault("additionalProperties", True)
+        node = list(schema.values())
+    if isinstance(node, list):
+        for child in cast("list[object]", node):
+            _open_free_objects(child)
 
 
 def _operation(route: ApiRoute, schema_of: dict[Any, Schema]) -> Schema:
