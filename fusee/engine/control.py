@@ -54,7 +54,20 @@ def note_appended(core: Core, run: RunState, record: Controlled) -> None:
     elif run.program is not None:
         run.control = RunControl(ControlState())
         run.control.state.apply(record)
+    if run.in_flight and record.action != Action.RESUME:
+        _withdraw_attempts(core, run)
     core.wake()
+
+
+def _withdraw_attempts(core: Core, run: RunState) -> None:
+    """Take back the attempts that wait in the executor, so that the request can stop them."""
+    program = run.program
+    pending = {} if program is None or program.machine.replaying else program.pending
+    for task in core.steps.withdraw(run.in_flight.values()):
+        del run.in_flight[task.position]
+        # If the code is not live, the end of its replay starts the step again.
+        if task.position in pending:
+            core.starting.append((core, run, pending[task.position]))
 
 
 # ---------------------------------------------------------------- the timer

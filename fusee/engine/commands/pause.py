@@ -28,9 +28,6 @@ def set_paused(
     record = Controlled(action, core.log.now_us(), reason, request_id)
     core.append(run, [record])
     note_appended(core, run, record)
-    if is_paused:
-        for task in core.steps.withdraw(run.in_flight.values()):
-            del run.in_flight[task.position]  # The replay after the pause starts it again.
     if run.held is None:
         reload(core, run)  # Loading a paused run only arms its timer.
     return run.last_ticket

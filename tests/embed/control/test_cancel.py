@@ -10,6 +10,8 @@ import pytest
 
 import fusee
 from fusee import Context, Retry, StepCancelled, workflow
+from fusee.engine.lifecycle import hold
+from fusee.engine.run_state import Hold
 from fusee.record.kinds import Controlled
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import HeldLog, opened
@@ -142,6 +144,30 @@ async def test_a_step_behind_its_gate_never_starts_and_the_answer_waits_for_the_
         await asyncio.gather(starting, cancelling)
         assert isinstance(result.exception(), fusee.WorkflowCancelled)
         assert calls == ["cleanup"]
+
+
+@in_loop
+async def test_a_step_that_waits_for_room_does_not_start_before_the_delivery():
+    proceed = asyncio.Event()
+
+    async def occupy() -> None:
+        await proceed.wait()
+
+    @workflow
+    async def flow(ctx: Context) -> None:
+        await asyncio.gather(ctx.step(occupy), ctx.step(note, "queued"))
+
+    calls.clear()
+    async with opened(flow, async_steps=1) as world:
+        await world.engine.start(flow, "a")
+        await world.settle()
+        hold(world.core, world.run_of("a"), Hold("blocked-loop", "", is_expected=True))
+
+        await world.engine.get(flow, "a").cancel()
+        proceed.set()
+        await world.settle()
+
+        assert calls == []
 
 
 @in_loop
