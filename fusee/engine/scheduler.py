@@ -77,7 +77,7 @@ class RunScheduler:
                 elif run.inbox:
                     deliver(core, run, program)
                 if run.links is not None and run.links.is_due:
-                    send_some(core, run, run.links)
+                    turns += send_some(core, run, run.links)
                 if watch.blocked:
                     _hold_blocking_runs(core)
                 if run.inbox and run.program is not None:

@@ -43,12 +43,14 @@ def change(log: RunLog, random: Random, marks: Marks) -> None:
         log.park(name, random.choice((0, log.now_us + HOUR_US * random.randrange(3))))
         marks.hit("run:parked")
     elif chance < 0.5:
-        log.close(name)
+        log.close(name, is_sending=chance > 0.45)
     elif chance < 0.6:
         log.continue_run(name, unread=random.randrange(2), retention_s=random.choice((1, 7200)))
         marks.hit("run:continued")
     elif chance < 0.7:
         log.inherit(name)
+        for key in [key for key, one in log.runs.items() if one.is_sending][:1]:
+            log.end_outbox(*key)
     elif chance < 0.8:
         log.describe(name, random.choice(CHANGES))
         marks.hit("run:described")

@@ -17,11 +17,13 @@ from fusee.record.group import (
     CLOSES,
     DESCRIBES,
     INHERITED,
+    OUTBOX,
     PARKS,
     STARTS,
     encode_deletion,
     encode_group,
     encode_journal,
+    encode_outbox_end,
     encode_records,
     encode_section,
 )
@@ -60,6 +62,8 @@ class ExpectedRun:
     attributes: Attributes = field(default_factory=dict)
     is_parked: bool = False
     due_us: int = 0
+    is_sending: bool = False
+    """It has ended, and its outbox has messages."""
     heir: ExpectedRun | None = None
     """The run that continues this one and lacks something of it."""
 
@@ -142,10 +146,20 @@ class RunLog:
         known = self.runs[workflow_id, self.ordinals[workflow_id]]
         known.is_parked, known.due_us = True, due_us
 
-    def close(self, workflow_id: str, status: Status = Status.COMPLETED) -> None:
+    def close(
+        self, workflow_id: str, status: Status = Status.COMPLETED, *, is_sending: bool = False
+    ) -> None:
         """End a run."""
-        self.add(workflow_id, Closed(status, self.now_us), marks=CLOSES)
-        self.runs[workflow_id, self.ordinals[workflow_id]].closed_us = self.now_us
+        marks = CLOSES | OUTBOX if is_sending else CLOSES
+        self.add(workflow_id, Closed(status, self.now_us), marks=marks)
+        known = self.runs[workflow_id, self.ordinals[workflow_id]]
+        known.closed_us, known.is_sending = self.now_us, is_sending
+
+    def end_outbox(self, workflow_id: str, ordinal: int) -> None:
+        """Say that a closed run has delivered its messages, perhaps again or after its deletion."""
+        if (workflow_id, ordinal) in self.runs:
+            self.runs[workflow_id, ordinal].is_sending = False
+        self._groups.append((workflow_id, encode_outbox_end(workflow_id, ordinal)))
 
     def may_delete(self, workflow_id: str, ordinal: int) -> bool:
         """Whether an engine would delete a run, or say that it is gone."""
@@ -195,7 +209,7 @@ class RunLog:
             self.seal()
         for key, known in list(self.runs.items()):
             is_over = known.closed_us + known.retention_s * 1_000_000 <= self.now_us
-            is_needed = known.heir is not None and not known.heir.closed_us
+            is_needed = known.is_sending or (known.heir is not None and not known.heir.closed_us)
             if known.closed_us and known.retention_s and is_over and not is_needed:
                 del self.runs[key]
         return self.seal(BatchKind.CHECKPOINT_MARK)

@@ -49,7 +49,8 @@ def _untrue_of_open_runs(index: Reader, log: RunLog) -> Iterator[str]:
     if index.open_count != len(is_open):
         yield f"{index.open_count} runs are said to be open, {len(is_open)} are"
     awake = {(name, ordinal) for _, name, ordinal in index.awake(0, ALL)}
-    if awake != {key for key, known in is_open.items() if not known.is_parked}:
+    sending = {key for key, known in log.runs.items() if known.is_sending}
+    if awake != sending | {key for key, known in is_open.items() if not known.is_parked}:
         yield "other runs are awake"
     due = sorted(
         Due(known.due_us, shard_of(key[0], SHARD_COUNT), *key)

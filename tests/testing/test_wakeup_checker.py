@@ -23,7 +23,7 @@ def core_of(*, is_listed: bool, is_armed: bool, due_us: int) -> Any:
         signals=SimpleNamespace(unread={}, waiting={"go": [op]} if is_listed else {}),
         program=SimpleNamespace(pending={1: op}, continued_at=None),
     )
-    table = SimpleNamespace(open_runs=lambda: [run], open_count=1)
+    table = SimpleNamespace(sending={}, open_runs=lambda: [run], open_count=1)
     return SimpleNamespace(draining=False, table=table)
 
 

@@ -32,11 +32,14 @@ if TYPE_CHECKING:
     from fusee.record.kinds import ChildLink
 
 
-def send_some(core: Core, run: RunState, links: Links) -> None:
-    """Deliver the next messages of a run's outbox, and queue the run if work is left."""
+def send_some(core: Core, run: RunState, links: Links) -> int:
+    """Deliver the next messages of a run's outbox, and queue the run if work is left.
+
+    Returns how many turns the work counts for, so that a long outbox does not block the loop.
+    """
     if core.refuses_data and has_no_key(core):
         links.is_due = False  # The next engine with the key resumes the outbox (OB-8).
-        return
+        return 0
     try:
         if run.closed_status is None:
             _send_requests(core, run, links)
@@ -53,6 +56,7 @@ def send_some(core: Core, run: RunState, links: Links) -> None:
             core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
     if links.is_due:
         core.queue(run)
+    return MESSAGES_PER_TURN_MAX // 2 if links.is_due else 0
 
 
 def _send_requests(core: Core, run: RunState, links: Links) -> None:

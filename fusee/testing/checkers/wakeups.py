@@ -1,8 +1,8 @@
 """Check that every open run has something that can wake it.
 
 The check runs while the process is idle. Each run must then be waiting for a running step, an armed
-timer, a signal for which it is registered, or an operator (it is held). Any other run would wait
-forever.
+timer, a signal for which it is registered, an open child, or an operator (it is held). Any other
+run would wait forever.
 """
 
 from __future__ import annotations
@@ -29,6 +29,8 @@ def lost_wakeups(core: Core) -> Iterator[str]:
     """Yield a message for each run or operation that nothing can wake."""
     if core.draining:
         return
+    for workflow_id, ordinal in core.table.sending:
+        yield f"run {workflow_id}/{ordinal} has ended, and nothing will deliver its messages"
     in_memory = core.table.open_runs()
     for run in in_memory:
         if run.held is not None:
@@ -49,7 +51,7 @@ def lost_wakeups(core: Core) -> Iterator[str]:
         if run.inbox:
             yield f"run {run.key} has outcomes that will never be delivered"
         for op in program.pending.values():
-            if not _can_wake(run, op):
+            if not _can_wake(core, run, op):
                 yield f"{run.key}/{op.position} ({op.kind.name.lower()} {op.name!r}) is forgotten"
 
     if core.table.open_count == len(in_memory):
@@ -71,7 +73,7 @@ def _overslept(core: Core, due: Due) -> Iterator[str]:
         yield f"run {due.workflow_id}/{due.ordinal} is parked until {due.due_us}, and oversleeps"
 
 
-def _can_wake(run: RunState, op: PendingOp) -> bool:
+def _can_wake(core: Core, run: RunState, op: PendingOp) -> bool:
     if op.kind is OpKind.STEP:
         return op.position in run.in_flight or op.position in run.timers
     if op.kind is OpKind.COMPLETION:
@@ -81,7 +83,10 @@ def _can_wake(run: RunState, op: PendingOp) -> bool:
             op.position in where for where in (run.in_flight, run.timers, run.completions or ())
         )
     if op.kind is OpKind.CHILD:
-        return run.links is not None and op.position in run.links.awaited
+        key = None if run.links is None else run.links.awaited.get(op.position)
+        if run.links is None or key is None:
+            return False
+        return _has_open_run(core, run.links.children[key].workflow_id)
     if op.kind is OpKind.WAIT:
         assert run.signals is not None
         assert run.program is not None
@@ -96,3 +101,12 @@ def _can_wake(run: RunState, op: PendingOp) -> bool:
             return False  # A signal would not find it, though its timeout might.
         return not op.due_us or op.position in run.timers
     return bool(op.due_us) and op.position in run.timers
+
+
+def _has_open_run(core: Core, workflow_id: str) -> bool:
+    """Return whether an ID has an open run, without bringing that run into memory."""
+    run, index = core.table.remembered(workflow_id), core.table.index
+    if run is not None:
+        return run.closed_status is None
+    row = index.row(workflow_id, index.last_ordinal(workflow_id))
+    return row is not None and not row.status
