@@ -1,0 +1,142 @@
+"""Conditional writes, on a local directory and as each cloud's client sends them."""
+
+from __future__ import annotations
+
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from fusee.archive.errors import ArchiveError, ArchiveUnavailable
+from fusee.archive.objects import StoreAddress, open_objects
+from tests.archive.helpers import beside, fusee, open_engine, report_when
+from tests.archive.shop import order
+from tests.support.aio import in_loop
+
+CREDENTIALS = {
+    "s3": 'access_key_id = "test"\nsecret_access_key = "test"',
+    "gs": 'bearer_token = "test"',
+    "az": 'account_name = "test"\naccount_key = "dGVzdA=="',
+}
+
+
+class Handler(BaseHTTPRequestHandler):
+    """Stores objects, and knows the conditions of all three clouds, except `server.ignores`."""
+
+    def do_PUT(self):
+        data, header = self.rfile.read(int(self.headers["Content-Length"])), self.headers.get
+        number = self.server.objects.get(self.path, (b"", 0))[1]
+        expected = "0" if header("If-None-Match") == "*" else header("x-goog-if-generation-match")
+        expected = expected or header("If-Match", "").strip('"')
+        kind = "create" if expected == "0" else "replace"
+        if expected and int(expected) != number and kind not in self.server.ignores:
+            self.answer(412)
+        else:
+            self.server.objects[self.path] = data, number + 1
+            self.answer(200, number=number + 1)
+
+    def do_GET(self):
+        found = self.server.objects.get(self.path)
+        self.answer(*((404,) if found is None else (200, *found)))
+
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"] or 0))
+        self.answer(403)
+
+    do_DELETE = do_POST  # noqa: N815
+
+    def answer(self, status, data=b"", number=0):
+        self.send_response(status)
+        self.send_header("Content-Length", str(len(data)))
+        self.send_header("ETag", f'"{number}"')
+        self.send_header("x-goog-generation", str(number))
+        self.send_header("Last-Modified", "Thu, 01 Jan 2026 00:00:00 GMT")
+        self.end_headers()
+        self.wfile.write(data)
+
+    def log_message(self, *arguments):
+        pass
+
+
+@pytest.fixture
+def server():
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        server.objects, server.ignores = {}, ()
+        server.endpoint = f"http://127.0.0.1:{server.server_port}"
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        yield server
+        server.shutdown()
+
+
+def client(scheme, server, tmp_path):
+    (tmp_path / "keys").write_text(CREDENTIALS[scheme])
+    url = f"{scheme}://bucket/prefix"
+    return open_objects(StoreAddress(url, server.endpoint, credentials_file=tmp_path / "keys"))
+
+
+@pytest.mark.parametrize("scheme", CREDENTIALS)
+def test_each_client_sends_its_conditions(scheme, server, tmp_path):
+    objects = client(scheme, server, tmp_path)
+
+    objects.check_conditional_writes("probes")
+    assert objects.get("key") is None
+    assert objects.put("key", b"1")
+    assert not objects.put("key", b"2")
+    _, version = objects.get("key")
+    assert objects.put("key", b"3", version)
+    assert not objects.put("key", b"4", version)
+    assert objects.get("key")[0] == b"3"
+
+
+@pytest.mark.parametrize("ignored", ["create", "replace"])
+def test_a_store_that_ignores_a_condition_is_detected(ignored, server, tmp_path):
+    server.ignores = (ignored,)
+
+    with pytest.raises(ArchiveError, match="ignores conditional writes"):
+        client("s3", server, tmp_path).check_conditional_writes("probes")
+
+
+@in_loop
+async def test_an_engine_archives_nothing_in_such_a_store(server, credentials, tmp_path):
+    server.ignores = ("create", "replace")
+    settings = {"endpoint": server.endpoint, "credentials_file": credentials}
+
+    async with open_engine(tmp_path / "data", "s3://bucket", **settings) as engine:
+        assert await engine.run(order, "a", 1) == 2
+        await report_when(engine, lambda report: report.error)
+        done = await beside(fusee, "backup", "now", "--dir", "data")
+
+    assert (done.exit_code, "ignores conditional writes" in done.stderr) == (1, True)
+    assert all("/probes/" in path for path in server.objects)
+
+
+def test_one_of_several_writers_replaces_a_local_file(tmp_path):
+    writers = [open_objects(StoreAddress(str(tmp_path)), for_writing=True) for _ in range(6)]
+    version = None
+
+    with ThreadPoolExecutor(len(writers)) as pool:
+        for turn in range(5):
+            contents = [b"%d %d" % (turn, number) for number in range(len(writers))]
+            versions = [version] * len(writers)
+            won = list(pool.map(lambda w, *args: w.put("a/b", *args), writers, contents, versions))
+            data, version = writers[0].get("a/b")
+
+            assert won.count(True) == 1
+            assert data == contents[won.index(True)]
+
+
+@pytest.mark.parametrize("text", ["", "secret_access_key = hunter2"])
+def test_a_bad_credentials_file_is_refused_without_quoting_it(text, server, tmp_path):
+    (tmp_path / "keys").write_text(text)
+    address = StoreAddress("s3://bucket", server.endpoint, credentials_file=tmp_path / "keys")
+
+    with pytest.raises(ArchiveError, match="holds no credentials") as raised:
+        open_objects(address)
+
+    assert "hunter2" not in str(raised.value)
+
+
+def test_a_failed_request_names_its_object(server, tmp_path):
+    with pytest.raises(ArchiveUnavailable, match="cannot delete s3://bucket/prefix/key: .*403"):
+        client("s3", server, tmp_path).delete(["key"])
