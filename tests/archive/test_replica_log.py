@@ -19,7 +19,7 @@ from tests.support.logs import SMALL
 from tests.support.members import MemberLog, member_device
 
 SEGMENT_BYTES = SMALL.next_bytes
-BATCHES_PER_SEGMENT = 5
+BATCHES_PER_SEGMENT = 4
 
 
 def base_after_trims(archived_op, bytes_max, free_bytes=None):

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from fusee import RunHeld
+from fusee import Engine, KeyMissing, RunHeld
 from fusee.api.requests import BackupRequest
 from fusee.archive.head import RestorePoint, choose_span
 from fusee.base.durations import instant
@@ -232,7 +232,7 @@ async def test_nothing_runs_in_a_restored_directory_until_it_is_resumed(url, tmp
         await engine.get(shop.reminder, "timer").terminate()
         with pytest.raises(RunHeld, match="fusee backup resume"):
             await engine.get(shop.invoice, "signal").query(shop.amount_due)
-        assert await engine.count() == 5
+        assert (await engine.count()).total == 5
         iterations = engine.runtime.pump.iterations
         await spin(200)
         assert engine.runtime.pump.iterations < iterations + 20, "a paused engine is idle"
@@ -250,7 +250,7 @@ async def test_nothing_runs_in_a_restored_directory_until_it_is_resumed(url, tmp
         assert await beside(document, "backup", "resume", "--dir", "copied") == {
             "was_paused": False
         }
-        assert await engine.count() == 5
+        assert (await engine.count()).total == 5
     async with open_engine(tmp_path / "copied") as engine:
         assert not await is_paused(engine)
 
@@ -273,3 +273,23 @@ async def test_the_backup_of_a_restored_engine_restores_paused_too(url, tmp_path
     assert runs_in(tmp_path / "third") == {"a": True}
     async with open_engine(tmp_path / "third") as engine:
         assert await is_paused(engine)
+
+
+@in_loop
+async def test_an_encrypted_engine_is_restored_without_its_key_and_stays_encrypted(url, tmp_path):
+    key = bytes(range(32))
+    async with Engine.open("data", workflows=shop.WORKFLOWS, backup=url, key=key) as engine:
+        await archived(engine)
+        await engine.run(shop.order, "a", 1, "4111-1111-1111-1111")
+
+    done = document("backup", "restore", "early", "--url", url, "--to-op", 2)
+    document("backup", "restore", "new", "--url", url)
+
+    assert done["pending_steps"] + done["forgotten_steps"] == 2
+    assert not any(b"4111-1111" in path.read_bytes() for path in url.rglob("0*") if path.is_file())
+    async with Engine.open("new", workflows=shop.WORKFLOWS, key=key) as engine:
+        assert await is_paused(engine)
+        assert await engine.get(shop.order, "a").result() == 2
+    async with Engine.open("new", workflows=shop.WORKFLOWS) as engine:
+        with pytest.raises(KeyMissing):
+            await engine.start(shop.order, "b", 1)

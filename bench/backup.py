@@ -1,0 +1,158 @@
+"""Measure the cost of a backup, and of a restore.
+
+    cpu        the process's CPU time for a step, with a backup over without one
+    lag        the age of the oldest commit that is not archived, sampled during that load
+    restore    the CPU time and peak memory of `fusee backup restore`, for growing backups
+
+The backup has the default settings and goes to a local directory, unless --config names a file
+with a [backup] table. The restores always use a local one. Exits with 1 if a bound is missed.
+
+Run: python -m bench.backup [--dir DIR] [--config FILE] [--quick]
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+from statistics import median
+
+from fusee import Context, Engine, step, workflow
+from fusee.api.requests import BackupRequest
+from fusee.runtime.config_loader import load_config
+
+CPU_RATIO_MAX = 1.05
+LAG_S_MAX = 5.0
+GROWTH_MAX = 1.5
+"""From the middle size to the largest, for the memory and for the CPU time of each byte."""
+MIB = 1 << 20
+RESTORE = """
+import json, resource, sys, time
+from fusee.cli.backup.commands import backup
+
+began_s = time.process_time()
+backup(sys.argv[1:], standalone_mode=False)
+peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss  # In bytes on macOS.
+if sys.platform == "linux":  # There, ru_maxrss starts at the size of the parent process.
+    status = open("/proc/self/status").read()
+    peak = int(status.partition("VmHWM:")[2].split()[0]) * 1024
+print(json.dumps([time.process_time() - began_s, peak]), file=sys.stderr)
+"""
+
+
+@step
+async def echo(text: str) -> str:
+    return text
+
+
+@workflow
+async def chain(ctx: Context, steps: int, text: str) -> None:
+    for _ in range(steps):
+        await ctx.step(echo, text)
+
+
+async def report_of(engine):
+    return await engine.runtime.client.call(BackupRequest())
+
+
+async def until_archived(engine):
+    while not (report := await report_of(engine)).base_us or report.lag_s:
+        assert not report.error, report.error
+        await asyncio.sleep(0.05)
+
+
+async def step_cost(directory, backup, seconds):
+    """Return the CPU seconds of a dependent step, including the last upload, and the worst lag."""
+    async with Engine.open(directory, workflows=[chain], backup=backup) as engine:
+        if backup is not None:
+            await until_archived(engine)
+        await engine.run(chain, "warm-up", 200, "")
+        steps, lag_s = 0, 0.0
+        began_s, ends_s = time.process_time(), time.monotonic() + seconds
+        while time.monotonic() < ends_s:
+            await engine.run(chain, f"chain-{steps}", 200, "")
+            steps += 200
+            lag_s = max(lag_s, (await report_of(engine)).lag_s)
+    cpu_s = time.process_time() - began_s
+    shutil.rmtree(directory)
+    return cpu_s / steps, lag_s
+
+
+async def fill(directory, url, sizes_mib):
+    """Grow one backup, and leave a copy of it beside `url` at each size."""
+    count, text = 0, "x" * 1000
+    async with Engine.open(directory, workflows=[chain], backup=url) as engine:
+        await until_archived(engine)
+        for size_mib in sizes_mib:
+            while engine.runtime.backend.node.bytes_flushed < size_mib * MIB:
+                names = (f"run-{count + number}" for number in range(200))
+                await asyncio.gather(*(engine.run(chain, name, 3, text) for name in names))
+                count += 200
+            await until_archived(engine)
+            copy = url.with_name(f"backup-{size_mib}")
+            await asyncio.to_thread(shutil.copytree, url, copy, copy_function=os.link)
+
+
+def restore_cost(folder, size_mib):
+    """Return the bytes read, the CPU seconds and the peak memory of one restore."""
+    arguments = ["restore", folder / "restored", "--url", folder / f"backup-{size_mib}", "-o", "json"]
+    command = [sys.executable, "-c", RESTORE, *arguments]
+    done = subprocess.run(command, capture_output=True, text=True, check=True)
+    shutil.rmtree(folder / "restored")
+    return json.loads(done.stdout)["bytes"], *json.loads(done.stderr.splitlines()[-1])
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
+    parser.add_argument("--dir", default=".", help="measure on the disk of this directory")
+    parser.add_argument("--config", help="a file whose [backup] table the CPU and lag rows use")
+    parser.add_argument("--quick", action="store_true", help="a smoke test without bounds")
+    given = parser.parse_args()
+    rounds, seconds, sizes_mib = (1, 0.5, (1, 2, 4)) if given.quick else (4, 4.2, (16, 64, 192))
+    with tempfile.TemporaryDirectory(prefix=".fusee-bench-", dir=given.dir) as place:
+        folder = Path(place)
+        backup = load_config(given.config, {}).config.backup if given.config else folder / "steps"
+        costs, ratios, lags = [], [], []
+        for number in range(rounds):
+            order = (None, backup) if number % 2 else (backup, None)  # This cancels a drift.
+            found = {
+                one is not None: asyncio.run(step_cost(folder / "data", one, seconds))
+                for one in order
+            }
+            costs.append(found[False][0])
+            ratios.append(found[True][0] / found[False][0])
+            lags.append(found[True][1])
+        print(
+            f"CPU of a step: {median(costs) * 1e6:.1f} us without a backup, {median(ratios):.3f}"
+            f" times that with one (from {min(ratios):.3f} to {max(ratios):.3f})"
+        )
+        print(f"largest lag: {max(lags):.2f} s")
+        asyncio.run(fill(folder / "data", folder / "backup", sizes_mib))
+        restores = [restore_cost(folder, size_mib) for size_mib in sizes_mib]
+    for size_bytes, cpu_s, peak_bytes in restores:
+        print(
+            f"restore of {size_bytes / MIB:5.0f} MiB: {cpu_s:5.2f} s of CPU,"
+            f" {size_bytes / MIB / cpu_s:4.0f} MiB/s, {peak_bytes / MIB:4.0f} MiB of memory"
+        )
+    (middle_bytes, middle_s, middle_peak), (size_bytes, cpu_s, peak_bytes) = restores[-2:]
+    bounds = {
+        "CPU of a step": median(ratios) <= CPU_RATIO_MAX,
+        "lag": max(lags) <= LAG_S_MAX,
+        "restore time": cpu_s / size_bytes <= GROWTH_MAX * middle_s / middle_bytes,
+        "restore memory": peak_bytes <= GROWTH_MAX * middle_peak,
+    }
+    missed = [name for name, holds in bounds.items() if not (holds or given.quick)]
+    if missed:
+        print(f"missed: {', '.join(missed)}")
+    return 1 if missed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
