@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all lint types unit test-slow test-evict test-pythons \
-	test-floors test-loops evict check-quick sim sim-seeds sim-groups sim-files tla tla-tools tla-nightly \
+	test-floors test-loops test-s3 evict check-quick sim sim-seeds sim-groups sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-engines clean wheels docs test-ansible demo-ansible
 
 ifndef PYTHON
@@ -44,7 +44,7 @@ demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-aw
 
 test: lint types unit ## run lint, type checks, and every test that is not marked slow
 
-test-all: test test-slow test-evict test-pythons test-floors test-loops ## also run the slow tests, and test other Pythons, the oldest dependencies and uvloop
+test-all: test test-slow test-evict test-pythons test-floors test-loops test-s3 ## also run the slow tests, and test other Pythons, the oldest dependencies and uvloop
 
 lint: $(DEV) ## run ruff, and check the import layers and the purity of the cores
 	@$(BIN)/ruff check .
@@ -85,6 +85,9 @@ GROUP_TESTS := $(addprefix tests/,node cli/cluster/test_real_processes.py \
 test-loops: $(DEV) ## run the engine, group and CLI tests on uvloop, and the group tests without it
 	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop uvloop $(LOOP_TESTS)
 	@$(LOOPS_PYTHON) -m pytest $(PYTEST_OPTIONS) -m 'not slow' --loop asyncio $(GROUP_TESTS)
+
+test-s3: $(DEV) ## back up and restore a group with a real S3 server, which it installs: MinIO, or else moto
+	@.ci/s3 $(BIN)/python
 
 evict: $(DEV) ## run the in-process tests on engines that evict and replay each run after every operation
 	@$(PYTEST) --evict -m 'not real and not slow and not style'
@@ -160,7 +163,7 @@ bench-engines: $(PROJECT) ## compare with other engines, which it installs and s
 
 clean: ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
-	rm -rf .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
+	rm -rf .venv-moto .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml

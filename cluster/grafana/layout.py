@@ -204,6 +204,49 @@ OVERVIEW = Dashboard(
             ),
             held_runs(GROUP),
         ],
+        "Backup": [
+            Panel(
+                "Backup lag",
+                "Age of the oldest commit that is not in the object store. Should be below 5 s.",
+                "s",
+                {"lag": f"max(fusee_backup_lag_seconds{{{GROUP}}})"},
+            ),
+            Panel(
+                "Backup uploads",
+                "Follows the load, with a peak for each base.",
+                "Bps",
+                {"uploaded": rate("fusee_backup_uploaded_bytes_total", GROUP)},
+            ),
+            Panel(
+                "Backup failures",
+                "Should be 0. Otherwise `fusee backup status` shows the error.",
+                "ops",
+                {"{{operation}}": rate("fusee_backup_failures_total", GROUP, "operation")},
+            ),
+            Panel(
+                "Newest base",
+                "Its age. Should be below backup.base_interval while there are commits.",
+                "s",
+                {"age": f"time() - max(fusee_backup_base_timestamp_seconds{{{GROUP}}})"},
+                "tile",
+            ),
+            Panel(
+                "Last verification",
+                "Time since `fusee backup verify` succeeded. Empty if it never has.",
+                "s",
+                {"age": f"time() - max(fusee_backup_verified_timestamp_seconds{{{GROUP}}} > 0)"},
+                "tile",
+                red_from=7 * 86_400,
+            ),
+            Panel(
+                "Gaps in the backup",
+                "Periods that cannot be restored. Should be 0.",
+                "none",
+                {"gaps": f"max(fusee_backup_gaps{{{GROUP}}})"},
+                "tile",
+                red_from=1,
+            ),
+        ],
         "Upkeep": [
             Panel(
                 "Certificate lifetime",

@@ -221,3 +221,80 @@ tests:
             exp_annotations:
               summary: 'The replicas of c run different versions of Fusee: finish the upgrade'
               runbook: docs/monitoring.md#fuseeversionsdiffer
+
+  - name: the backup falls behind, and a failover does not hide it
+    interval: 1m
+    input_series:
+      - {series: 'fusee_backup_lag_seconds{cluster="c",instance="a"}', values: 0+60x10 stale}
+      - {series: 'fusee_backup_lag_seconds{cluster="c",instance="b"}', values: _x11 660+60x20}
+    alert_rule_test:
+      - {alertname: FuseeBackupStale, eval_time: 14m, exp_alerts: []}
+      - alertname: FuseeBackupStale
+        eval_time: 17m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: 'The backup of c is more than 5 minutes behind'
+              runbook: docs/monitoring.md#fuseebackupstale
+
+  - name: one failed upload is no alert, and lasting failures are
+    interval: 1m
+    input_series:
+      - {series: 'fusee_backup_failures_total{cluster="c",instance="a",operation="put"}', values: 0 1x59 2+1x60}
+    alert_rule_test:
+      - {alertname: FuseeBackupFailing, eval_time: 9m, exp_alerts: []}
+      - {alertname: FuseeBackupFailing, eval_time: 35m, exp_alerts: []}
+      - {alertname: FuseeBackupFailing, eval_time: 85m, exp_alerts: []}
+      - alertname: FuseeBackupFailing
+        eval_time: 95m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: 'Requests for the backup of c keep failing'
+              runbook: docs/monitoring.md#fuseebackupfailing
+
+  - name: an outage has left a gap in the backup
+    interval: 1m
+    input_series:
+      - {series: 'fusee_backup_gaps{cluster="c",instance="a"}', values: 0x10 1x100}
+    alert_rule_test:
+      - {alertname: FuseeBackupGap, eval_time: 9m, exp_alerts: []}
+      - {alertname: FuseeBackupGap, eval_time: 90m, exp_alerts: []}
+      - alertname: FuseeBackupGap
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: 'The backup of c has a new gap, to which it cannot be restored'
+              runbook: docs/monitoring.md#fuseebackupgap
+
+  - name: a restored group is not resumed
+    interval: 1m
+    input_series:
+      - {series: 'fusee_restore_paused{cluster="c",instance="a"}', values: 1x70 0x10}
+    alert_rule_test:
+      - {alertname: FuseeRestorePaused, eval_time: 55m, exp_alerts: []}
+      - {alertname: FuseeRestorePaused, eval_time: 75m, exp_alerts: []}
+      - alertname: FuseeRestorePaused
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: 'c is still paused after a restore, so no workflow runs'
+              runbook: docs/monitoring.md#fuseerestorepaused
+
+  - name: a backup that is a week old has never been verified
+    interval: 5m
+    input_series:
+      - {series: 'fusee_backup_verified_timestamp_seconds{cluster="c",instance="a"}', values: 0x2100}
+      - {series: 'fusee_backup_start_timestamp_seconds{cluster="c",instance="a"}', values: 0x2100}
+    alert_rule_test:
+      - {alertname: FuseeBackupUnverified, eval_time: 2h, exp_alerts: []}
+      - {alertname: FuseeBackupUnverified, eval_time: 167h, exp_alerts: []}
+      - alertname: FuseeBackupUnverified
+        eval_time: 170h
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: 'The backup of c has not been verified for 7 days'
+              runbook: docs/monitoring.md#fuseebackupunverified

@@ -183,3 +183,40 @@ groups:
         annotations:
           summary: 'The replicas of {{ $labels.cluster }} run different versions of Fusee: finish the upgrade'
           runbook: docs/monitoring.md#fuseeversionsdiffer
+      - alert: FuseeBackupStale
+        expr: max by (cluster) (fusee_backup_lag_seconds) > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The backup of {{ $labels.cluster }} is more than 5 minutes behind'
+          runbook: docs/monitoring.md#fuseebackupstale
+      - alert: FuseeBackupFailing
+        expr: sum by (cluster) (increase(fusee_backup_failures_total[10m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Requests for the backup of {{ $labels.cluster }} keep failing'
+          runbook: docs/monitoring.md#fuseebackupfailing
+      - alert: FuseeBackupGap
+        expr: max by (cluster) (delta(fusee_backup_gaps[1h])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The backup of {{ $labels.cluster }} has a new gap, to which it cannot be restored'
+          runbook: docs/monitoring.md#fuseebackupgap
+      - alert: FuseeBackupUnverified
+        expr: >-
+          time() - max by (cluster) (fusee_backup_verified_timestamp_seconds) > 7 * 86400
+          and time() - max by (cluster) (fusee_backup_start_timestamp_seconds) > 7 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: 'The backup of {{ $labels.cluster }} has not been verified for 7 days'
+          runbook: docs/monitoring.md#fuseebackupunverified
+      - alert: FuseeRestorePaused
+        expr: max by (cluster) (fusee_restore_paused) == 1
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.cluster }} is still paused after a restore, so no workflow runs'
+          runbook: docs/monitoring.md#fuseerestorepaused

@@ -315,7 +315,15 @@ class Archiver:
             return head
         if head is None:
             level = self._source.view.format_level
-            first = Head(self._group_id, SHARD_COUNT, level, (base,), base.at, base.segment - 1)
+            first = Head(
+                self._group_id,
+                SHARD_COUNT,
+                level,
+                (base,),
+                base.at,
+                base.segment - 1,
+                base.begun_us,
+            )
             head = self._note(archive.update_head(lambda found: found or first))
         else:
             head = self._update(archive, partial(_with_base, base))

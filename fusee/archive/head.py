@@ -66,6 +66,8 @@ class Head(msgspec.Struct, frozen=True):
     """The last archived batch."""
     segment: int
     """The number of the last segment, or 0 if there is none."""
+    created_us: int = 0
+    """When the first base of this archive was begun."""
     verified_us: int = 0
     """When `fusee backup verify` last succeeded."""
 

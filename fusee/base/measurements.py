@@ -94,6 +94,7 @@ class ArchiveMeasurements:
     archived_op: int | None = None
     last_success_s: float | None = None
     base_s: float | None = None
+    created_s: float | None = None
     verified_s: float | None = None
     gaps: int | None = None
     uploaded_bytes: int = 0

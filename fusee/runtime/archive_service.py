@@ -217,6 +217,7 @@ class ArchiveService(Service):
         if head is not None:
             measurements.archived_op = head.end.op
             measurements.base_s = head.bases[-1].begun_us / 1e6
+            measurements.created_s = head.created_us / 1e6
             measurements.verified_s = head.verified_us / 1e6
             measurements.gaps = len(head.ranges()) - 1
 

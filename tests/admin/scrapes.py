@@ -9,7 +9,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from fusee.admin.health.checks import Certificate, Vitals
 from fusee.admin.health.pages import page_of
-from fusee.base.measurements import DiskUsage, Measurements
+from fusee.base.measurements import ArchiveMeasurements, DiskUsage, Measurements
 from tests.node.groups import Group
 from tests.node.status_views import vitals
 
@@ -80,7 +80,13 @@ def knowing_everything() -> Vitals:
     measurements.open_runs = measurements.pending_timers = measurements.applied_op = 1
     measurements.held_runs = {("checkout", "no-code"): 1}
     measurements.calibrated_write_s, measurements.disk = 0.001, DiskUsage(3, 2, 1)
-    return replace(found, status=status, certificate=certificate, measurements=measurements)
+    return replace(
+        found,
+        status=status,
+        certificate=certificate,
+        measurements=measurements,
+        archive=ArchiveMeasurements(1.0, 1, 1.0, 1.0, 1.0, 1.0, 0),
+    )
 
 
 if __name__ == "__main__":

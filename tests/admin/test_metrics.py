@@ -12,6 +12,7 @@ from hypothesis import given
 from msgspec.structs import fields, replace
 
 from fusee.admin.health.checks import EngineStage, Vitals
+from fusee.admin.metrics.archive import ARCHIVE_METRICS
 from fusee.admin.metrics.replica import CATALOGUE
 from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
 from fusee.admin.status.group_view import GroupView, ReasonCode, ReplicaRole, ReplicaView
@@ -21,7 +22,7 @@ from tests.node.groups import Group
 from tests.node.status_views import look, vitals
 
 ROOT = Path(__file__).parents[2]
-NAMES = {metric.name for metric in (*CATALOGUE, *WORK_METRICS, *HISTOGRAMS)}
+NAMES = {metric.name for metric in (*CATALOGUE, *WORK_METRICS, *ARCHIVE_METRICS, *HISTOGRAMS)}
 OF_WHO_ASKS = None
 """What only the one who asks all replicas knows; Prometheus has `up`, `instance` and its times."""
 

@@ -20,8 +20,9 @@ from urllib.parse import urlencode
 import pytest
 
 from cluster.local.ports import free_ports
-from fusee import Context, RetriesExhausted, Retry, workflow
+from fusee import BackupConfig, Context, RetriesExhausted, Retry, workflow
 from fusee.io.net.dev_certificates import Authority
+from tests.archive.helpers import archived, beside, document
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, replicas
 from tests.support.probes import ask
@@ -138,13 +139,16 @@ async def test_every_query_has_data_from_a_group_under_load_with_a_failover(tmp_
         authority.issue(tmp_path / "tls", name)
     port, *health_ports = free_ports(4)
     health = {name: f"127.0.0.1:{one}" for name, one in zip(NAMES, health_ports, strict=True)}
+    backup = BackupConfig(url=tmp_path / "backup")
 
     with prometheus(tmp_path, list(health.values()), port) as server:
-        async with replicas(tmp_path, order, buggy, health=health) as group:
+        async with replicas(tmp_path, order, buggy, health=health, backup=backup) as group:
             first = await group.primary()
             caller = group.engines[next(name for name in NAMES if name != first)]
             await caller.start(buggy, "held")
             await caller.run(order, "first")
+            await archived(caller)
+            await beside(document, "backup", "verify", "--url", backup.url)
 
             async def load():
                 for number in count():

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Never
 
 from cluster.local.ports import free_ports
-from fusee import Cluster, Engine
+from fusee import BackupConfig, Cluster, Engine
 from fusee.admin.status.poll import ask
 from fusee.io.disk.calibration import calibrate
 from fusee.io.disk.file_device import FileDevice
@@ -65,6 +65,7 @@ class Replicas:
         addresses: dict[str, str],
         health: dict[str, str] | None = None,
         timing: ProtocolTiming = PATIENT,
+        backup: BackupConfig | None = None,
     ) -> None:
         """`health` is where each answers probes. Certificates in `directories`/tls are used."""
         self.engines: dict[str, Engine] = {}
@@ -75,6 +76,7 @@ class Replicas:
         self._directories = directories
         self._workflows = list(workflows)
         self._timing = timing
+        self._backup = backup
 
     async def open(self, name: str) -> Engine:
         cluster = Cluster(name, self.addresses, certificates=self._certificates)
@@ -82,7 +84,7 @@ class Replicas:
         engine = Engine(
             partial(open_replicated_backend, self._directories / name, cluster, around, opening),
             Registry(self._workflows),
-            EngineConfig(drain=0.2, health=self.health.get(name, False)),
+            EngineConfig(drain=0.2, health=self.health.get(name, False), backup=self._backup),
             environment=around,
             opening=opening,
             joins_group=True,
@@ -151,9 +153,12 @@ class Replicas:
 
 @asynccontextmanager
 async def replicas(
-    directories: Path, *workflows: Any, health: dict[str, str] | None = None
+    directories: Path,
+    *workflows: Any,
+    health: dict[str, str] | None = None,
+    backup: BackupConfig | None = None,
 ) -> AsyncIterator[Replicas]:
-    group = Replicas(directories, workflows, found(directories), health)
+    group = Replicas(directories, workflows, found(directories), health, backup=backup)
     try:
         await asyncio.gather(*(group.open(name) for name in NAMES))
         yield group

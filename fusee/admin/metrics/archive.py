@@ -45,6 +45,11 @@ ARCHIVE_METRICS = (
         _number(lambda archive: archive.base_s),
     ),
     Metric(
+        "fusee_backup_start_timestamp_seconds",
+        "Unix time at which this group's backup was first begun.",
+        _number(lambda archive: archive.created_s),
+    ),
+    Metric(
         "fusee_backup_verified_timestamp_seconds",
         "Unix time of the last successful verification of the backup; 0 if there was none.",
         _number(lambda archive: archive.verified_s),

@@ -28,3 +28,15 @@ fusee_timeout_s: 120
 fusee_finalize_upgrade: false
 fusee_replace_member: ""
 fusee_replace_timeout_s: 3600
+fusee_found_from: ""
+
+fusee_backup_url: ""
+fusee_backup_endpoint: ""
+fusee_backup_region: ""
+fusee_backup_path_style: true
+fusee_backup_credentials: {}
+fusee_backup_retention: 7d
+fusee_backup_verify_calendar: daily
+fusee_restore_time: ""
+fusee_restore_op: ""
+fusee_restore_group_id: ""

@@ -117,6 +117,50 @@ argument_specs:
         description: How long a new replica may take to copy the log.
         type: int
         default: 3600
+      fusee_found_from:
+        description: The name of the replica whose directory a new group starts with, such as a restored one.
+        type: str
+        default: ""
+      fusee_backup_url:
+        description: Where the backup goes, such as s3://bucket/prefix. Empty turns the backup off.
+        type: str
+        default: ""
+      fusee_backup_endpoint:
+        description: The object store's URL, if it is not the cloud provider's own.
+        type: str
+        default: ""
+      fusee_backup_region:
+        description: The region of an S3 bucket.
+        type: str
+        default: ""
+      fusee_backup_path_style:
+        description: Name an S3 bucket in the path of a request, not in its host name.
+        type: bool
+        default: true
+      fusee_backup_credentials:
+        description: The store's credentials, such as access_key_id and secret_access_key. Empty uses the host's identity.
+        type: dict
+        default: {}
+      fusee_backup_retention:
+        description: How far back a restore can go.
+        type: str
+        default: 7d
+      fusee_backup_verify_calendar:
+        description: When the first host verifies the backup, as a systemd calendar event. Empty turns that off.
+        type: str
+        default: daily
+      fusee_restore_time:
+        description: The time to restore to, with its zone. By default the newest state is restored.
+        type: str
+        default: ""
+      fusee_restore_op:
+        description: The batch to restore to, instead of a time.
+        type: raw
+        default: ""
+      fusee_restore_group_id:
+        description: The ID of the group to restore, if the location has several.
+        type: str
+        default: ""
   inventory:
     short_description: Check the variables and the inventory before any connection
     options: *options

@@ -17,7 +17,9 @@
     # A reserved replica belongs to an interrupted founding, which the same command finishes.
     - name: Found the group
       ansible.builtin.command:
-        argv: ["{{ fusee_cli }}", cluster, init, --seed, "{{ fusee_seeds | join(',') }}"]
+        argv: >-
+          {{ [fusee_cli, 'cluster', 'init', '--seed', fusee_seeds | join(',')]
+             + (['--from', fusee_found_from] if fusee_found_from else []) }}
       changed_when: true
       when: >-
         fusee_group.status.cluster.epoch == 0

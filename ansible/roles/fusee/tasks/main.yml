@@ -24,3 +24,6 @@
 
 - name: Build the release
   ansible.builtin.import_tasks: release.yml
+
+- name: Set up the backup
+  ansible.builtin.import_tasks: backup.yml

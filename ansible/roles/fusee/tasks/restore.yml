@@ -16,7 +16,7 @@
         argv: >-
           {{ [fusee_cli, 'backup', 'restore', fusee_restored_dir]
              + (['--to-time', fusee_restore_time] if fusee_restore_time else [])
-             + (['--to-op', fusee_restore_op] if fusee_restore_op else [])
+             + (['--to-op', fusee_restore_op | string] if fusee_restore_op | string else [])
              + (['--group-id', fusee_restore_group_id] if fusee_restore_group_id else []) }}
       environment: "{{ fusee_environment }}"
       changed_when: true
