@@ -92,6 +92,7 @@ nav:
       - docs/web-access.md
   - Operate:
       - docs/troubleshooting.md
+      - docs/backup.md
       - docs/monitoring.md
       - docs/tracing.md
   - Reference:
@@ -120,6 +121,7 @@ nav:
       - docs/internals/store.md
       - docs/internals/replication.md
       - docs/internals/node.md
+      - docs/internals/archive.md
       - docs/internals/operators.md
       - docs/internals/simulator.md
       - docs/internals/scenarios.md
