@@ -10,7 +10,9 @@ from fusee.record.kinds import OP_TRAITS, OpKind
 
 @pytest.mark.parametrize("kind", OpKind)
 def test_every_kind_has_a_handler_that_agrees_with_its_traits(kind):
-    assert isinstance(HANDLERS[kind], ImmediateHandler) == OP_TRAITS[kind].completes_at_call
+    is_never_pending = OP_TRAITS[kind].completes_at_call or kind is OpKind.UPDATE
+
+    assert isinstance(HANDLERS[kind], ImmediateHandler) == is_never_pending
 
 
 def test_no_method_of_a_handler_has_a_default():

@@ -1,4 +1,7 @@
-"""Operations that complete in the turn that calls them, such as `ctx.now()` or a message."""
+"""Operations that complete in the turn that calls them, such as `ctx.now()` or a message.
+
+An update is never pending either: the engine does not produce its outcome, the run's own code does.
+"""
 
 from __future__ import annotations
 

@@ -514,3 +514,26 @@ async def test_an_encrypted_result_is_returned_only_with_its_key(tmp_path: Path)
     async with Engine.open(tmp_path / "data", workflows=[account], key=new) as engine:
         with pytest.raises(fusee.KeyMissing):
             await engine.get(account, "a").update(add, 123_456_789, update_id="u")
+
+
+@in_loop
+async def test_the_step_of_a_running_handler_delays_continue_as_new_and_does_not_fail_it() -> None:
+    held = Held()
+
+    @workflow
+    async def busy(ctx: Context, is_first: bool) -> str:
+        if not is_first:
+            return "continued"
+        ctx.on_update(peek)(lambda: ctx.step(held, "look"))
+        await ctx.condition(lambda: ctx.running_updates)
+        return ctx.continue_as_new(False)
+
+    async with opened(busy) as world:
+        run = await world.engine.start(busy, "b", True)
+        call = await begun(world, run.update(peek))
+        await held.called("look")
+        assert (await run.describe()).status == "running"
+
+        held.give("look", 4)
+
+        assert (await call, await run.result()) == (4, "continued")
