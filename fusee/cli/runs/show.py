@@ -123,7 +123,7 @@ def _print_control(info: RunInfo) -> None:
         "parent": info.parent and f"{info.parent}/{info.parent_ordinal}",
         "children": _children_text(info),
         "status text": info.status_text,
-        "memo": info.memo and msgspec.json.encode(info.memo).decode(),
+        "memo": msgspec.json.encode(info.memo).decode() if info.memo else "",
         "delayed until": info.delayed_until and timestamp(info.delayed_until),
         "deadline": info.deadline and timestamp(info.deadline),
         "reason": info.close_reason,
