@@ -189,8 +189,8 @@ class Project:
             home = self._imported(module, module_name)
             if home is None:
                 break
-            if found := self.bindings(home.tree).get(name):
-                return [Definition(home, one) for one in found]
+            if exported := self.bindings(home.tree).get(name):
+                return [Definition(home, one) for one in exported]
             module, dotted = home, home.imports.get(name, "")
         return []
 

@@ -30,7 +30,7 @@ _WRITE_ONLY_REQUESTS = (StartRequest, SignalRequest, CompleteRequest, HeartbeatR
 
 def without_decryption(request: Request[R]) -> Request[R]:
     """Return a request in a form whose result has no user data, or raise `KeyMissing`."""
-    if isinstance(request, _WRITE_ONLY_REQUESTS):
+    if type(request) in _WRITE_ONLY_REQUESTS:
         return request
     if needs_key(request):
         raise KeyMissing(
