@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.errors import ResetNotConfirmed, ResetRefused
 from fusee.base.version import __version__ as __version__
 
 if TYPE_CHECKING:
@@ -143,6 +144,8 @@ __all__ = [
     "QueryFailed",
     "ReadOnlyViolation",
     "Reject",
+    "ResetNotConfirmed",
+    "ResetRefused",
     "RetriesExhausted",
     "Retry",
     "RetryAfter",

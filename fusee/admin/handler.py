@@ -103,7 +103,7 @@ async def _describe_run(target: AdminTarget, request: messages.AskRun) -> messag
     if not request.with_result or info.status != RunStatus.COMPLETED:
         return messages.RunReply(info, journal)
     try:
-        _, closed = await target.call(requests.ResultRequest(info.id, info.ordinal))
+        _, closed = await target.call(requests.ResultRequest(info.id, info.ordinal, is_exact=True))
     except KeyMissing:
         return messages.RunReply(info, journal, b'"<encrypted>"')
     return messages.RunReply(info, journal, closed.payload)

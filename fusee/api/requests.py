@@ -44,6 +44,7 @@ from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.engine.describe import JournalEntry, RunInfo
 from fusee.engine.list_types import PAGE_RUNS, RunCount, RunPage
+from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
 from fusee.record.completion_token import Token
@@ -276,6 +277,8 @@ class ResultRequest(Request[tuple[int, Closed]], frozen=True, tag="result"):
     """A router replaces None before it sends this."""
     timeout_s: float | None = None
     """The caller's own limit. A router applies it, and sends None."""
+    is_exact: bool = False
+    """Return the end of this very run, which has ended, even if it was reset afterwards."""
 
     def answer_of(self, result: tuple[int, Closed]) -> CallReply:
         return ValueReply(encode_records([result[1]]))
@@ -380,6 +383,56 @@ class EncryptedRequest(Request[bytes], frozen=True, tag="encrypted"):
     call: bytes
 
 
+EVERY_POSITION = 2**53
+"""A position above that of every operation."""
+
+
+class ResetRequest(Request[ResetResult], frozen=True, tag="reset"):
+    """Start the next run of an ID from a position of this one. Needs format level 4 (K-4)."""
+
+    workflow_id: Id
+    ordinal: Ordinal
+    request_id: Annotated[bytes, Meta(min_length=16, max_length=16)] | None
+    """The first transport that receives None generates an ID."""
+    to: Annotated[int, Meta(ge=1, le=EVERY_POSITION)] | Name
+    reapply: Reapply = "all"
+    version: Name | None = None
+    confirmed_to: Annotated[int, Meta(ge=0, le=EVERY_POSITION)] = 0
+    """The caller agrees that operations with effects up to this position may run again."""
+    is_dry_run: bool = False
+    result_type: ClassVar[Any] = ResetResult
+
+    @property
+    def identity(self) -> str:
+        return "" if self.is_dry_run else (self.request_id or b"").hex()
+
+    def at_level(self, format_level: int) -> Self:
+        if format_level < FormatLevel.RESETS:
+            raise UpgradeRequired(level_needed("reset()", FormatLevel.RESETS))
+        return self
+
+
+class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
+    """Continue a failed or held run. Needs format level 4 (K-4)."""
+
+    workflow_id: Id
+    ordinal: Ordinal
+    request_id: Annotated[bytes, Meta(min_length=16, max_length=16)] | None
+    """The first transport that receives None generates an ID."""
+    member: Ordinal
+    """The run that the caller knows. The run with `ordinal` must be in the same chain."""
+    result_type: ClassVar[Any] = ResetResult
+
+    @property
+    def identity(self) -> str:
+        return (self.request_id or b"").hex()
+
+    def at_level(self, format_level: int) -> Self:
+        if format_level < FormatLevel.RESETS:
+            raise UpgradeRequired(level_needed("retry()", FormatLevel.RESETS))
+        return self
+
+
 ClientRequest = (
     StartRequest
     | SignalRequest
@@ -388,6 +441,8 @@ ClientRequest = (
     | UpdateResultRequest
     | DeleteRequest
     | ControlRequest
+    | ResetRequest
+    | RetryRequest
     | ResultRequest
     | ShowRequest
     | NewestRequest

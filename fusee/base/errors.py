@@ -213,6 +213,14 @@ class StillRunning(WorkflowError):
     """The run cannot be deleted, because it is open or an open run needs it."""
 
 
+class ResetRefused(WorkflowError):
+    """The run cannot be reset or retried as requested. Nothing was changed."""
+
+
+class ResetNotConfirmed(ResetRefused):
+    """The reset would run operations with effects again. The message names them."""
+
+
 class WorkflowFinished(WorkflowError):
     """The run has finished, so it accepts no more messages and cannot be cancelled."""
 

@@ -78,6 +78,10 @@ SIGNALS_KNOWN_MAX = 10_000
 """How many IDs of consumed signals a continued run inherits for deduplication."""
 PATCHES_MAX = 1_000
 """How many distinct patch IDs the code of one run may use."""
+REPEATED_LISTED_MAX = 1_000
+"""How many of the operations that run again are listed in the answer to a reset or a retry."""
+CRASHES_MAX = 5
+"""How many processes in a row may end during a run's work before the run is held (CL-3)."""
 OPEN_CHILDREN_MAX = 10_000
 CHILD_DEPTH_MAX = 64
 CHILD_ID_BYTES_MAX = 1 * MIB

@@ -11,7 +11,7 @@ from collections.abc import Callable, Coroutine
 from functools import partial
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
 from fusee.api import requests
 from fusee.api.archive_report import ArchiveReport
@@ -33,6 +33,7 @@ from fusee.client.waiters import fail_in_batches
 from fusee.engine import describe
 from fusee.engine.commands import complete, delete, restore_pause, start
 from fusee.engine.commands import query as query_command
+from fusee.engine.commands import reset as reset_command
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands import update as update_command
 from fusee.engine.commands.control import ControlResult, control
@@ -40,8 +41,10 @@ from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commands.with_start import start_with_message
 from fusee.engine.commit_log import Pressure
 from fusee.engine.encryption import check_readable, without_data
+from fusee.engine.lifecycle import is_loading
 from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import CommandRefusal, not_found
+from fusee.engine.reset_types import ResetResult
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
 from fusee.record.codec.payload import large_payload
@@ -58,7 +61,10 @@ T = TypeVar("T")
 P = ParamSpec("P")
 
 ADMISSION_TIMEOUT_S = 30.0
+REPLAY_POLLS_MAX, REPLAY_POLL_S = 200, 0.005
+"""The answer to a reset or a retry waits this long for the replay, to report a hold."""
 _CONTINUED, _FAILED, _NO_PRESSURE = Status.CONTINUED, Status.FAILED, Pressure.NONE
+_TERMINATED = Status.TERMINATED
 
 
 class LocalDispatcher:
@@ -108,6 +114,8 @@ class LocalDispatcher:
             requests.UpdateResultRequest: self._update_result,
             requests.DeleteRequest: self._delete,
             requests.ControlRequest: self._control,
+            requests.ResetRequest: self._reset,
+            requests.RetryRequest: self._retry,
             requests.ResultRequest: self._result,
             requests.ShowRequest: self._show,
             requests.NewestRequest: self._newest,
@@ -333,6 +341,52 @@ class LocalDispatcher:
             await self._confirmed()
         return result
 
+    async def _reset(self, request: requests.ResetRequest) -> ResetResult:
+        await self._admit()
+        result, ticket = await self._call_or_refuse(
+            reset_command.reset,
+            self.core,
+            request.workflow_id,
+            request.ordinal,
+            request.request_id or self.entropy(16),
+            to=request.to,
+            reapply=request.reapply,
+            version=request.version,
+            confirmed_to=request.confirmed_to,
+            is_dry_run=request.is_dry_run,
+        )
+        await self.committed(ticket)
+        if request.is_dry_run:
+            await self._confirmed()
+            return result
+        return await self._with_state(request.workflow_id, result)
+
+    async def _retry(self, request: requests.RetryRequest) -> ResetResult:
+        workflow_id, ordinal, request_id, member = astuple(request)
+        await self._admit()
+        unique = request_id or self.entropy(16)
+        result, ticket = await self._call_or_refuse(
+            reset_command.retry, self.core, workflow_id, ordinal, member, unique
+        )
+        await self.committed(ticket)
+        return await self._with_state(workflow_id, result)
+
+    async def _with_state(self, workflow_id: str, result: ResetResult) -> ResetResult:
+        """Add to the result of a reset or a retry whether its run is held or has failed at once."""
+        for _ in range(REPLAY_POLLS_MAX):
+            run = self.core.table.find(workflow_id, result.ordinal)
+            if not isinstance(run, RunState) or not (is_loading(run) or run.queued):
+                break
+            await asyncio.sleep(REPLAY_POLL_S)
+        self._check_usable()
+        run = self.core.table.find(workflow_id, result.ordinal)
+        if run is not None:
+            held = run.held.reason if isinstance(run, RunState) and run.held else None
+            result = replace(result, held=held, has_failed=run.closed_status is _FAILED)
+            await self.committed(_ticket_of(run))
+        await self._confirmed()
+        return result
+
     async def _update(self, request: requests.UpdateRequest) -> UpdateReply:
         workflow_id, ordinal, name, payload, update_id = astuple(request)
         await self._admit()
@@ -528,6 +582,8 @@ class LocalDispatcher:
         if found is None:
             raise await self._not_found(workflow_id, asked)
         ordinal = asked or found.ordinal
+        if found.closed_status is not None and not request.is_exact:
+            found = table.follow(workflow_id, found.ordinal) or found  # It may have been reset.
         if request.timeout_s is not None:
             del found
             unlimited = self._result(requests.ResultRequest(workflow_id, ordinal))
@@ -549,6 +605,11 @@ class LocalDispatcher:
                     self._waiters.discard(future)
             elif isinstance(found, RunState):
                 await self.committed(found.last_ticket)
+            if found.closed_status is _TERMINATED and not request.is_exact:
+                found = table.follow(*key) or found
+                if found.ordinal != key[1]:  # A reset has ended the run.
+                    self._check_usable()
+                    continue
             if found.closed_status is not _CONTINUED:
                 break
             following = table.follow(*key)

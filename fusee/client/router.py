@@ -25,7 +25,9 @@ from fusee.api.requests import (
     DeleteRequest,
     NewestRequest,
     OutcomesRequest,
+    ResetRequest,
     ResultRequest,
+    RetryRequest,
     SignalRequest,
     StartRequest,
     UpdateRequest,
@@ -57,6 +59,7 @@ if TYPE_CHECKING:
     from fusee.api.requests import Request
     from fusee.client.forwarded_handler import ForwardedRequestHandler
     from fusee.client.local import LocalDispatcher
+    from fusee.engine.reset_types import ResetResult
     from fusee.engine.roles import Roles
     from fusee.engine.update_index import UpdateReply
     from fusee.wire.calls import CallTransport, StartMessage, StepOutcome
@@ -100,6 +103,8 @@ class RequestRouter:
             UpdateResultRequest: self._update_result,
             DeleteRequest: self._delete,
             ControlRequest: self._control,
+            ResetRequest: self._reset,
+            RetryRequest: self._reset,
             ResultRequest: self._result,
         }
         """The requests that need preparation before they can be retried safely."""
@@ -210,6 +215,10 @@ class RequestRouter:
                 newest = error.gone or 1
         return await self._execute(request, again=replace(request, since=newest))
 
+    def _reset(self, request: ResetRequest | RetryRequest) -> Coroutine[Any, Any, ResetResult]:
+        request_id = request.request_id or self._local.entropy(16)
+        return self._execute(replace(request, request_id=request_id))
+
     def _control(self, request: ControlRequest) -> Coroutine[Any, Any, ControlResult]:
         request = replace(request, request_id=request.request_id or self._local.entropy(16))
         return self._execute(request, again=replace(request, is_retry=True))
@@ -231,6 +240,8 @@ class RequestRouter:
         await self._execute(OutcomesRequest(outcomes), wait_s=None, has_waited=True)
 
     def _result(self, request: ResultRequest) -> Coroutine[Any, Any, tuple[int, Closed]]:
+        if request.is_exact:
+            return self._execute(request)
         ending = self._end_of(request.workflow_id, request.ordinal)
         if request.timeout_s is None:
             return ending

@@ -19,6 +19,7 @@ from fusee.base.durations import seconds
 from fusee.base.errors import UpdateRejected
 from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_reason
+from fusee.client.resets import send_reset, send_retry
 from fusee.client.results import outcome_of
 from fusee.client.updates import result_of, send_update
 from fusee.sdk.messages import (
@@ -33,6 +34,7 @@ from fusee.sdk.messages import (
 
 if TYPE_CHECKING:
     from fusee.engine.describe import JournalEntry, RunInfo
+    from fusee.engine.reset_types import Reapply
     from fusee.record.codec.payload import Codec
     from fusee.sdk.retry import Duration
 
@@ -77,7 +79,8 @@ class Run(Generic[R]):
     async def result(self, timeout: Duration | None = None) -> R:
         """Wait for the run to end, and return its result once that is durable.
 
-        If the run continues as a new one, this waits for the last run of the chain.
+        If the run continues as a new one, or was reset or retried, this waits for the last run of
+        the chain.
 
         Args:
             timeout: How long to wait. The default is no limit.
@@ -196,6 +199,66 @@ class Run(Generic[R]):
         The argument and the errors are those of `cancel`.
         """
         await self._control("resume", reason)
+
+    async def retry(self) -> Run[R]:
+        """Continue a failed or held run after a fix, and return once that is durable.
+
+        Finished steps are not repeated. If the failure of a step was the last thing that the code
+        received, the step runs again with the same idempotency key and the same input. A failed run
+        continues as the next run of its ID. A run that is open and not held is left as it is.
+
+        Returns:
+            A handle for the run that continues.
+
+        Raises:
+            ResetRefused: The run has ended without failing, it is past its time limit, or a later
+                start has used its ID.
+            RunNotFound: There is no such run.
+            UpgradeRequired: The group has not committed format level 4.
+        """
+        ordinal = await send_retry(self._client, self.id, self.ordinal)
+        return Run(self._client, self.id, ordinal, self._codec)
+
+    async def reset(
+        self,
+        *,
+        to: int | str,
+        reapply: Reapply = "all",
+        version: str | None = None,
+        repeat_effects: bool = False,
+    ) -> Run[R]:
+        """Start the next run of this ID from a position of this run's journal.
+
+        The new run keeps the results before the position. Operations from there on get new
+        idempotency keys, so their effects may happen twice. If this run is open, it is terminated.
+
+        Args:
+            to: The first operation to run again: its position, or its name if that is unique.
+            reapply: Which of the messages that the code had not read at the position go to the new
+                run: signals and updates ("all"), "signals" or "none".
+            version: Another version of the workflow for the new run.
+            repeat_effects: Confirms that operations with effects may run again.
+
+        Returns:
+            A handle for the new run, once its start is durable.
+
+        Raises:
+            ResetNotConfirmed: Operations with effects would run again; the message names them.
+            ResetRefused: The journal has no such position, the run is past its time limit, or it is
+                not the newest run of its ID.
+            RunNotFound: There is no such run.
+            UpgradeRequired: The group has not committed format level 4.
+        """
+        ordinal = await send_reset(
+            self._client,
+            self.id,
+            self.ordinal,
+            to=to,
+            reapply=reapply,
+            version=version,
+            repeat_effects=repeat_effects,
+        )
+        return Run(self._client, self.id, ordinal, self._codec)
 
     async def _control(self, verb: ControlVerb, reason: str) -> None:
         await self._client.call(ControlRequest(self.id, self.ordinal, verb, check_reason(reason)))

@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from fusee.engine.commands.start import OnConflict, Reuse
     from fusee.engine.describe import JournalEntry, RunInfo, RunListRow
     from fusee.engine.list_types import RunCount
+    from fusee.engine.reset_types import Reapply
     from fusee.engine.tree import RunTree
     from fusee.sdk.messages import QueryCaller, SignalSender, UpdateSender
     from fusee.sdk.ops.search import SearchChange
@@ -286,6 +287,26 @@ class SyncRun(Generic[R]):
         except UpdateRejected as error:
             error.run = self
             raise
+
+    def retry(self) -> SyncRun[R]:
+        """Continue a failed or held run; see `Run.retry`."""
+        return SyncRun(self._bridge.call(self._run.retry), self._bridge)
+
+    def reset(
+        self,
+        *,
+        to: int | str,
+        reapply: Reapply = "all",
+        version: str | None = None,
+        repeat_effects: bool = False,
+    ) -> SyncRun[R]:
+        """Start the next run of this ID from a position of this run; see `Run.reset`."""
+        run = self._bridge.call(
+            lambda: self._run.reset(
+                to=to, reapply=reapply, version=version, repeat_effects=repeat_effects
+            )
+        )
+        return SyncRun(run, self._bridge)
 
     def describe(self) -> RunInfo:
         """Return the state of the run; see `Run.describe`."""

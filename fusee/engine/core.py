@@ -8,7 +8,7 @@ them. `wake` tells the runtime that there is work to do.
 from __future__ import annotations
 
 from collections import deque
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.gate import Gate
@@ -23,7 +23,7 @@ from fusee.journal.machine import USUAL_LIMITS
 from fusee.record.group import CLOSES, ENCODED_MARKS, encode_records
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Container, Sequence
 
     from fusee.base.ids import ShardId, Ticket
     from fusee.engine.commit_log import CommitLog
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from fusee.engine.program import PendingOp, Program, RandomSource
     from fusee.engine.step_task import StepExecutor
     from fusee.engine.turn_split import Messages
+    from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits, Machine
     from fusee.record.kinds import AnyRecord
 
@@ -47,12 +48,42 @@ def _ignore_failure(failure: tuple[str, str]) -> None:
     """Ignore a failure that no caller waits for."""
 
 
+class CrashGuard(Protocol):
+    """Looks for crash loops among the runs that a reign inherits; see `residency.crash_loop`."""
+
+    @property
+    def waiting(self) -> Container[RunState]:
+        """The runs whose trial cannot begin yet."""
+        ...
+
+    def defers(self, run: RunState, history: History | None) -> bool:
+        """Return whether a run must not be loaded now."""
+        ...
+
+    def review(self, run: RunState) -> None:
+        """End the trial of a run that has finished its interrupted work."""
+        ...
+
+    def on_timer(self) -> None:
+        """Handle the timer at `TRIAL_POSITION`."""
+        ...
+
+    def end_takeover(self) -> None:
+        """Note that no more inherited runs will be found."""
+        ...
+
+    def acquit_all(self) -> None:
+        """End all trials, because the reign is about to end without a crash."""
+        ...
+
+
 class Core:
     """The engine's state. One per process and directory, owned by one thread."""
 
     __slots__ = (
         "child_limits",
         "closing",
+        "crash_guard",
         "defers_encryption",
         "detached",
         "draining",
@@ -129,6 +160,8 @@ class Core:
         self.has_answered = False
         """A caller got its answer since the runtime last reset this, and needs the event loop."""
         self.watch = TurnMonitor()
+        self.crash_guard: CrashGuard | None = None
+        """Set from the start of a reign until its inherited runs have proved harmless."""
         self.storage_full = False
         self.reign_began_us = 0
         """When this engine began to run workflows: at its opening, or as the primary."""
@@ -173,8 +206,13 @@ class Core:
             self.on_append(run, records)
         return ticket
 
-    def append_together(self, parts: Sequence[tuple[RunState, Sequence[AnyRecord], int]]) -> Ticket:
-        """Append groups of several runs under one ticket. A crash keeps all or none."""
+    def append_together(
+        self, parts: Sequence[tuple[RunState, Sequence[AnyRecord], int]], *, is_copy: bool = False
+    ) -> Ticket:
+        """Append groups of several runs under one ticket. A crash keeps all or none.
+
+        `is_copy` marks records that another run has made, which metrics and traces must not count.
+        """
         groups: list[tuple[ShardId, bytes]] = []
         for run, records, given_marks in parts:
             marks = given_marks
@@ -190,6 +228,8 @@ class Core:
         ticket = self.log.append_together(groups)
         for run, records, _ in parts:
             run.last_ticket = ticket
+            if is_copy:
+                continue
             if self.meter is not None:
                 self.meter.add((ticket, run, records))
             if self.on_append is not None:

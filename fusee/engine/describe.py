@@ -35,6 +35,7 @@ from fusee.record.kinds import (
     MessageScheduled,
     OpKind,
     Outcome,
+    Patched,
     Scheduled,
     SignalReceived,
     Status,
@@ -146,6 +147,15 @@ class RunInfo(msgspec.Struct, frozen=True):
     child_count: int = 0
     open_children: int = 0
     """How many children have not ended yet. It is 0 once the run itself has ended."""
+    patches: list[str] = []
+    """The IDs of the patches whose new branch the run has taken."""
+    reset_position: int | None = None
+    """If a reset or a retry started this run, the first position that it did not copy."""
+    is_retry: bool = False
+    """Whether a retry started this run."""
+    key_ordinals: list[tuple[int, int]] = []
+    """After a reset or a retry: pairs of a position and the ordinal that the idempotency keys of
+    steps have from there on. Otherwise empty, and all keys have the run's own ordinal."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -170,6 +180,8 @@ class JournalEntry(msgspec.Struct, frozen=True):
     input_base: int | None = None
     """Set if `input` is abbreviated: the position whose input it was stored as a difference from.
     `input` is then a JSON object with `base`, the whole `size_bytes`, and the `added` texts."""
+    patches: list[str] = []
+    """The IDs of the patches whose new branch the code took since the previous operation."""
 
 
 class RunListRow(msgspec.Struct, frozen=True):
@@ -239,6 +251,10 @@ def describe(run: RunState | FinishedRun, limits: JournalLimits | None = None) -
         continued_as=run.ordinal + 1 if run.closed_status is Status.CONTINUED else None,
         continues=None if run.continues is None else run.ordinal - 1,
         first_of_chain=None if run.continues is None else run.first_ordinal,
+        patches=list(dict.fromkeys(patch_id for _, patch_id in history.patches)),
+        reset_position=None if history.reset is None else history.reset.position,
+        is_retry=history.reset is not None and history.reset.is_retry,
+        key_ordinals=[] if history.reset is None else list(history.reset.keys),
         signalled=_signalled(history),
         journal_operations=history.position_last,
         journal_bytes=size_bytes_in(history),
@@ -389,6 +405,11 @@ def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[Jo
     entries = [
         _entry(r, completed, delivered, errors, signals, delta_texts) for r in operations.values()
     ]
+    for marker in records:
+        if isinstance(marker, Patched) and marker.position <= len(entries):
+            patches = entries[marker.position - 1].patches
+            if marker.patch_id not in patches:
+                patches.append(marker.patch_id)
     if CANCEL_POSITION in delivered:
         _insert_cancellation(entries, records)
     return entries

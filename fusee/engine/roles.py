@@ -87,6 +87,8 @@ class Roles:
         Step outcomes that still wait for a turn are recorded (DR-9).
         """
         assert self.leads, "only the primary can hand over"
+        if self._core.crash_guard is not None:
+            self._core.crash_guard.acquit_all()
         self.is_leaving = self._core.draining = True
         # Every run with an outcome in its inbox is in the ready queue.
         for run in self._core.ready:

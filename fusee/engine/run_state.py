@@ -23,6 +23,7 @@ from fusee.record.kinds import (
     Continues,
     Encrypted,
     Parked,
+    Reset,
     SignalReceived,
     Started,
     Status,
@@ -72,6 +73,11 @@ class FinishedRun(msgspec.Struct, frozen=True, gc=False):
         return _start_records(self, first_and_last(self.journal)[0])[1]
 
     @property
+    def reset(self) -> Reset | None:
+        """The record of the reset or retry that started this run, if one did."""
+        return _start_records(self, first_and_last(self.journal)[0])[2]
+
+    @property
     def first_ordinal(self) -> int:
         """The ordinal of the first run of this run's continue-as-new chain."""
         continues = self.continues
@@ -86,12 +92,14 @@ class FinishedRun(msgspec.Struct, frozen=True, gc=False):
 
 def _start_records(
     run: RunState | FinishedRun, group: bytes | memoryview
-) -> tuple[Started, Continues | None]:
+) -> tuple[Started, Continues | None, Reset | None]:
     """Return the records that began a run."""
     started, *more = run.codec.decode(run.head, group)
     assert isinstance(started, Started), f"a run begins with {started!r}"
     continues = more[0] if more else None
-    return started, continues if isinstance(continues, Continues) else None
+    if not isinstance(continues, Continues):
+        return started, None, None
+    return started, continues, next((record for record in more if type(record) is Reset), None)
 
 
 class Signals(msgspec.Struct, eq=False):
@@ -188,6 +196,15 @@ class AttemptState(StepTask, eq=False, kw_only=True):
     forward: Callable[[OpResult | AttemptFailed], None] | None = None
     """Set if the primary is deposed while the function runs. It then receives the result (LD-6)."""
 
+    @property
+    def key(self) -> str:
+        """The idempotency key. After a reset or a retry it may name an earlier run (RE-4)."""
+        ordinal, reset = self.ordinal, self.run.reset if self.ordinal > 1 else None
+        # The start function of a completion gets this run's token, which is a new input.
+        if reset is not None and self.call.finish is None:
+            ordinal = next(of for first, of in reversed(reset.keys) if first <= self.position)
+        return f"{self.workflow_id}/{ordinal}/{self.position}"
+
 
 class RunControl(msgspec.Struct, eq=False):
     """The control state of a run in memory; see `fusee.engine.control`."""
@@ -202,6 +219,7 @@ class RunState:
 
     __slots__ = (
         "_continues",
+        "_reset",
         "attempts",
         "blocked_turns",
         "closed_status",
@@ -250,6 +268,7 @@ class RunState:
         self.shard = shard
         self.started = started
         self._continues: Continues | None = None
+        self._reset: Reset | None = None
         self.head = group_head(workflow_id, ordinal)
         self.groups: list[bytes | memoryview] = []
         self.last_ticket = Ticket(0)
@@ -335,7 +354,7 @@ class RunState:
     def facts(self) -> Started:
         """Return the run's `Started` record, decoding it on first use."""
         if self.started is None:
-            self.started, self._continues = _start_records(self, self.groups[0])
+            self.started, self._continues, self._reset = _start_records(self, self.groups[0])
         return self.started
 
     @property
@@ -349,6 +368,24 @@ class RunState:
     def continues(self, continues: Continues) -> None:
         assert self.started is not None, "both are in one group"
         self._continues = continues
+
+    @property
+    def reset(self) -> Reset | None:
+        """The record of the reset or retry that started this run, if one did."""
+        if self.started is None:
+            self.facts()
+        return self._reset
+
+    @reset.setter
+    def reset(self, reset: Reset) -> None:
+        assert self.started is not None, "both are in one group"
+        self._reset = reset
+
+    @property
+    def is_copy_pending(self) -> bool:
+        """Whether the run is open, and lacks a part of the journal that a reset gives it."""
+        reset = self.reset if self.ordinal > 1 and self.is_open else None
+        return reset is not None and len(self.groups) <= len(reset.groups)
 
     @property
     def first_ordinal(self) -> int:

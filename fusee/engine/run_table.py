@@ -172,8 +172,11 @@ class RunTable:
     def follow(self, workflow_id: str, ordinal: int | None) -> RunState | FinishedRun | None:
         """Return the run that a handle refers to: the newest of its chain (CN-4)."""
         found = self.find(workflow_id, ordinal)
-        if ordinal is None or (found is not None and found.closed_status is not Status.CONTINUED):
+        if ordinal is None or (found is not None and found.closed_status is None):
             return found
+        is_end = found is not None and found.closed_status is not Status.CONTINUED
+        if is_end and ordinal == self.last_ordinal(workflow_id):
+            return found  # Otherwise a reset or a retry may have continued it.
         newest = self.newest_of_chain(workflow_id, ordinal)
         return None if newest is None or newest.closed_status is Status.CONTINUED else newest
 

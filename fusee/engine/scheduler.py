@@ -6,19 +6,22 @@ iteration of the application's loop, and opens the gate when the log commits.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCKED_TURNS_MAX
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.deadline import control_timer_fired
 from fusee.engine.encryption import begin_encryption
+from fusee.engine.journal_copy import finish_copy
 from fusee.engine.lifecycle import hold, hold_woken
 from fusee.engine.outbox.dispatch import resume_outbox, send_some
+from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.resume import ActiveRunLoader
 from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.engine.run_state import Hold, RunState
-from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION, PREFETCH_POSITION
+from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION, PREFETCH_POSITION, TRIAL_POSITION
 from fusee.engine.turns import deliver, load, replay_one, timer_fired
 
 if TYPE_CHECKING:
@@ -82,6 +85,8 @@ class RunScheduler:
                     _hold_blocking_runs(core)
                 if run.inbox and run.program is not None:
                     core.queue(run)
+                if core.crash_guard is not None:
+                    core.crash_guard.review(run)
                 if after_turn is not None:
                     after_turn()
         finally:
@@ -106,6 +111,9 @@ class RunScheduler:
                 parking.prefetch_timers()
             elif key.position == PARKED_POSITION:
                 parking.mark_due(key)
+            elif key.position == TRIAL_POSITION:
+                if core.crash_guard is not None:
+                    core.crash_guard.on_timer()
             elif (run := core.table.waiting_for(key)) is not None:
                 del run.timers[key.position]
                 if core.meter is not None:
@@ -149,6 +157,11 @@ class RunScheduler:
         load_pause(self.core)
         begin_encryption(self.core)
         self.core.reign_began_us = self.core.log.now_us()
+        self.core.crash_guard = CrashLoopGuard(self.core)
+        for run in self.core.table.open_runs():
+            finish_copy(self.core, run)
+        if dues is None:  # Only a standalone engine reads its active runs after this point.
+            self.core.table.on_recalled = partial(finish_copy, self.core)
         self.takeover = TakeoverReplay(self.core, self.parking, self._loader, dues)
         self.parking.begin()
         for key in list(self.core.table.sending):
@@ -159,10 +172,12 @@ class RunScheduler:
         """Replay the next inherited runs, and end the takeover when none is left."""
         if self.takeover is not None and self.takeover.advance():
             self.takeover = None
+            if self.core.crash_guard is not None:
+                self.core.crash_guard.end_takeover()
 
     def end_reign(self) -> None:
         """Stop waking runs and drop all timers: another replica leads."""
-        self.takeover = None
+        self.takeover = self.core.crash_guard = None
         self.core.timers.clear()  # Disarming them one by one would double the time of a deposition.
         self.parking.end()
 

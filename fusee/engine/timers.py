@@ -16,6 +16,8 @@ PREFETCH_POSITION = -2
 """The position of the timer that reads the next due parked runs from the store."""
 CONTROL_POSITION = -4
 """The position of the timer for a run's delayed start, its deadline and its grace period."""
+TRIAL_POSITION = -18
+"""The position of the timer that checks the runs that are suspected of a crash loop."""
 
 
 class TimerKey(NamedTuple):

@@ -87,6 +87,7 @@ def load(core: Core, run: RunState) -> None:
     if len(run.groups) > 1 or run.groups[0][0] != ONE_RECORD:
         try:
             history = build_history(records_of(run, strict=True))
+            history.check_copy()
             is_inheriting = continue_as_new.inherit(core, run, history.signals)
         except DamagedJournal as error:
             hold(core, run, Hold("damaged-journal", str(error)))
@@ -104,7 +105,7 @@ def load(core: Core, run: RunState) -> None:
             run.control = RunControl(history.control)
             if not run.viewing and not control.may_load(core, run):
                 return
-            first_turn_us = history.first_turn_us
+        first_turn_us = history.first_turn_us
         for number, signal in sorted(history.signals.items()):
             signals.add(signal, unread=number not in history.consumed)
         run.attempts = history.attempts
@@ -118,12 +119,21 @@ def load(core: Core, run: RunState) -> None:
         links_of(run)
     run.signals = signals
     machine = Machine(facts, history, first_turn_us, core.journal_limits)
+    _begin(core, run, machine)
+
+
+def _begin(core: Core, run: RunState, machine: Machine) -> None:
+    """Run the first turn of a run's code, unless the run must be held or must wait."""
     loaded = core.load_program(run, machine)
     if isinstance(loaded, Hold):
         hold(core, run, loaded)
         return
+    if core.crash_guard is not None and core.crash_guard.defers(run, machine.history):
+        loaded.evict()
+        run.signals = None
+        return
     run.program = loaded
-    loaded.begin(started.input)
+    loaded.begin((run.started or run.facts()).input)
     _after_turn(core, run, loaded)
 
 

@@ -95,13 +95,19 @@ class History(msgspec.Struct):
     def first_turn_us(self) -> int:
         """The time that the code sees in its first turn."""
         start_us = 0 if self.control is None else self.control.start_us
-        return max(self.started.at_us, start_us, self.resumed_us)
+        began_us = self.started.at_us if self.reset is None else self.reset.started_us
+        return max(began_us, start_us, self.resumed_us)
 
     patches: dict[tuple[int, str], int] = {}
     """By position and patch ID, how many outcomes the code had received at the marker."""
     delivery_count: int = 0
     """The length of `deliveries` before the replay."""
     reset: Reset | None = None
+
+    def check_copy(self) -> None:
+        """Raise `DamagedJournal` if the run lacks an operation that a reset should have copied."""
+        if self.reset is not None and self.position_last < self.reset.position - 1:
+            raise DamagedJournal("the run has only a part of the journal that it was reset from")
 
     def has_patch(self, position: int, patch_id: str) -> bool:
         """Return whether the turn that is being replayed, or an earlier one, recorded a marker."""

@@ -293,6 +293,9 @@ class Runtime:
                 await asyncio.wait((self._end,))
             return
         self._closed = True
+        # An engine that a step has interrupted is draining already, and acquits no run (CL-2).
+        if self.core.crash_guard is not None and not self.core.draining and self.is_ours():
+            self.core.crash_guard.acquit_all()
         self.core.drain()
         try:
             if self.stopped is None and self.is_ours():

@@ -18,7 +18,6 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import COMMIT_TRIES_MAX, MIB
 from fusee.engine.projection.fold import RunRow, checksum_of, digest_of, no_pause, paced
 from fusee.engine.projection.retention import GoneRow
-from fusee.record.kinds import Status
 from fusee.store.row_packer import Row, RowPacker
 from fusee.store.schema import HEAD_BYTES_MAX
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX, write_attributes
@@ -66,11 +65,11 @@ _EXPIRING = (
     f"SELECT * FROM runs WHERE closed_us != 0 AND retention_s != 0 AND {_EXPIRY} <= ? "
     # Keep a run whose outbox has messages (OB-4).
     "AND +awake = 0 "
-    # Keep a continued run until its successor has inherited its data (RS-11). The unary plus makes
-    # SQLite use the index by ID instead of scanning all open runs.
-    f"AND NOT (status = {Status.CONTINUED:d} AND EXISTS (SELECT 1 FROM runs AS next "
+    # Keep a run until its successor has inherited its data (RS-11). The unary plus makes SQLite use
+    # the index by ID instead of scanning all open runs.
+    "AND NOT EXISTS (SELECT 1 FROM runs AS next "
     "WHERE next.id = runs.id AND next.ordinal = runs.ordinal + 1 AND +next.status = 0 "
-    f"AND next.inherits = 1)) ORDER BY {_EXPIRY}, number LIMIT ?"
+    f"AND next.inherits = 1) ORDER BY {_EXPIRY}, number LIMIT ?"
 )
 _READ_EXPIRED = f"SELECT json_group_array(json_array({_RUN}, checksum)) FROM ({_EXPIRING}) AS runs"
 _FIRST_EXPIRY = f"SELECT {_EXPIRY} FROM ({_EXPIRING}) AS runs"

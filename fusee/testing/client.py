@@ -11,7 +11,15 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
-from fusee.api.requests import ControlRequest, Request, ResultRequest, SignalRequest, UpdateRequest
+from fusee.api.requests import (
+    ControlRequest,
+    Request,
+    ResetRequest,
+    ResultRequest,
+    RetryRequest,
+    SignalRequest,
+    UpdateRequest,
+)
 from fusee.base.durations import to_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, QueryFailed
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -141,6 +149,10 @@ class SimClient:
         if isinstance(asked, ControlRequest):
             world.trace.add(world.now_us, asked.verb, asked.workflow_id, asked.reason)
             asked = replace(asked, request_id=world.random.randbytes(16), is_retry=True)
+        if isinstance(asked, ResetRequest | RetryRequest):
+            verb = "reset" if isinstance(asked, ResetRequest) else "retry"
+            world.trace.add(world.now_us, verb, asked.workflow_id)
+            asked = replace(asked, request_id=world.random.randbytes(16))
         if isinstance(asked, UpdateRequest):
             shown = text_of(asked.payload)[:80]
             world.trace.add(world.now_us, "update", asked.workflow_id, asked.name, shown)

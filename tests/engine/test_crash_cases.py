@@ -55,8 +55,9 @@ def test_a_crash_after_every_attempt_resets_neither_count_nor_delay():
     world = World(Stubborn())
     opening = 8  # Calls that an open makes for itself: two updates of the superblock.
     made = 2  # And once, the superblock and the first segment, then the start.
+    resumed = 1  # Every later life first records that it resumes the run (CL-1).
     crashes = 0
-    while not world.live(Death(opening + 1 + (made + 1 if crashes == 0 else 0), "landed")):
+    while not world.live(Death(opening + 1 + (made + 1 if crashes == 0 else resumed), "landed")):
         crashes += 1
         assert crashes < 60, "every life gets further, unless a seal was its only write"
     world.finish()

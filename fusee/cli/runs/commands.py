@@ -24,6 +24,7 @@ from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.runs.delete import delete
 from fusee.cli.runs.list import combined, count, list_, print_files_notes
 from fusee.cli.runs.offline_target import show_files, signal_files
+from fusee.cli.runs.reset import reset, retry
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.show import JOURNAL_HEADER, journal_cells, print_run, result_json
 from fusee.cli.runs.start import start
@@ -42,7 +43,7 @@ def runs() -> None:
     """Start, inspect, signal, query and delete runs."""
 
 
-for command in (start, update, list_, count, watch, tree, delete, *control.COMMANDS):
+for command in (start, update, list_, count, watch, tree, retry, reset, delete, *control.COMMANDS):
     runs.add_command(command)
 
 

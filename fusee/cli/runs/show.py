@@ -63,9 +63,17 @@ def print_run(info: RunInfo, journal: list[JournalEntry] | None, result: str | N
     size = _of(info.journal_bytes, info.journal_bytes_max)
     click.echo(f"journal: {operations} operations, {size} bytes")
     unread = ", ".join(f"{visible(n)} ×{count}" for n, count in info.unread_signals.items())
-    key = f"{visible(info.id)}/{info.ordinal}/<pos>"
+    key = _keys(info)
     code = f"      code: {visible(info.code)}" if info.code else ""
     click.echo(f"unread signals: {unread or 'none'}      keys: {key}{code}")
+
+
+def _keys(info: RunInfo) -> str:
+    """Return the pattern of the run's idempotency keys, which a reset changes at its position."""
+    (_, first), *later = info.key_ordinals or [(1, info.ordinal)]
+    name = visible(info.id)
+    changes = (f", from position {position} {name}/{of}/<pos>" for position, of in later)
+    return f"{name}/{first}/<pos>{''.join(changes)}"
 
 
 def _print_result(result: str) -> None:
@@ -105,6 +113,12 @@ def _print_head(info: RunInfo) -> None:
     closed = f"   closed {timestamp(info.closed_at)}" if info.closed_at else ""
     click.echo(f"started {timestamp(info.started_at)}{closed}")
     _print_control(info)
+    if info.is_retry:
+        click.echo(f"retry of run {info.continues}")
+    elif info.reset_position is not None:
+        click.echo(f"reset of run {info.continues} to position {info.reset_position}")
+    if info.patches:
+        click.echo(f"patches: {visible(', '.join(info.patches))}")
     if info.error is not None:
         click.echo(f"error: {visible(info.error)}")
     if info.waits_for_nothing is not None:

@@ -179,6 +179,8 @@ def finish_attempt(core: Core, task: StepTask, result: StepResult) -> None:
     program = run.program
     if type(ended) is AttemptFailed:
         schedule_retry(core, run, ended)
+        if core.crash_guard is not None:
+            core.crash_guard.review(run)
         return
     assert type(ended) is OpResult
     if program is None or core.draining or program.machine.history is not None:

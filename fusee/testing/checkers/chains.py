@@ -51,6 +51,8 @@ def broken_chains(facts: Facts) -> Iterator[str]:
         if _goes_on(facts, run) and _next(run) not in facts.started:
             yield f"{run} continues, and there is no next run"
     for run, continues in facts.continues.items():
+        if run in facts.resets:
+            continue  # It has its signals from the copy of a journal.
         calls = (f"{run}/{position}" for position in range(1, _CALLS_LOOKED_AT))
         if not any(key in facts.scheduled for key in calls):
             continue  # Its code may not have started, so inherited signals may still be pending.

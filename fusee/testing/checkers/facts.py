@@ -33,6 +33,8 @@ from fusee.record.kinds import (
     MessageScheduled,
     Outcome,
     Parked,
+    Reset,
+    Resumed,
     Scheduled,
     SignalReceived,
     Started,
@@ -71,6 +73,7 @@ class Facts:
         """Highest ordinal of each ID."""
         self.contradictions: list[str] = []
         self.continues: dict[str, Continues] = {}
+        self.resets: dict[str, Reset] = {}
         self.signal_ids: dict[str, dict[int, str]] = defaultdict(dict)
         """The signals of each run by number."""
         self._unread: dict[str, dict[str, list[int]]] = defaultdict(lambda: defaultdict(list))
@@ -110,7 +113,7 @@ class Facts:
         if run in self.closed:
             self.contradictions.append(f"{run}: {record!r} after its end")
         if not self._is_from_outbox(run, record) and not isinstance(
-            record, SignalReceived | Controlled
+            record, SignalReceived | Controlled | Resumed
         ):
             # These can arrive during a replay, so the run's next turn may have an earlier time.
             self._passes(run, record.at_us)
@@ -145,6 +148,8 @@ class Facts:
                 self.attributes[run].append(kept)
             case Continues():
                 self._once(self.continues, run, record)
+            case Reset():
+                self._once(self.resets, run, record)
             case _:
                 pass
 
@@ -170,6 +175,9 @@ class Facts:
 
     def _passes(self, run: str, at_us: int) -> None:
         """Record a time that a run's code has seen, and check that time has not gone back."""
+        reset = self.resets.get(run)
+        if reset is not None and self._at_us[run] == reset.at_us >= at_us:
+            return  # A copied record, or the last copied turn going on.
         back_us = self._at_us.get(run, 0) - at_us
         if back_us > 0:
             self.contradictions.append(f"{run}: time goes back by {back_us} us")

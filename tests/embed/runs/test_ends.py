@@ -11,9 +11,9 @@ import pytest
 
 import fusee
 from fusee import Context, WorkflowFailed, workflow
-from fusee.record.kinds import Completed
+from fusee.record.kinds import Completed, Resumed
 from tests.support.aio import in_loop
-from tests.support.memory_worlds import HeldLog, opened
+from tests.support.memory_worlds import HeldLog, opened, records_in
 from tests.support.prefixes import Ledger, crash_at_every_point
 from tests.support.steps import Held
 
@@ -246,7 +246,8 @@ def test_hold_on_holds_the_run_instead_of_failing_it_until_the_code_is_mended(
         async with opened(has_a_bug, log=log) as still_broken:
             await still_broken.settle()
             assert still_broken.run_of("w").held is not None
-            assert still_broken.log == log, "being held again appends nothing"
+            appended = {type(record) for _, record in records_in(still_broken.log[len(log) :])}
+            assert appended == {Resumed}, "being held again records no turn"
         broken = False
         async with opened(has_a_bug, log=log) as mended:
             assert await mended.engine.get(has_a_bug, "w").result() == "firstsecond"

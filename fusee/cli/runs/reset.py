@@ -1,0 +1,298 @@
+"""`fusee runs reset` and `fusee runs retry`: by ID, or for all runs of a query."""
+
+from __future__ import annotations
+
+import os
+import sys
+from contextlib import redirect_stdout
+from typing import TYPE_CHECKING, TypeVar, get_args
+
+import click
+import msgspec
+from msgspec.structs import replace
+
+from fusee.admin.messages import CallResult, SendCall
+from fusee.api.requests import EVERY_POSITION, NewestRequest, ResetRequest, RetryRequest
+from fusee.cli.options import NAME, RUN_ID, output_option, run_option
+from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
+from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
+from fusee.cli.runs.list import parsed
+from fusee.cli.runs.offline_target import call_files
+from fusee.cli.runs.run_ref import resolve_and_ask
+from fusee.cli.runs.target import Target, target_options
+from fusee.engine.list_types import NO_CODE
+from fusee.engine.reset_types import Reapply, ResetResult
+from fusee.search.expressions import narrowed, text_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.api.requests import Request
+
+R = TypeVar("R")
+Done = list[tuple[str, ResetResult]]
+
+_ADVICE = "the request may or may not be durable. Check with `fusee runs show` before you repeat it"
+_FAILED_OR_HELD = "status = 'failed' OR held IS NOT NULL"
+
+
+def _position(ctx: click.Context, param: click.Parameter, value: str) -> int | str:
+    if not (value.isascii() and value.removeprefix("-").isdigit()):
+        return NAME.convert(value, param, ctx)
+    if len(value) > len(str(EVERY_POSITION)) or not 1 <= int(value) <= EVERY_POSITION:
+        raise click.BadParameter("positions count from 1; see `fusee runs show --journal`")
+    return int(value)
+
+
+@click.command("reset")
+@click.argument("name", metavar="[ID]", type=RUN_ID, required=False)
+@click.option(
+    "--to",
+    metavar="POSITION",
+    required=True,
+    callback=_position,
+    help="The first operation to run again: its position, or its name if that is unique.",
+)
+@click.option(
+    "--reapply",
+    type=click.Choice(get_args(Reapply)),
+    default="all",
+    show_default=True,
+    help="Which later messages the new run receives again: signals and updates, signals, or none.",
+)
+@click.option(
+    "--version", type=NAME, metavar="VERSION", help="Another workflow version for the new run."
+)
+@click.option(
+    "--repeat-effects", is_flag=True, help="Confirm that operations with effects may run again."
+)
+@click.option("--dry-run", is_flag=True, help="Only show what would run again.")
+@bulk_options("open or ended")
+@run_option
+@target_options
+@output_option
+@click.pass_context
+def reset(
+    ctx: click.Context,
+    name: str | None,
+    to: int | str,
+    reapply: Reapply,
+    version: str | None,
+    repeat_effects: bool,
+    dry_run: bool,
+    query: str | None,
+    pause_s: float,
+    is_agreed: bool,
+    ordinal: int | None,
+    target: Target,
+    output: str,
+) -> None:
+    """Start the next run of an ID from an earlier position of its newest run.
+
+    The results before the position are kept. Operations from there on get new idempotency keys, so
+    the command lists those with effects and asks for confirmation. An open run is terminated.
+    """
+    _check_selection(ctx, name, query, ordinal)
+    confirmed_to = EVERY_POSITION if repeat_effects else 0
+    done: Done = []
+
+    def act(workflow_id: str, number: int) -> None:
+        request = ResetRequest(
+            workflow_id, number, os.urandom(16), to, reapply, version, confirmed_to, dry_run
+        )
+        if query is None and not (repeat_effects or dry_run) and sys.stdin.isatty():
+            request = _confirmed(target, request)
+        done.append((workflow_id, _call(target, request)))
+
+    bulk = None if query is None else BulkOptions(query, pause_s, is_agreed or dry_run)
+    try:
+        _apply(target, name, ordinal, bulk, "reset them", act)
+    except BaseException:
+        if done:
+            _print_resets(done, output, is_dry_run=dry_run)
+        raise
+    _print_resets(done, output, is_dry_run=dry_run)
+
+
+@click.command("retry")
+@click.argument("name", metavar="[ID]", type=RUN_ID, required=False)
+@bulk_options("failed or held")
+@run_option
+@target_options
+@output_option
+@click.pass_context
+def retry(
+    ctx: click.Context,
+    name: str | None,
+    query: str | None,
+    pause_s: float,
+    is_agreed: bool,
+    ordinal: int | None,
+    target: Target,
+    output: str,
+) -> None:
+    """Continue a failed or held run, after you have fixed the cause.
+
+    Finished steps are not repeated. A step whose failure ended the run runs again, with the same
+    idempotency key and the same input. A failed run continues as the next run of its ID.
+    """
+    _check_selection(ctx, name, query, ordinal)
+    done: Done = []
+
+    def act(workflow_id: str, number: int) -> None:
+        request = RetryRequest(workflow_id, number, os.urandom(16), number)
+        done.append((workflow_id, _call(target, request)))
+
+    bulk = None
+    if query is not None:
+        where = parsed(_FAILED_OR_HELD).where
+        assert where is not None
+        bulk = BulkOptions(text_of(narrowed(parsed(query), [where])), pause_s, is_agreed)
+    try:
+        _apply(target, name, ordinal, bulk, "retry them", act)
+    except BaseException:
+        if done:
+            _print_retries(done, output, is_bulk=True)
+        raise
+    _print_retries(done, output, is_bulk=bulk is not None)
+
+
+def _check_selection(
+    ctx: click.Context, name: str | None, query: str | None, ordinal: int | None
+) -> None:
+    if (name is None) is (query is None):
+        ctx.fail("expected an ID, or --query")
+    if query is not None and ordinal is not None:
+        ctx.fail("--run names a run of one ID; with --query write run = 2")
+
+
+def _apply(
+    target: Target,
+    name: str | None,
+    ordinal: int | None,
+    bulk: BulkOptions | None,
+    question: str,
+    act: Callable[[str, int], None],
+) -> None:
+    """Call `act` for the named run, or for each run that matches and is the newest of its ID."""
+    if bulk is None:
+        assert name is not None
+        act(
+            *resolve_and_ask(target, name, ordinal, lambda id_, n: (id_, n or _newest(target, id_)))
+        )
+        return
+    followed = 0
+
+    def act_if_newest(run: tuple[str, int]) -> None:
+        nonlocal followed
+        # A failed run stays failed after its retry, so a repeated command finds it again.
+        if _newest(target, run[0]) == run[1]:
+            act(*run)
+        else:
+            followed += 1
+
+    for_each(target, bulk, question, act_if_newest)
+    if followed:
+        print_note(f"skipped {followed} runs that are not the newest of their ID")
+
+
+def _newest(target: Target, workflow_id: str) -> int:
+    return _ask(target, NewestRequest(workflow_id))
+
+
+def _ask(target: Target, request: Request[R]) -> R:
+    reply = target.ask(SendCall(request), CallResult, lambda: call_files(target.directory, request))
+    return request.result_of(reply.answer)
+
+
+def _call(target: Target, request: ResetRequest | RetryRequest) -> ResetResult:
+    reply = target.change(
+        SendCall(request), CallResult, lambda: call_files(target.directory, request), _ADVICE
+    )
+    return request.result_of(reply.answer)
+
+
+def _confirmed(target: Target, request: ResetRequest) -> ResetRequest:
+    """Ask the user about the effects that a reset repeats; the answer covers no later ones."""
+    plan = _ask(target, replace(request, is_dry_run=True))
+    if not plan.repeated:
+        return request
+    for line in _repeated_lines(plan):
+        click.echo(line, err=True)
+    run = f"{visible(request.workflow_id)}/{request.ordinal}"
+    with redirect_stdout(sys.stderr):  # Older versions of click write a space to stdout.
+        click.confirm(f"reset {run} to position {plan.position}?", abort=True, err=True)
+    return replace(request, to=plan.position, confirmed_to=plan.last_position)
+
+
+# ---------------------------------------------------------------- output
+
+
+def _repeated_lines(result: ResetResult) -> list[str]:
+    lines = [f"  {visible(str(operation))}" for operation in result.repeated]
+    if more := result.repeated_count - len(result.repeated):
+        lines.append(f"  and {more} more")
+    return lines
+
+
+def _print_data(done: Done, output: str) -> bool:
+    """Print the results as JSON or TSV, and return False for another format."""
+    if output == JSON:
+        runs = [{"id": name, **msgspec.to_builtins(result)} for name, result in done]
+        print_json({"runs": runs})
+    elif output == TSV:
+        rows = [
+            (name, str(r.ordinal), str(r.position), str(r.repeated_count), r.held or "")
+            for name, r in done
+        ]
+        print_tsv(("ID", "RUN", "POSITION", "REPEATED", "HELD"), rows)
+    return output in (JSON, TSV)
+
+
+def _print_resets(done: Done, output: str, *, is_dry_run: bool) -> None:
+    if _print_data(done, output):
+        return
+    if not done:
+        click.echo("reset 0 runs")
+    for name, result in done:
+        run, position = f"{visible(name)}/{result.ordinal}", result.position
+        click.echo(
+            f"{run} {'would start' if is_dry_run else 'started'} from position {position}; new keys"
+            f" from {position} on; {result.signals} signals and {result.updates} updates reapplied"
+        )
+        for line in _repeated_lines(result):
+            click.echo(line)
+        _note_state(run, result)
+
+
+def _print_retries(done: Done, output: str, *, is_bulk: bool) -> None:
+    if _print_data(done, output):
+        return
+    if is_bulk:
+        held = sum(result.held is not None for _, result in done)
+        failed = sum(result.has_failed for _, result in done)
+        click.echo(
+            f"retried {len(done)} runs: {len(done) - held - failed} moved on, {held} held again,"
+            f" {failed} failed again"
+        )
+        return
+    ((name, result),) = done
+    run = f"{visible(name)}/{result.ordinal}"
+    if not result.has_changed:
+        click.echo(f"{run} is neither failed nor held")
+    elif result.position:
+        click.echo(f"{run} continues run {result.ordinal - 1} with its keys (durable)")
+    else:
+        click.echo(f"{run} was loaded again")
+    for line in _repeated_lines(result):
+        click.echo(line)
+    _note_state(run, result)
+
+
+def _note_state(run: str, result: ResetResult) -> None:
+    if result.held == NO_CODE:
+        print_note(f"{run} continues when an engine with its workflow and version is open")
+    elif result.held is not None:
+        print_note(f"{run} is held ({visible(result.held)}); `fusee runs show` says why")
+    elif result.has_failed:
+        print_note(f"{run} has failed again; `fusee runs show` says why")

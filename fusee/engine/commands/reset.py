@@ -1,0 +1,371 @@
+"""Reset a run to a position, or retry a failed or held run.
+
+Both start the next run of the ID with a copy of a part of the journal (`engine.journal_copy`). A
+reset gives new idempotency keys from its position on. A retry drops no call that has a key, so it
+keeps them all. Only the newest run of an ID can be the source: two runs with the same keys could
+otherwise pass different inputs (RE-4).
+
+A held run needs no copy unless the failure of a step holds it. Its retry only loads it again.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.errors import ResetNotConfirmed, ResetRefused, StorageFull, UpgradeRequired
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import REPEATED_LISTED_MAX
+from fusee.engine.commands.terminate import begin_termination, finish_termination
+from fusee.engine.encryption import unreadable_error
+from fusee.engine.journal_copy import all_records, append_copy, group_sizes
+from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
+from fusee.engine.ops.continue_as_new import inherit, signals_in
+from fusee.engine.reset_types import RepeatedOperation, ResetResult
+from fusee.engine.run_state import RunState
+from fusee.journal.history import DamagedJournal, build_history
+from fusee.journal.prefix import Prefix, cut_at, cut_of_retry, next_position
+from fusee.journal.texts import operation_text
+from fusee.record.encryption.turns import UnreadableTurn
+from fusee.record.group import INHERITED, STARTS, split_journal
+from fusee.record.kinds import (
+    OP_TRAITS,
+    SCHEDULED_READ_ONLY,
+    Action,
+    Completed,
+    Configured,
+    Continues,
+    Controlled,
+    OpKind,
+    Outcome,
+    Reset,
+    Resumed,
+    Scheduled,
+    Status,
+    UpdatesKnown,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.reset_types import Reapply
+    from fusee.engine.run_state import FinishedRun
+    from fusee.engine.turn_split import Part
+    from fusee.journal.history import History
+    from fusee.record.kinds import AnyRecord
+
+_NAMED_MAX = 10
+"""How many operations the message of `ResetNotConfirmed` names."""
+
+
+def reset(
+    core: Core,
+    workflow_id: str,
+    ordinal: int,
+    request_id: bytes,
+    *,
+    to: int | str,
+    reapply: Reapply,
+    version: str | None,
+    confirmed_to: int,
+    is_dry_run: bool,
+) -> tuple[ResetResult, Ticket]:
+    """Reset a run. Raises `CommandRefusal`, and then changes nothing.
+
+    The caller has agreed to repeat the operations up to the position `confirmed_to`.
+    """
+    _check_level(core, "reset()")
+    if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
+        return repeated
+    source = _newest_run(core, workflow_id, ordinal)
+    records, history = _read(core, source)
+    position = _position_of(core, source, history, to)
+    plan = _plan(core, source, records, request_id, cut_at(records, position), reapply)
+    prefix = Prefix(records, plan)
+    operations = _repeated(records, prefix, plan)
+    if is_dry_run:
+        return _result(source.ordinal + 1, records, plan), ticket_of(core, source)
+    if any(operation.position > confirmed_to for operation in operations):
+        raise CommandRefusal(_not_confirmed(source, operations), ticket_of(core, source))
+    return _start_successor(core, source, request_id, position, reapply, version)
+
+
+def retry(
+    core: Core, workflow_id: str, ordinal: int, member: int, request_id: bytes
+) -> tuple[ResetResult, Ticket]:
+    """Retry a failed or held run, which must be in the chain of run `member`.
+
+    Raises `CommandRefusal`, and then changes nothing.
+    """
+    _check_level(core, "retry()")
+    if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
+        return repeated
+    earlier = core.table.find(workflow_id, ordinal)
+    if earlier is not None and _has_released(earlier, request_id):
+        return ResetResult(ordinal), ticket_of(core, earlier)
+    run = _newest_run(core, workflow_id, ordinal)
+    if run.first_ordinal > member:
+        raise _not_newest(core, workflow_id, member)
+    if run.closed_status is None:
+        assert isinstance(run, RunState), "only a closed run is compacted"
+        if run.held is None:
+            return ResetResult(ordinal, has_changed=False), run.last_ticket
+        if not (run.held.reason.startswith("hold_on:") and _has_new_failure(_read(core, run)[1])):
+            return ResetResult(ordinal), _release(core, run, request_id)
+    elif run.closed_status is Status.FAILED:
+        _read(core, run)
+    else:
+        status = run.closed_status.name.lower()
+        raise _refusal(
+            core, run, f"has ended as {status}; only a failed or held run is retried. Use a reset"
+        )
+    return _start_successor(core, run, request_id, None, "all", None)
+
+
+# ---------------------------------------------------------------- checks
+
+
+def _check_level(core: Core, feature: str) -> None:
+    if core.log.format_level < FormatLevel.RESETS:
+        error = UpgradeRequired(level_needed(feature, FormatLevel.RESETS))
+        raise CommandRefusal(error, core.gate.committed)
+
+
+def _refusal(core: Core, run: RunState | FinishedRun, text: str) -> CommandRefusal:
+    error = ResetRefused(f"run {run.workflow_id}/{run.ordinal} {text}")
+    return CommandRefusal(error, ticket_of(core, run))
+
+
+def _not_newest(core: Core, workflow_id: str, ordinal: int) -> CommandRefusal:
+    error = ResetRefused(
+        f"run {workflow_id}/{ordinal} is followed by run {core.table.last_ordinal(workflow_id)};"
+        " only the newest run of an ID can be reset or retried"
+    )
+    return CommandRefusal(error, core.log.appended)
+
+
+def _newest_run(core: Core, workflow_id: str, ordinal: int) -> RunState | FinishedRun:
+    """Return a run, if it is the newest of its ID and has all of its inherited journal."""
+    run = core.table.find(workflow_id, ordinal)
+    if run is None:
+        raise CommandRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
+    if ordinal != core.table.last_ordinal(workflow_id):
+        raise _not_newest(core, workflow_id, ordinal)
+    if run.reset is not None and _open_turn_count(run) <= len(run.reset.groups):
+        raise _refusal(core, run, "has only a part of the journal that it was reset from")
+    return run
+
+
+def _open_turn_count(run: RunState | FinishedRun) -> int:
+    """Return how many groups a run has, without the one that closed it."""
+    turns = run.groups if isinstance(run, RunState) else split_journal(run.journal)
+    return len(turns) - (run.closed_status is not None)
+
+
+def _read(core: Core, run: RunState | FinishedRun) -> tuple[list[AnyRecord], History]:
+    """Return the records and the history of a run, if a new run can continue from them."""
+    try:
+        records = all_records(run)
+        history = build_history([records])
+    except UnreadableTurn as error:
+        unreadable = unreadable_error(run, error.unreadable)
+        raise CommandRefusal(unreadable, ticket_of(core, run)) from None
+    except DamagedJournal as error:
+        raise _refusal(core, run, f"has a damaged journal: {error}") from None
+    if history.control is not None and 0 < history.control.options.deadline_us <= core.log.now_us():
+        raise _refusal(core, run, "is past its time limit, which a new run would inherit")
+    if core.storage_full:
+        error = StorageFull("the disk is nearly full, so no new run can start; free some space")
+        raise CommandRefusal(error, core.gate.committed)
+    return records, history
+
+
+def _position_of(core: Core, run: RunState | FinishedRun, history: History, to: int | str) -> int:
+    """Return the position that a number or the name of an operation stands for."""
+    last = history.position_last
+    if isinstance(to, int):
+        if 1 <= to <= last + 1:
+            return to
+        raise _refusal(core, run, f"has no position {to}; choose one from 1 to {last + 1}")
+    found = [position for position, record in history.scheduled.items() if record.name == to]
+    if len(found) == 1:
+        return found[0]
+    if found:
+        where = f"from position {found[0]} to {found[-1]}"
+        raise _refusal(core, run, f"has called {to!r} {len(found)} times, {where}; give a position")
+    raise _refusal(core, run, f"has no operation named {to!r}")
+
+
+def _not_confirmed(
+    source: RunState | FinishedRun, operations: Sequence[RepeatedOperation]
+) -> ResetNotConfirmed:
+    lines = [f"the reset of run {source.workflow_id}/{source.ordinal} may repeat effects:"]
+    lines += (f"  {operation}" for operation in operations[:_NAMED_MAX])
+    if len(operations) > _NAMED_MAX:
+        lines.append(f"  and {len(operations) - _NAMED_MAX} more")
+    lines.append("check them, then confirm with repeat_effects=True or --repeat-effects")
+    return ResetNotConfirmed("\n".join(lines))
+
+
+# ---------------------------------------------------------------- repeated requests
+
+
+def _find_successor(
+    core: Core, workflow_id: str, ordinal: int, request_id: bytes
+) -> tuple[ResetResult, Ticket] | None:
+    """Return the answer to a request that has started the next run before (RE-5)."""
+    run = core.table.find(workflow_id, ordinal + 1)
+    if run is None or run.reset is None or run.reset.request_id != request_id:
+        return None
+    result = ResetResult(run.ordinal, run.reset.position)
+    source = core.table.find(workflow_id, ordinal)
+    if source is not None:
+        try:
+            result = _result(run.ordinal, all_records(source), run.reset)
+        except UnreadableTurn as error:
+            unreadable = unreadable_error(source, error.unreadable)
+            raise CommandRefusal(unreadable, ticket_of(core, run)) from None
+    return result, ticket_of(core, run)
+
+
+def _has_released(run: RunState | FinishedRun, request_id: bytes) -> bool:
+    """Return whether a run has recorded a request. The ID is random, so a byte search suffices."""
+    parts = run.groups if isinstance(run, RunState) else [run.journal]
+    return any(request_id in bytes(part) for part in parts)
+
+
+# ---------------------------------------------------------------- a held run
+
+
+def _has_new_failure(history: History) -> bool:
+    """Return whether a step has failed, and no recorded turn has received that failure."""
+    return any(
+        record.outcome == Outcome.FAILURE and history.scheduled[position].op == OpKind.STEP
+        for position, record in history.undelivered.items()
+    )
+
+
+def _release(core: Core, run: RunState, request_id: bytes) -> Ticket:
+    """Load a held run again. The record also clears its count of crashes."""
+    run.held, run.blocked_turns = None, 0
+    ticket = core.append(run, [Resumed(core.log.now_us(), 0, request_id)])
+    core.wake()
+    core.queue(run)
+    return ticket
+
+
+# ---------------------------------------------------------------- the next run
+
+
+def _plan(
+    core: Core,
+    source: RunState | FinishedRun,
+    records: Sequence[AnyRecord],
+    request_id: bytes,
+    cut: int,
+    reapply: Reapply,
+    *,
+    is_retry: bool = False,
+) -> Reset:
+    """Return the record of a reset or a retry, without the sizes of its groups."""
+    now_us, position = core.log.now_us(), next_position(records[:cut])
+    keys = ((1, source.ordinal),) if source.reset is None else source.reset.keys
+    if not is_retry:
+        keys = (*(key for key in keys if key[0] < position), (position, source.ordinal + 1))
+    replayed = build_history([records[:cut]])
+    has_past = replayed.position_last or replayed.deliveries
+    started_us = replayed.first_turn_us if has_past else now_us
+    return Reset(
+        now_us, request_id, is_retry, position, cut, len(records), reapply, started_us, keys
+    )
+
+
+def _start_successor(
+    core: Core,
+    source: RunState | FinishedRun,
+    request_id: bytes,
+    position: int | None,
+    reapply: Reapply,
+    version: str | None,
+) -> tuple[ResetResult, Ticket]:
+    """End the source if it is open, and start the next run. A position of None means a retry."""
+    parts: list[Part] = []
+    open_source = source if isinstance(source, RunState) and source.is_open else None
+    if open_source is not None:
+        while inherit(core, open_source, signals_in(open_source)[0]):
+            pass  # The new run can copy only the signals that the source has recorded.
+        verb = "retried" if position is None else "reset"
+        parts.append(begin_termination(core, open_source, f"{verb} as run {source.ordinal + 1}"))
+    records = all_records(source)  # With the outcomes that were waiting for a turn.
+    cut = cut_of_retry(records) if position is None else cut_at(records, position)
+    plan = _plan(core, source, records, request_id, cut, reapply, is_retry=position is None)
+    copy = Prefix(records, plan).records
+    plan = replace(plan, groups=group_sizes(copy))
+
+    # The run keeps the format level and the Python version that its replay depends on.
+    old = source.facts()
+    started = replace(old, at_us=plan.at_us, version=version or old.version)
+    known = b"" if source.continues is None else source.continues.known
+    continues = Continues(plan.at_us, source.first_ordinal, known=known)
+    first = [started, continues, plan, *_options(records, plan.at_us, is_open=bool(parts))]
+    run = core.table.add(source.workflow_id, started)
+    run.continues, run.reset = continues, plan
+    core.append_together([*parts, (run, first, STARTS if copy else STARTS | INHERITED)])
+    append_copy(core, run, copy)
+    if open_source is not None:
+        finish_termination(core, open_source)
+    core.queue(run)
+    return _result(run.ordinal, records, plan), run.last_ticket
+
+
+def _options(records: Sequence[AnyRecord], now_us: int, *, is_open: bool) -> list[AnyRecord]:
+    """Return the records that pass on the start's options, known update IDs, and a pause."""
+    options: list[AnyRecord] = []
+    pause: Controlled | None = None
+    for record in records:
+        if isinstance(record, Configured | UpdatesKnown):
+            options.append(replace(record, at_us=now_us))
+        elif isinstance(record, Controlled) and record.action in (Action.PAUSE, Action.RESUME):
+            pause = record if record.action == Action.PAUSE else None
+    if is_open and pause is not None:
+        options.append(Controlled(Action.PAUSE, now_us, pause.reason))
+    return options
+
+
+def _repeated(records: Sequence[AnyRecord], prefix: Prefix, plan: Reset) -> list[RepeatedOperation]:
+    """Return the operations that run again. For a reset, only those with effects."""
+    records = records[: plan.source_records]
+    outcomes = {r.position: r.outcome for r in records if isinstance(r, Completed)}
+    dropped = (record for record in records[plan.cut :] if isinstance(record, Scheduled))
+    operations: list[RepeatedOperation] = []
+    for call in (*prefix.unfinished, *dropped):
+        has_effects = OP_TRAITS[call.op].has_effects and not call.flags & SCHEDULED_READ_ONLY
+        if has_effects or plan.is_retry:
+            outcome = outcomes.get(call.position)
+            ended = "finished" if outcome == Outcome.VALUE else "failed"
+            operations.append(
+                RepeatedOperation(
+                    call.position,
+                    operation_text(call.op, call.name),
+                    "unfinished" if outcome is None else ended,
+                    keeps_key=call.position < plan.position and call.op == OpKind.STEP,
+                )
+            )
+    return operations
+
+
+def _result(ordinal: int, records: Sequence[AnyRecord], plan: Reset) -> ResetResult:
+    prefix = Prefix(records, plan)
+    operations = _repeated(records, prefix, plan)
+    return ResetResult(
+        ordinal,
+        plan.position,
+        operations[:REPEATED_LISTED_MAX],
+        len(operations),
+        next_position(records[: plan.source_records]) - 1,
+        prefix.signal_count,
+        prefix.update_count,
+    )

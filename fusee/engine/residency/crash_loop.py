@@ -1,0 +1,225 @@
+"""Find a run that kills its process again and again, and hold it.
+
+Nothing is recorded while a process is healthy. When a new reign loads a run whose work was
+interrupted, it first makes a `Resumed` record durable, which counts the interruptions in a row
+(CL-1). The run is then on trial until it has done that work, or has survived `TRIAL_US` (CL-2).
+
+Every run that was active at a crash gets the same count, so the last trials separate them (CL-3):
+
+    count 1 and 2   the run resumes at once
+    count 3         at most `SUSPECTS_MAX` such runs resume at a time
+    count 4         the run resumes alone, after the process has survived `TRIAL_US` without it
+    count 5         the run is held
+"""
+
+from __future__ import annotations
+
+from itertools import takewhile
+from typing import TYPE_CHECKING, NamedTuple
+
+from fusee.base.format_levels import FormatLevel
+from fusee.base.limits import CRASHES_MAX
+from fusee.engine.core import WARNING
+from fusee.engine.lifecycle import hold, is_loading
+from fusee.engine.run_state import Hold, records_of
+from fusee.engine.timers import TRIAL_POSITION, TimerKey
+from fusee.journal.crash_count import (
+    calls_function,
+    due_operations,
+    has_undelivered,
+    recorded_crashes,
+)
+from fusee.journal.texts import operation_text
+from fusee.record.kinds import Resumed
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import RunState
+    from fusee.journal.history import History
+    from fusee.record.kinds import Scheduled
+
+CRASH_LOOP = "crash-loop"
+TRIAL_US = 10_000_000
+SUSPECTS_MAX = 32
+_ALONE = CRASHES_MAX - 1
+_FEW = CRASHES_MAX - 2
+_NAMES_MAX = 3
+
+
+class _Work(NamedTuple):
+    """The interrupted work of a run."""
+
+    crashes: int
+    steps: tuple[int, ...]
+    """The positions of the steps that must run again."""
+
+
+class CrashLoopGuard:
+    """The trials of one reign. It removes itself from the core when none can follow."""
+
+    __slots__ = ("_began_us", "_core", "_is_takeover", "_suspects", "_timer", "_trials", "waiting")
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._began_us = core.log.now_us()
+        self._is_takeover = True
+        self._timer: TimerKey | None = None
+        self._trials: dict[RunState, tuple[_Work, int]] = {}
+        """The runs on trial, oldest first, each with the time at which it has survived."""
+        self._suspects: dict[RunState, int] = {}
+        """The counts of those among them whose number is limited."""
+        self.waiting: dict[RunState, _Work] = {}
+        """The runs whose trial cannot begin yet."""
+
+    def defers(self, run: RunState, history: History | None) -> bool:
+        """Return whether a run must not be loaded now. The guard then queues or holds it."""
+        if run in self.waiting:
+            return True
+        if run in self._trials or not self._is_inherited(run):
+            return False
+        core = self._core
+        calls: list[Scheduled] = []
+        if history is not None:
+            due = due_operations(history, core.log.recent_us)
+            if not due and not has_undelivered(history):
+                return False
+            calls = [record for record in due if calls_function(history, record)]
+        steps = tuple(record.position for record in calls)
+        work = _Work(recorded_crashes(records_of(run), steps) + 1, steps)
+        if work.crashes >= CRASHES_MAX:
+            hold(core, run, Hold(CRASH_LOOP, _held_text(run, calls)))
+        elif self._has_room(work.crashes):
+            self._begin(run, work)
+        else:
+            self.waiting[run] = work
+            self._arm()
+            if work.crashes == _ALONE:
+                core.gate.when(run.last_ticket, core.say, [(WARNING, _waiting_text(run))])
+        return True
+
+    def review(self, run: RunState) -> None:
+        """End the trial of a run that has finished its interrupted work. Call it after a turn."""
+        trial = self._trials.get(run)
+        if trial is not None and not _is_working(run, trial[0], self._core.log.recent_us):
+            self._acquit(run)
+            self._advance()
+
+    def on_timer(self) -> None:
+        """End the trials that the process has survived, and begin those that have room."""
+        self._timer = None
+        if self._core.draining:
+            return
+        now_us = self._core.log.now_us()
+        for run in list(takewhile(lambda run: self._trials[run][1] <= now_us, self._trials)):
+            self._acquit(run)
+        self._advance()
+
+    def end_takeover(self) -> None:
+        """Note that every inherited run has been loaded, or is known to the guard."""
+        self._is_takeover = False
+        self._advance()
+
+    def acquit_all(self) -> None:
+        """End all trials, because the reign is about to end without a crash (CL-2)."""
+        for run in list(self._trials):
+            self._acquit(run)
+
+    def _is_inherited(self, run: RunState) -> bool:
+        """Return whether an earlier reign may have ended while it worked on this run."""
+        if not (self._is_takeover and run.is_open):
+            return False
+        if self._core.log.format_level < FormatLevel.RESETS:
+            return False
+        return not run.last_ticket or run.facts().at_us < self._began_us
+
+    def _has_room(self, crashes: int) -> bool:
+        if crashes == _ALONE:
+            return not self._trials and self._core.log.recent_us >= self._began_us + TRIAL_US
+        suspects = self._suspects.values()
+        return crashes < _FEW or (len(suspects) < SUSPECTS_MAX and _ALONE not in suspects)
+
+    def _begin(self, run: RunState, work: _Work) -> None:
+        """Record the trial, and load the run once that record is durable."""
+        core = self._core
+        now_us = core.log.now_us()
+        self._trials[run] = work, now_us + TRIAL_US
+        if work.crashes >= _FEW:
+            self._suspects[run] = work.crashes
+        ticket = core.append(run, [Resumed(now_us, work.crashes)])
+        run.queued = True  # It counts as loading, and nothing else can queue it early.
+        core.gate.when(ticket, self._queue, run)
+        core.wake()
+        self._arm()
+
+    def _queue(self, run: RunState) -> None:
+        run.queued = False
+        self._core.queue(run)
+
+    def _acquit(self, run: RunState) -> None:
+        work, _ = self._trials.pop(run)
+        self._suspects.pop(run, None)
+        if not run.is_open or run.is_parked:
+            return  # Any record would unpark the run, and `Parked` clears the count as well.
+        if recorded_crashes(records_of(run), work.steps):
+            self._core.append(run, [Resumed(self._core.log.now_us(), 0)])
+            self._core.wake()
+
+    def _advance(self) -> None:
+        """Begin the trials that have room, and arm the timer. Remove the guard when it is done."""
+        core = self._core
+        for run, work in list(self.waiting.items()):
+            if len(self._suspects) >= SUSPECTS_MAX:
+                break
+            if not run.is_open:
+                del self.waiting[run]
+            elif self._has_room(work.crashes):
+                del self.waiting[run]
+                self._begin(run, work)
+        if self._trials or self.waiting:
+            self._arm()
+            return
+        if self._timer is not None:
+            core.timers.cancel(self._timer)
+            self._timer = None
+        if not self._is_takeover:
+            core.crash_guard = None
+
+    def _arm(self) -> None:
+        """Arm the timer for the end of the oldest trial, or of the wait before the first one."""
+        if self._timer is None:
+            oldest = next(iter(self._trials.values()), None)
+            due_us = self._began_us + TRIAL_US if oldest is None else oldest[1]
+            self._timer = TimerKey(due_us, 0, "", 0, TRIAL_POSITION)
+            self._core.timers.add(self._timer)
+
+
+def _is_working(run: RunState, work: _Work, now_us: int) -> bool:
+    """Return whether a run has not finished its interrupted work yet."""
+    if not run.is_open:
+        return False
+    if is_loading(run) or any(position in run.in_flight for position in work.steps):
+        return True
+    if run.program is None:
+        return False
+    if run.inbox or any(key.due_us <= now_us for key in run.timers.values()):
+        return True
+    pending = run.program.pending
+    return any(position in pending and position not in run.timers for position in work.steps)
+
+
+def _waiting_text(run: RunState) -> str:
+    return (
+        f"run {run.key} was active when {_ALONE} processes in a row ended. It waits at least"
+        f" {TRIAL_US // 1_000_000} s and then resumes alone, to find out whether it is the cause"
+    )
+
+
+def _held_text(run: RunState, calls: list[Scheduled]) -> str:
+    steps = [operation_text(r.op, r.name) for r in calls[:_NAMES_MAX]]
+    what = " or ".join(steps) or "the workflow's code"
+    return (
+        f"the process ended {CRASHES_MAX} times in a row while it ran {what}\n"
+        f"  held: run {run.key} does not resume by itself; its progress is recorded\n"
+        "  hint: look for a crash in native code, an exit or a lack of memory; after the fix, use"
+        " `fusee runs retry`"
+    )

@@ -1,0 +1,78 @@
+"""Read from a journal whether its run has work to do, and how often that work was interrupted."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.record.kinds import (
+    AttemptFailed,
+    Completed,
+    Delivered,
+    OpKind,
+    Parked,
+    Resumed,
+    Scheduled,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Sequence
+
+    from fusee.journal.history import History
+    from fusee.record.kinds import AnyRecord
+
+_PROGRESS = (Scheduled, Completed, Delivered, AttemptFailed, Parked)
+
+
+def calls_function(history: History, record: Scheduled) -> bool:
+    """Return whether an operation without an outcome waits for a function of the application."""
+    if record.op == OpKind.COMPLETION:
+        return record.position not in history.completions
+    return record.op == OpKind.STEP
+
+
+def has_undelivered(history: History) -> bool:
+    """Return whether an outcome or a cancellation is recorded that the code has not received."""
+    is_cancel_pending = history.control is not None and history.control.is_cancel_pending
+    return is_cancel_pending or bool(history.undelivered)
+
+
+def due_operations(history: History, now_us: int) -> list[Scheduled]:
+    """Return the operations without an outcome that can proceed as soon as the run is loaded.
+
+    The code may have cancelled some of them, because that leaves no record.
+    """
+    done = {record.position for record in history.deliveries}
+    done.update(history.undelivered, history.immediate)
+    unread = {signal.name for signal in history.unread()}
+    due: list[Scheduled] = []
+    for position, record in history.scheduled.items():
+        if position in done or not isinstance(record, Scheduled):
+            continue
+        if calls_function(history, record):
+            failed = history.attempts.get(position)
+            is_due = failed is None or failed.due_us <= now_us
+        else:
+            has_signal = record.op == OpKind.WAIT and record.name in unread
+            is_due = has_signal or 0 < record.due_us <= now_us
+        if is_due:
+            due.append(record)
+    return due
+
+
+def recorded_crashes(turns: Sequence[Sequence[AnyRecord]], steps: Collection[int]) -> int:
+    """Return the count of the last `Resumed` record, or 0 if the work that it resumed is done.
+
+    `steps` has the positions of the steps that are due now. If one of them was already due at that
+    record, the count stands, whatever other tasks of the run have achieved.
+    """
+    unfinished, has_progress = set(steps), False
+    for records in reversed(turns):
+        for record in reversed(records):
+            if isinstance(record, Resumed):
+                return record.crashes if unfinished or not has_progress else 0
+            has_progress = has_progress or isinstance(record, _PROGRESS)
+            if isinstance(record, Scheduled | AttemptFailed):
+                unfinished.discard(record.position)
+            if has_progress and not unfinished:
+                return 0
+    return 0
