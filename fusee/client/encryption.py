@@ -60,30 +60,27 @@ def _check_without_level(request: Request[Any]) -> None:
 
 
 async def forward(core: Core, request: Request[Any], send: Send) -> Any:
-    """Send a request to the primary, encrypted if the group uses encryption; return the reply."""
+    """Send a request to the primary, and return the reply.
+
+    A replica that defers encryption also encrypts its calls: the primary may have turned encryption
+    on a moment ago.
+    """
     cipher = core.table.codec.cipher
     if cipher is None:
         if has_marker(core) and needs_key(request):
             raise KeyMissing(NO_KEY)
         return value_of(await send(request))
-    if is_confidential(core):
-        return await _send_encrypted(cipher, request, send)
-    if wants_encryption(core):
-        _check_without_level(request)
-    try:
+    if core.log.format_level < FormatLevel.ENCRYPTION:
+        if wants_encryption(core):
+            _check_without_level(request)
         return value_of(await send(request))
-    except KeyMissing:  # The primary has turned encryption on, and this replica lags behind.
-        return await _send_encrypted(cipher, request, send)
-
-
-async def _send_encrypted(cipher: Cipher, request: Request[Any], send: Send) -> Any:
     call = encrypt_call(cipher, encode_message(request))
     try:
         outer = value_of(await send(requests.EncryptedRequest(call)))
-    except KeyMissing:
-        if needs_key(request):
+    except KeyMissing:  # The primary lacks the key, and has not executed the request.
+        if is_confidential(core) and needs_key(request):
             raise
-        return value_of(await send(request))  # An operator can still see what is wrong.
+        return value_of(await send(request))
     try:
         reply: CallReply | Unread = _decode_reply(decrypt_reply(cipher, outer.payload, call))
     except msgspec.ValidationError as error:

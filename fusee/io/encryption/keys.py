@@ -33,6 +33,9 @@ KeySource = Keys | Callable[[], Keys]
 
 _BASE64 = re.compile(r"[A-Za-z0-9+/_-]{43}=?")
 _HEXADECIMAL = re.compile(r"[0-9A-Fa-f]{64}")
+_ENDS_WITH_KEY = re.compile(r"([A-Za-z0-9+/_-]{38}=|[0-9A-Fa-f]{64})$")
+"""A key that was given as a path. A directory may precede it, and "//" in it may have become "/".
+"""
 _FORMAT = (
     "a key is 32 random bytes in base64 (44 characters) or hexadecimal (64 characters); make one"
     " with `fusee keys add FILE` or `openssl rand -base64 32`"
@@ -74,7 +77,7 @@ def read_key_text(path: str | os.PathLike[str]) -> str:
         with open(os.path.expanduser(path), "rb") as file:
             data = file.read(KEY_FILE_BYTES_MAX + 1)
     except OSError as error:
-        if _looks_like_key(os.fspath(path)):
+        if _ENDS_WITH_KEY.search(os.fspath(path)):
             raise ConfigError("expected the path of a key file, but got a key") from None
         raise ConfigError(
             f"cannot read the key file {os.fspath(path)}: {error.strerror}. Correct the path or the"

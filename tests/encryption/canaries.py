@@ -1,0 +1,192 @@
+"""Workflows that put a different canary string into every place that holds user data."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from contextlib import suppress
+
+import pytest
+
+import fusee
+from fusee import Context, Query, Reject, Retry, Signal, Update, current_step, workflow
+
+KEY, OTHER_KEY = bytes(range(32)), bytes(range(1, 33))
+
+STORED = {
+    "input", "memo", "status", "step-input", "step-result", "step-error", "retried-error",
+    "large-input", "heartbeat", "signal", "unread-signal", "message", "update-input",
+    "update-result", "update-error", "first-update", "first-refusal", "first-signal",
+    "child-input", "child-memo", "child-result", "child-signal", "completion", "completion-error",
+    "token-heartbeat", "next-input", "result", "run-error", "cancel-reason", "terminate-reason",
+    "pause-reason",
+}  # fmt: skip
+"""The canaries that a directory without encryption holds."""
+SENT = {"query-input", "query-answer", "rejection"}
+"""The canaries that are only in calls and their replies."""
+LOGGED = {"run-error", "held-error", "task-error", "cancel-again"}
+"""The canaries that an engine without encryption logs."""
+
+go = Signal[str]("go")
+note = Signal[str]("note")
+change = Update[str, str]("change")
+peek = Query[str, str]("peek")
+tokens: dict[str, str] = {}
+
+
+def canary(name: str) -> str:
+    return f"canary<{name}>"
+
+
+def canaries_in(data: bytes | str) -> set[str]:
+    text = data if isinstance(data, str) else data.decode("latin-1")
+    return set(re.findall(r"canary<([a-z-]+)>", text))
+
+
+def canaries_in_files(directory) -> set[str]:
+    files = [path for path in directory.rglob("*") if path.is_file()]
+    assert files
+    return {name for path in files for name in canaries_in(path.read_bytes())}
+
+
+async def work(text: str) -> str:
+    step = current_step()
+    if step.attempt == 1:
+        step.heartbeat(canary("heartbeat"))
+        raise ConnectionError(canary("retried-error"))
+    return canary("step-result")
+
+
+async def refuse() -> None:
+    raise ValueError(canary("step-error"))
+
+
+async def measure(text: str) -> int:
+    return len(text)
+
+
+async def hand_out(completion: fusee.Completion[str]) -> None:
+    tokens[current_step().key] = completion.token
+
+
+@workflow
+async def helper(ctx: Context, text: str) -> str:
+    await ctx.wait_for(go)
+    return canary("child-result")
+
+
+@workflow
+async def waiter(ctx: Context) -> str:
+    @ctx.on_query(peek)
+    def answer(text: str) -> str:
+        return canary("query-answer")
+
+    @ctx.on_update(change)
+    async def handle(text: str) -> str:
+        if text == "fail":
+            raise ValueError(canary("update-error"))
+        return canary("update-result")
+
+    @handle.validator
+    def check(text: str) -> None:
+        if text.startswith("refuse "):
+            raise Reject(canary(text.removeprefix("refuse ")))
+
+    return await ctx.wait_for(go)
+
+
+@workflow
+async def everything(ctx: Context, text: str) -> str:
+    if text == canary("next-input"):
+        return canary("result")
+    ctx.set_status_text(canary("status"))
+    retry = Retry(attempts=2, initial=0.001)
+    await ctx.options(retry=retry).step(work, canary("step-input"))
+    with suppress(ValueError):
+        await ctx.step(refuse)
+    for more in ("", canary("large-input")):  # The second input is stored as a difference.
+        await ctx.step(measure, "x" * 3_000 + more)
+    child = ctx.options(memo={"m": canary("child-memo")}).child(
+        helper, "child", canary("child-input")
+    )
+    await child.signal(go, canary("child-signal"))
+    await child
+    await ctx.external("waiter").signal(note, canary("message"))
+    await ctx.await_completion("first", str, hand_out)
+    with suppress(Exception):
+        await ctx.await_completion("second", str, hand_out)
+    await ctx.wait_for(go)
+    return ctx.continue_as_new(canary("next-input"))
+
+
+@workflow
+async def failing(ctx: Context) -> None:
+    async def forgotten() -> None:
+        raise ValueError(canary("task-error"))
+
+    asyncio.create_task(forgotten())  # noqa: RUF006
+    await ctx.sleep(0.001)
+    raise ValueError(canary("run-error"))
+
+
+@workflow(hold_on=(KeyError,))
+async def holding(ctx: Context) -> None:
+    raise KeyError(canary("held-error"))
+
+
+WORKFLOWS = [everything, helper, waiter, failing, holding]
+
+
+async def next_token() -> str:
+    while not tokens:
+        await asyncio.sleep(0.001)
+    return tokens.popitem()[1]
+
+
+async def until_held(run) -> fusee.RunInfo:
+    while (info := await run.describe()).held is None:
+        await asyncio.sleep(0.001)
+    return info
+
+
+async def exercise(engine) -> None:
+    """Use every feature through `engine`, and check that the values arrive."""
+    tokens.clear()
+    await engine.start(failing, "failing")  # Nobody waits for it, so its failure is logged.
+    assert canaries_in((await until_held(await engine.start(holding, "held"))).held_text)
+
+    waiting, _ = await engine.update_with_start(waiter, "waiter", change, canary("first-update"))
+    assert await waiting.query(peek, canary("query-input")) == canary("query-answer")
+    assert await waiting.update(change, canary("update-input")) == canary("update-result")
+    with pytest.raises(fusee.UpdateFailed, match="update-error"):
+        await waiting.update(change, "fail")
+    with pytest.raises(fusee.UpdateRejected, match="rejection"):
+        await waiting.update(change, "refuse rejection")
+
+    memo = {"m": canary("memo")}
+    run = await engine.options(memo=memo).start(everything, "everything", canary("input"))
+    token = await next_token()
+    await engine.heartbeat(token, canary("token-heartbeat"))
+    await engine.complete(token, canary("completion"))
+    await engine.fail(await next_token(), ValueError(canary("completion-error")))
+    info = await run.describe()
+    assert (info.memo, info.status_text) == (memo, canary("status"))
+    assert canaries_in(repr(await run.journal())) >= {"step-input", "large-input", "child-result"}
+    await run.signal(note, canary("unread-signal"))
+    await run.signal(go, canary("signal"))
+    assert await run.result() == canary("result")
+
+    with pytest.raises(fusee.UpdateRejected, match="first-refusal"):
+        await engine.update_with_start(waiter, "ended", change, "refuse first-refusal")
+    ended = engine.get(waiter, "ended")
+    await ended.terminate(canary("terminate-reason"))
+    with pytest.raises(fusee.WorkflowTerminated, match="terminate-reason"):
+        await ended.result()
+
+    stopped = await engine.signal_with_start(waiter, "stopped", note, canary("first-signal"))
+    await stopped.pause(canary("pause-reason"))
+    await stopped.cancel(canary("cancel-reason"))
+    await stopped.cancel(canary("cancel-again"))
+    await stopped.resume()
+    with pytest.raises(fusee.WorkflowCancelled, match="cancel-reason"):
+        await stopped.result()

@@ -1,0 +1,146 @@
+"""Encryption in a group: turning it on, replicas without the key, and deposed primaries."""
+
+from __future__ import annotations
+
+import os
+import threading
+
+import pytest
+
+from fusee import Context, KeyMissing, UpgradeRequired, workflow
+from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
+from fusee.io.encryption.keys import id_of_key
+from fusee.io.wal.bootstrap import BootstrapPoint, new_member
+from fusee.log.superblock import Member
+from tests.embed.group.test_format_levels import ask_to_raise, engine_levels
+from tests.encryption.canaries import (
+    KEY,
+    OTHER_KEY,
+    canaries_in,
+    canaries_in_files,
+    canary,
+    go,
+    until_held,
+)
+from tests.encryption.groups import keyed_replicas
+from tests.support.aio import in_loop, until
+from tests.support.clusters import NAMES, free_addresses, make_directory
+from tests.support.replica_statuses import GROUP
+
+pytestmark = [pytest.mark.real, pytest.mark.slow]
+
+
+@workflow
+async def echo(ctx: Context, text: str) -> str:
+    return text
+
+
+@workflow
+async def wait(ctx: Context, text: str) -> str:
+    return text + await ctx.wait_for(go)
+
+
+async def call_everywhere(group, label: str, text: str) -> None:
+    for name, engine in group.engines.items():
+        assert await engine.run(echo, f"{label}-{name}", text) == text
+
+
+def leaked(group, directory) -> set[str]:
+    return canaries_in_files(directory).union(*(canaries_in(bytes(t)) for t in group.traffic))
+
+
+@in_loop
+async def test_encryption_is_turned_on_and_rotated_without_a_failed_call(tmp_path):
+    stages = [([KEY], True), ([KEY], False), ([KEY, OTHER_KEY], False), ([OTHER_KEY, KEY], False)]
+    async with keyed_replicas(tmp_path, [echo, wait]) as group:
+        await group.engines["a"].start(wait, "old", "old")
+
+        for stage, (keys, defer) in enumerate(stages):
+            for name in NAMES:
+                await group.restart(name, keys, defer=defer)
+                await group.lead(name)
+                text = canary("before" if defer else "after")
+                await call_everywhere(group, f"{stage}{name}", text)
+
+        old = group.engines[await group.backup()].get(wait, "old")
+        await old.signal(go, canary("signal"))
+        assert await old.result() == "old" + canary("signal")
+
+    assert leaked(group, tmp_path) == {"before"}
+
+
+@in_loop
+async def test_a_replica_without_the_key_exposes_nothing_as_backup_or_as_primary(tmp_path):
+    async with keyed_replicas(tmp_path, [echo, wait], [KEY]) as group:
+        await group.lead("b")
+        await group.engines["b"].start(wait, "run", canary("input"))
+        await group.restart("a")
+        keyless, keyed = group.engines["a"], group.engines["b"]
+        await until(lambda: keyless.runtime.core.table.is_encrypted)
+
+        with pytest.raises(KeyMissing):
+            await keyless.start(echo, "refused", canary("start"))
+        assert not canaries_in(repr(await keyless.get(wait, "run").journal()))
+        await group.lead("a")
+        for engine in (keyless, keyed):
+            with pytest.raises(KeyMissing):
+                await engine.get(wait, "run").signal(go, canary("signal"))
+            held = (await until_held(engine.get(wait, "run"))).held
+            assert held == f"key-missing:{id_of_key(KEY)}"
+        await group.lead("b")
+        await keyed.get(wait, "run").signal(go, "+")
+        assert await keyed.get(wait, "run").result() == canary("input") + "+"
+
+    assert leaked(group, tmp_path) == set()
+
+
+@in_loop
+async def test_a_group_of_an_older_level_refuses_new_data_until_it_is_upgraded(tmp_path):
+    addresses = free_addresses()
+    members = tuple(
+        Member(n, name, addresses[name], os.urandom(16)) for n, name in enumerate(NAMES)
+    )
+    point = BootstrapPoint(GROUP, format_level=FormatLevel.ENCRYPTION - 1)
+    for member in members:
+        make_directory(tmp_path / member.name, new_member(point, members, member.slot))
+
+    async with keyed_replicas(tmp_path, [echo], [KEY], addresses) as group:
+        await group.primary()
+        for engine in group.engines.values():
+            with pytest.raises(UpgradeRequired, match="payload encryption"):
+                await engine.start(echo, "refused", canary("early"))
+        while engine_levels(group) != {NEWEST_LEVEL}:
+            await ask_to_raise(group, NEWEST_LEVEL)
+        await until(lambda: all(e.runtime.core.table.is_encrypted for e in group.engines.values()))
+        await call_everywhere(group, "late", canary("late"))
+
+    assert leaked(group, tmp_path) == set()
+
+
+@in_loop
+async def test_a_deposed_primary_forwards_an_outcome_in_encrypted_form(tmp_path):
+    calls: list[threading.Event] = []
+
+    def charge(text: str) -> str:  # A thread runs on after its primary is deposed.
+        calls.append(done := threading.Event())
+        number = len(calls)
+        done.wait(300)
+        return canary("result") * number
+
+    @workflow
+    async def pay(ctx: Context) -> str:
+        return await ctx.step(charge, canary("input"))
+
+    async with keyed_replicas(tmp_path, [pay], [KEY]) as group:
+        first = await group.primary()
+        run = await group.engines[first].start(pay, "pay")
+        await until(lambda: len(calls) == 1)
+        await group.hand_over(first, grace_ms=0)
+        await until(lambda: len(calls) == 2)
+
+        calls[0].set()
+
+        assert await run.result() == canary("result")
+        calls[1].set()
+
+    assert leaked(group, tmp_path) == set()
