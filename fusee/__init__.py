@@ -63,6 +63,7 @@ if TYPE_CHECKING:
         StillRunning,
         StorageFull,
         UnknownHandler,
+        UnknownLimit,
         UnknownWorkflow,
         UpdateFailed,
         UpdateRejected,
@@ -78,6 +79,7 @@ if TYPE_CHECKING:
     from fusee.embed.run_handle import Run
     from fusee.embed.sync import SyncEngine, SyncRun
     from fusee.engine.describe import JournalEntry, RunInfo, RunStatus
+    from fusee.engine.permits import LimitInfo
     from fusee.record.codec.payload import register_type
     from fusee.record.failure.encode import is_error
     from fusee.record.failure.snapshot import Snapshot
@@ -85,6 +87,7 @@ if TYPE_CHECKING:
     from fusee.runtime.config import BackupConfig, ClusterConfig, EngineConfig, WebConfig
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
+    from fusee.sdk.limits import Limit, RateLimit
     from fusee.sdk.messages import Query, Signal, Update
     from fusee.sdk.op import Op
     from fusee.sdk.ops.children import Child
@@ -127,6 +130,8 @@ __all__ = [
     "IllegalInWorkflow",
     "JournalEntry",
     "KeyMissing",
+    "Limit",
+    "LimitInfo",
     "MessageError",
     "NoQuorum",
     "NonDeterminism",
@@ -142,6 +147,7 @@ __all__ = [
     "PendingAtContinue",
     "Query",
     "QueryFailed",
+    "RateLimit",
     "ReadOnlyViolation",
     "Reject",
     "ResetNotConfirmed",
@@ -169,6 +175,7 @@ __all__ = [
     "SyncEngine",
     "SyncRun",
     "UnknownHandler",
+    "UnknownLimit",
     "UnknownWorkflow",
     "Update",
     "UpdateFailed",
@@ -205,6 +212,8 @@ _HOMES = {
     "fusee.sdk.messages": ("Query", "Signal", "Update"),
     "fusee.sdk.ops.updates": ("UpdateHandler",),
     "fusee.sdk.op": ("Op",),
+    "fusee.sdk.limits": ("Limit", "RateLimit"),
+    "fusee.engine.permits": ("LimitInfo",),
     "fusee.sdk.ops.children": ("Child",),
     "fusee.sdk.ops.completion": ("Completion",),
     "fusee.sdk.retry": ("Retry",),

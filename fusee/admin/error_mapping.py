@@ -27,6 +27,7 @@ from fusee.base.errors import (
     StillRunning,
     StorageFull,
     UnknownHandler,
+    UnknownLimit,
     UnknownWorkflow,
     UpgradeRequired,
     WorkflowFinished,
@@ -36,6 +37,7 @@ from fusee.record.failure.recorded import text_of
 # The first match wins, so subclasses come before their base classes.
 _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
     (RunNotFound, RefusalKind.NOT_FOUND),
+    (UnknownLimit, RefusalKind.NOT_FOUND),
     (CompletionNotFound, RefusalKind.NOT_FOUND),
     (CompletionClosed, RefusalKind.FINISHED),
     (WorkflowFinished, RefusalKind.FINISHED),

@@ -30,6 +30,8 @@ KEYLESS_REQUESTS: frozenset[type] = frozenset(
         requests.DeleteRequest,
         requests.EndRestorePauseRequest,
         requests.ListRunsRequest,
+        requests.ListLimitsRequest,
+        requests.ChangeLimitRequest,
         requests.NewestRequest,
         requests.ShowRequest,
     }

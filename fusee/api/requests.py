@@ -35,6 +35,7 @@ from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import (
     FORWARDED_OUTCOMES_MAX,
     HEARTBEAT_DETAILS_BYTES_MAX,
+    LIMIT_SIZE_MAX,
     ORDINAL_MAX,
     PAGE_RUNS_MAX,
     REASON_CHARS_MAX,
@@ -44,6 +45,7 @@ from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.engine.describe import JournalEntry, RunInfo
 from fusee.engine.list_types import PAGE_RUNS, RunCount, RunPage
+from fusee.engine.permits import LimitInfo
 from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
@@ -52,6 +54,7 @@ from fusee.record.group import decode_records, encode_records
 from fusee.record.kinds import Action, Closed
 from fusee.wire.calls import (
     CallStruct,
+    DurationUs,
     Id,
     Name,
     Ordinal,
@@ -367,6 +370,30 @@ class HeartbeatRequest(Request[None], frozen=True, tag="heartbeat"):
     result_type: ClassVar[Any] = None
 
 
+class ListLimitsRequest(Request[list[LimitInfo]], frozen=True, tag="limits"):
+    """List the limits that the primary knows."""
+
+    result_type: ClassVar[Any] = list[LimitInfo]
+
+
+class ChangeLimitRequest(Request[list[LimitInfo]], frozen=True, tag="change-limit"):
+    """Change a limit, and return its new state. Needs format level 4 (K-4).
+
+    A `size` of None removes an earlier change. A `per_us` or `burst` of 0 keeps the present one.
+    """
+
+    name: Name
+    size: Annotated[int, Meta(ge=0, le=LIMIT_SIZE_MAX)] | None
+    request_id: Name
+    per_us: DurationUs = 0
+    burst: Annotated[int, Meta(ge=0, le=LIMIT_SIZE_MAX)] = 0
+    result_type: ClassVar[Any] = list[LimitInfo]
+
+    @property
+    def identity(self) -> str:
+        return self.request_id
+
+
 class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):
     """Record the outcomes of steps that ran on an earlier primary. Needs format level 2 (K-4)."""
 
@@ -450,6 +477,8 @@ ClientRequest = (
     | CountRunsRequest
     | CompleteRequest
     | HeartbeatRequest
+    | ListLimitsRequest
+    | ChangeLimitRequest
     | BackupRequest
     | EndRestorePauseRequest
 )

@@ -125,6 +125,10 @@ class NotInitialised(EngineError):
     """
 
 
+class UnknownLimit(EngineError):
+    """The engine knows no limit of this name and kind. Nothing was changed."""
+
+
 class UpgradeRequired(EngineError):
     """The call needs a format level that the group has not committed yet. Nothing was recorded."""
 
@@ -382,7 +386,7 @@ class CompletionClosed(MessageError):
         outcome: "completed", "failed", "timed_out", "cancelled" or "run_ended".
     """
 
-    def __init__(self, message: str, outcome: str = "") -> None:
+    def __init__(self, message: str = "", outcome: str = "") -> None:
         super().__init__(message)
         self.outcome = outcome
 

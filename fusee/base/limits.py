@@ -65,6 +65,12 @@ NAME_BYTES_MAX = 256
 ORDINAL_MAX = 2**53
 """The highest run number of an ID. Every JSON parser can represent it exactly."""
 PAYLOAD_BYTES_MAX = 4 * MIB
+LIMIT_SIZE_MAX = 1_000_000_000
+"""The largest size, count or burst of a `Limit` or `RateLimit`."""
+LIMIT_NAMES_MAX = 1_000
+"""How many limits may be changed at run time, and how many idle ones an engine remembers."""
+LIMIT_REQUESTS_KNOWN = 64
+"""How many of the latest changes of limits are recognized if their request comes again."""
 HEARTBEAT_DETAILS_BYTES_MAX = 16 * KIB
 """The details of a heartbeat are recorded again and again, so they must be small."""
 PAYLOAD_BYTES_WARN = 256 * KIB

@@ -25,6 +25,7 @@ MODULES = {
     "disk-check": "fusee.cli.disk_check",
     "export": "fusee.cli.export",
     "keys": "fusee.cli.keys",
+    "limit": "fusee.cli.limit",
     "log": "fusee.cli.log",
     "node": "fusee.cli.node",
     "replay": "fusee.cli.replay",

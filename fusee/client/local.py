@@ -37,6 +37,7 @@ from fusee.engine.commands import reset as reset_command
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands import update as update_command
 from fusee.engine.commands.control import ControlResult, control
+from fusee.engine.commands.limits import change_limit, permits_of
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commands.with_start import start_with_message
 from fusee.engine.commit_log import Pressure
@@ -56,6 +57,7 @@ if TYPE_CHECKING:
     from fusee.engine.commands.delete import Deleted
     from fusee.engine.core import Core
     from fusee.engine.list_types import RunCount, RunPage
+    from fusee.engine.permits import LimitInfo
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -110,6 +112,8 @@ class LocalDispatcher:
             requests.QueryRequest: self._query,
             requests.CompleteRequest: self._complete,
             requests.HeartbeatRequest: self._heartbeat,
+            requests.ListLimitsRequest: self._list_limits,
+            requests.ChangeLimitRequest: self._change_limit,
             requests.UpdateRequest: self._update,
             requests.UpdateResultRequest: self._update_result,
             requests.DeleteRequest: self._delete,
@@ -475,6 +479,22 @@ class LocalDispatcher:
         ticket = await self._call_or_refuse(complete.heartbeat, self.core, token, details)
         await self.committed(ticket)
         await self._confirmed()  # Most heartbeats append nothing.
+
+    async def _list_limits(self, request: requests.ListLimitsRequest) -> list[LimitInfo]:
+        self._check_usable()
+        limits = permits_of(self.core).describe()  # Only committed changes are in force.
+        await self._confirmed()
+        return limits
+
+    async def _change_limit(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
+        name, size, request_id, per_us, burst = astuple(request)
+        await self._admit()
+        await self.committed(
+            await self._call_or_refuse(
+                change_limit, self.core, name, size, per_us, burst, request_id
+            )
+        )
+        return [info for info in permits_of(self.core).describe() if info.name == name]
 
     async def _accept_outcomes(self, request: requests.OutcomesRequest) -> None:
         """Record the step outcomes of an earlier primary, for the steps that are still pending.

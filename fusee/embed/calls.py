@@ -9,6 +9,7 @@ from fusee.api.requests import Caller, CountRunsRequest, DeleteRequest
 from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_ordinal
 from fusee.embed.completions import CompletionCalls
+from fusee.embed.limits import Limits
 from fusee.embed.run_handle import Run
 from fusee.embed.run_list import RunList, matching
 from fusee.record.codec.payload import codec_for
@@ -89,6 +90,11 @@ class EngineCalls(CompletionCalls):
         view.__dict__.update(self.__dict__)
         view._options = options
         return view
+
+    @property
+    def limits(self) -> Limits:
+        """Lists the engine's concurrency limits and rate limits, and changes them at run time."""
+        return Limits(self._client, self._new_id)
 
     async def start(
         self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs

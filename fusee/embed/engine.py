@@ -54,6 +54,7 @@ from fusee.runtime.config import (
 )
 from fusee.runtime.lifecycle import OpenBackend, Runtime
 from fusee.runtime.systemd import SystemdNotifier
+from fusee.sdk.limits import Limit, RateLimit
 from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration
 from fusee.sdk.workflow import Workflow
@@ -121,6 +122,7 @@ class Engine(EngineCalls):
         path: StrPath | UnsetType = UNSET,
         *,
         workflows: Iterable[Workflow[Any, Any]],
+        limits: Iterable[Limit | RateLimit] = (),
         config: StrPath | EngineConfig | None = None,
         drain: Duration | UnsetType = UNSET,
         sync_threads: int | UnsetType = UNSET,
@@ -156,6 +158,8 @@ class Engine(EngineCalls):
         Args:
             path: The data directory, or ":memory:" for an engine that stores nothing.
             workflows: The workflows that this engine can start and replay.
+            limits: Limits to register now, so that they can be listed and changed before a step
+                uses them. Those in the workflows' own modules are found without this.
             config: The configuration file to read, or an `EngineConfig` to use instead of the file
                 and the variables.
             drain: How long closing waits for running step functions. The default is 10 s.
@@ -206,7 +210,7 @@ class Engine(EngineCalls):
                 give the key to the replicas of a running group.
 
         Raises:
-            ValueError: An argument is invalid.
+            ValueError: An argument is invalid, or one limit has two different definitions.
             ConfigError: The file, a variable or a key is invalid.
             DirectoryLocked: On entering: another engine has the directory open.
             DirectoryRefused: On entering: the directory cannot be used; the message says why.
@@ -243,7 +247,7 @@ class Engine(EngineCalls):
         environment, opening = Environment(), OpenProgress()
         return Engine(
             _open_backend(settings, cluster, environment, opening),
-            Registry(workflows),
+            Registry(workflows, limits),
             settings,
             environment=environment,
             opening=opening,

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar, overlo
 from fusee.base.durations import seconds
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, UpdateRejected
 from fusee.embed.completions import SyncCompletionCalls
+from fusee.embed.limits import SyncLimits
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable, Mapping
@@ -92,6 +93,11 @@ class SyncEngine(SyncCompletionCalls):
             timeout_grace=timeout_grace,
             memo=memo,
         ).sync
+
+    @property
+    def limits(self) -> SyncLimits:
+        """Lists and changes limits; see `Engine.limits`."""
+        return SyncLimits(self._engine.limits, self._bridge)
 
     def start(
         self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs

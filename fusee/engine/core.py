@@ -28,8 +28,9 @@ if TYPE_CHECKING:
     from fusee.base.ids import ShardId, Ticket
     from fusee.engine.commit_log import CommitLog
     from fusee.engine.meter import Meter
+    from fusee.engine.permits import PermitTable
     from fusee.engine.program import PendingOp, Program, RandomSource
-    from fusee.engine.step_task import StepExecutor
+    from fusee.engine.step_task import StepExecutor, StepTask
     from fusee.engine.turn_split import Messages
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits, Machine
@@ -101,6 +102,7 @@ class Core:
         "meter",
         "on_append",
         "on_unobserved_failure",
+        "permits",
         "random",
         "ready",
         "refuses_data",
@@ -163,6 +165,8 @@ class Core:
         self.crash_guard: CrashGuard | None = None
         """Set from the start of a reign until its inherited runs have proved harmless."""
         self.storage_full = False
+        self.permits: PermitTable[StepTask] | None = None
+        """The executor's table of limits; None if the engine runs no steps."""
         self.reign_began_us = 0
         """When this engine began to run workflows: at its opening, or as the primary."""
         self.encrypts = False

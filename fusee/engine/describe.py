@@ -74,6 +74,8 @@ class PendingOperation(msgspec.Struct, frozen=True):
     """When the last recorded heartbeat of a step or completion came."""
     details: str | None = None
     """The details of that heartbeat, as JSON text."""
+    waits_for_limits: list[str] = []
+    """The names of a step's limits while it waits for their permits. Known only to its engine."""
 
 
 class UnreadSignal(msgspec.Struct, frozen=True):
@@ -370,9 +372,17 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
                 codec.label if codec is not None else None,
                 heartbeat_at=instant(beat.at_us) if beat else None,
                 details=text_of(beat.details) if beat and beat.details else None,
+                waits_for_limits=_awaited_limits(run, position),
             )
         )
     return found
+
+
+def _awaited_limits(run: RunState | FinishedRun, position: int) -> list[str]:
+    attempt = run.in_flight.get(position) if isinstance(run, RunState) else None
+    if attempt is None or not attempt.awaits_permit:
+        return []
+    return list(dict.fromkeys(use.rule.name for use in attempt.call.limits))
 
 
 def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[JournalEntry]:

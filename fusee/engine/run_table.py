@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 
 PAGE_RUNS = 200
 """How many stored runs `RunTable.all` reads at a time."""
+LIMITS_ID = "  "
+"""The ID of the run that stores the changes of limits. It is blank, so no user can choose it."""
 ENCRYPTION_MARKER = "\0encryption"
 """The ID of the deleted run that says that a directory uses encryption. No user can choose it."""
 
@@ -270,15 +272,15 @@ class RunTable:
         return [r for r in self._latest.values() if isinstance(r, RunState) and r.is_open]
 
     def all(self) -> Iterator[RunState | FinishedRun]:
-        """Iterate over all runs: first copies of the stored ones, then those in memory."""
-        in_memory = list(self.in_memory())
+        """Iterate over all users' runs: first copies of the stored ones, then those in memory."""
+        in_memory = [run for run in self.in_memory() if run.workflow_id != LIMITS_ID]
         known: set[tuple[str, int]] = {(run.workflow_id, run.ordinal) for run in in_memory}
         number = 0
         while page := self.index.page(number, PAGE_RUNS):
             number = page[-1][0]
             for _, stored in page:
                 key = stored.workflow_id, stored.ordinal
-                if key not in known and not self.is_gone(*key):
+                if key not in known and key[0] != LIMITS_ID and not self.is_gone(*key):
                     yield _copy(stored, self)
         yield from in_memory
 

@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCKED_TURNS_MAX
+from fusee.engine.commands.limits import load_limits
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.deadline import control_timer_fired
 from fusee.engine.encryption import begin_encryption
@@ -156,6 +157,7 @@ class RunScheduler:
         """Start to replay the open runs. `dues` is None for a standalone engine."""
         load_pause(self.core)
         begin_encryption(self.core)
+        load_limits(self.core)
         self.core.reign_began_us = self.core.log.now_us()
         self.core.crash_guard = CrashLoopGuard(self.core)
         for run in self.core.table.open_runs():

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection
     from contextvars import Context
 
+    from fusee.engine.permits import LimitUse
     from fusee.record.kinds import Started
 
 
@@ -54,6 +55,8 @@ class StepCall(Protocol):
     retry: RetryPolicy | None
     heartbeat_s: float | None
     """The longest allowed time between two heartbeats of an attempt."""
+    limits: tuple[LimitUse, ...]
+    """The limits whose permits each attempt needs."""
     finish: Callable[..., None] | None
     """Set if the function is only a part of its operation. It then records each attempt's end."""
 
@@ -74,6 +77,8 @@ class StepTask(msgspec.Struct, eq=False):
     """The run's first record: its workflow, format level and trace context."""
     cancel_requested: bool = False
     """Set by the engine just before it calls `StepExecutor.cancel`."""
+    awaits_permit: bool = False
+    """Set by the executor while the attempt waits for the permits of its limits."""
     details: bytes = b""
     """The payload of the last heartbeat details that earlier calls of this step recorded."""
 

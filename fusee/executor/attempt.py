@@ -64,6 +64,8 @@ class Attempt(ObservedStep):
     recorded_details: bytes | None = None
     is_watched = False
     """Whether the heartbeat monitor has been told of this attempt."""
+    has_permits = False
+    """Whether the attempt has permits of limits, which must be returned."""
 
     def __init__(self, task: StepTask, monitor: HeartbeatMonitor) -> None:
         self.task = task

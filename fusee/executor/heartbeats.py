@@ -101,6 +101,9 @@ class HeartbeatMonitor:
         watch.timer = self._loop.call_later(period_s, self._check, attempt, watch)
 
     def _check(self, attempt: Attempt, watch: _Watch) -> None:
+        if not self._is_running(attempt):  # A thread's start may be reported after its end.
+            self.forget(attempt)
+            return
         timeout_s, now_s = attempt.task.call.heartbeat_s, self._loop.time()
         if attempt.has_beaten:
             attempt.has_beaten, watch.silent_checks = False, 0

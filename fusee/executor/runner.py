@@ -8,6 +8,9 @@ At most `async_steps` async functions, `sync_threads` threads and `step_processe
 run at a time. Further attempts wait in one first-in, first-out queue for each kind. They also wait
 while the replica may not act, and sync ones while the node's thread is late (ST-10). A waiting
 attempt has not begun: a cancellation removes it, and closing starts none.
+
+An attempt with limits first waits in the `Limiter`, and joins its queue once it has their permits.
+It returns them when its function has really ended, which may be long after a timeout (LM-1).
 """
 
 from __future__ import annotations
@@ -38,6 +41,7 @@ from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
 from fusee.executor.eager_task import EagerTask, enter, leave
 from fusee.executor.heartbeats import HeartbeatMonitor
 from fusee.executor.lag_admission import LagAdmission
+from fusee.executor.limiter import Limiter
 from fusee.record.codec.payload import large_payload
 from fusee.sdk.current import CURRENT
 
@@ -103,6 +107,9 @@ class StepRunner:
             record=self._record_details,
             on_timeout=self._missed_heartbeat,
         )
+        self._limiter = Limiter(loop, self._monotonic_ns, self._permitted)
+        self.permits = self._limiter.table
+        self._is_start_scheduled = False
         self.closing = False
         self.meter: Meter | None = None
         """Times a sample of the functions; None unless the engine has a health endpoint."""
@@ -113,6 +120,7 @@ class StepRunner:
         """Connect the runner to the engine that it reports to."""
         self._core = core
         self._log = core.log
+        core.permits = self.permits
 
     def admit_by_lag(self, measure: MeasureLag) -> None:
         """From now on start sync steps only while the node's thread is on time (ST-10)."""
@@ -123,12 +131,19 @@ class StepRunner:
         """Attempts whose function has started and not ended."""
         return list(self._attempts.values())
 
+    @property
+    def queued(self) -> list[Attempt]:
+        """Attempts that have their permits, and wait for room or for the right to act."""
+        return [attempt for waiting in self._queues for attempt in waiting]
+
     # ------------------------------------------------------------ StepExecutor
 
     def start(self, task: StepTask) -> None:
         """Run an attempt as soon as there is room."""
         attempt = Attempt(task, self._heartbeats)
-        if attempt.spec.is_async:
+        if task.call.limits:
+            self._limiter.request(attempt)
+        elif attempt.spec.is_async:
             if (
                 self._waiting_async
                 or self._async_running >= self._async_max
@@ -149,25 +164,51 @@ class StepRunner:
         if task in self._attempts:
             self._request_stop(self._attempts[task], kills=True)
             return
+        attempt = self._limiter.withdraw(task) or self._take_queued(task)
+        if attempt is not None:
+            attempt.request_stop()
+            self._fail(attempt, StepCancelled(f"step '{task.name}' was cancelled before it ran"))
+
+    def _take_queued(self, task: StepTask) -> Attempt | None:
+        """Remove and return the attempt of a task if it is in one of the queues."""
         for waiting in self._queues:
             for attempt in waiting:
                 if attempt.task is task:
                     waiting.remove(attempt)
-                    attempt.request_stop()
-                    error = StepCancelled(f"step '{task.name}' was cancelled before it ran")
-                    self._fail(attempt, error)
-                    return
+                    self._return_permits(attempt)
+                    return attempt
+        return None
 
     def withdraw(self, tasks: Collection[StepTask]) -> list[StepTask]:
         """Remove and return those of `tasks` that wait for room. Nothing is reported for them."""
-        wanted = set(tasks).difference(self._attempts)
-        withdrawn: list[StepTask] = []
+        withdrawn = [task for task in tasks if self._limiter.withdraw(task) is not None]
+        wanted = set(tasks).difference(self._attempts, withdrawn)
+        removed: list[Attempt] = []
         for waiting in self._queues if wanted else ():
-            withdrawn += (attempt.task for attempt in waiting if attempt.task in wanted)
+            removed += (attempt for attempt in waiting if attempt.task in wanted)
             kept = [attempt for attempt in waiting if attempt.task not in wanted]
             waiting.clear()
             waiting.extend(kept)
-        return withdrawn
+        for attempt in removed:
+            self._return_permits(attempt)
+        return withdrawn + [attempt.task for attempt in removed]
+
+    def _permitted(self, attempt: Attempt) -> None:
+        """Queue an attempt that has got its permits. It begins in a later callback."""
+        attempt.has_permits = True
+        self._queue_of(attempt).append(attempt)
+        if not self._is_start_scheduled:
+            self._is_start_scheduled = True
+            self._loop.call_soon(self._start_permitted)
+
+    def _start_permitted(self) -> None:
+        self._is_start_scheduled = False
+        self.start_waiting()
+
+    def _return_permits(self, attempt: Attempt) -> None:
+        if attempt.has_permits:
+            attempt.has_permits = False
+            self.permits.release(attempt.task)
 
     def _request_stop(self, attempt: Attempt, *, kills: bool) -> None:
         """Ask a function to stop. With `kills`, a worker process that does not is killed."""
@@ -192,9 +233,13 @@ class StepRunner:
         self._shell.discard()
         self.cut_off()
         self._heartbeats.close()
+        self._limiter.close()
 
     def cut_off(self) -> None:
         """Ask every function to stop. Only one that ends without having noticed still counts."""
+        self._limiter.withdraw_all()
+        for attempt in self.queued:
+            self._return_permits(attempt)
         for waiting in self._queues:
             waiting.clear()
         for attempt in list(self._attempts.values()):
@@ -218,8 +263,8 @@ class StepRunner:
     def _left(self, attempt: Attempt) -> None:
         """Clean up after the function of an attempt has ended."""
         self._attempts.pop(attempt.task, None)
-        if attempt.timer is not None or attempt.is_watched:
-            self._end_timeouts(attempt)
+        if attempt.timer is not None or attempt.is_watched or attempt.has_permits:
+            self._function_ended(attempt)
         if self._waiting_async or self._waiting_sync or self._waiting_process:
             self._loop.call_soon(self.start_waiting)
         if self._idle is not None and not self._attempts:
@@ -267,12 +312,14 @@ class StepRunner:
         if self.meter is not None and self.meter.step_samples_left:
             attempt.timed_since_ns = self.meter.begin_step_sample()
         on_start = None
+        if queue is self._waiting_process:
+            self._begin_process(attempt, functools.partial(self._function_starts, attempt))
+            return
+        if attempt.has_permits:
+            self.permits.started(attempt.task)  # The thread may report its start after its end.
         if attempt.task.timeout_s or attempt.task.call.heartbeat_s:
             on_start = functools.partial(self._begin_timeouts, attempt)
-        if queue is self._waiting_sync:
-            self._begin_thread(attempt, on_start)
-        else:
-            self._begin_process(attempt, on_start)
+        self._begin_thread(attempt, on_start)
 
     def _begin_async(self, attempt: Attempt) -> None:
         """Run an async function up to its first wait; often that is its end."""
@@ -282,8 +329,8 @@ class StepRunner:
         # keeps no reference to the attempt.
         loop, shell, variables = self._loop, self._shell, task.call.variables.copy()
         variables.run(self.prepare_context, attempt)
-        if task.timeout_s or task.call.heartbeat_s:
-            self._begin_timeouts(attempt)
+        if task.timeout_s or task.call.heartbeat_s or attempt.has_permits:
+            self._function_starts(attempt)
         if self.meter is not None and self.meter.step_samples_left:
             attempt.timed_since_ns = self.meter.begin_step_sample()
         enter(loop, shell.task)
@@ -297,15 +344,15 @@ class StepRunner:
             leave(loop, shell.task)
             if shell.task.cancelling():
                 self._shell = EagerTask(loop)
-            if attempt.timer is not None or attempt.is_watched:
-                self._end_timeouts(attempt)
+            if attempt.timer is not None or attempt.is_watched or attempt.has_permits:
+                self._function_ended(attempt)
             self._returned(attempt, done.value)
         except BaseException as error:
             leave(loop, shell.task)
             if shell.task.cancelling():
                 self._shell = EagerTask(loop)
-            if attempt.timer is not None or attempt.is_watched:
-                self._end_timeouts(attempt)
+            if attempt.timer is not None or attempt.is_watched or attempt.has_permits:
+                self._function_ended(attempt)
             self._raised(attempt, error)
         else:
             leave(loop, shell.task)
@@ -365,7 +412,19 @@ class StepRunner:
         """Put an attempt first in its queue: the right to act expired before its call (E-2)."""
         if attempt.is_lost:
             return
-        self._queue_of(attempt).appendleft(attempt)
+        if attempt.task.call.limits:
+            self._limiter.request(attempt)  # It has returned its permits.
+        else:
+            self._queue_of(attempt).appendleft(attempt)
+
+    def _function_starts(self, attempt: Attempt) -> None:
+        if attempt.has_permits:
+            self.permits.started(attempt.task)
+        self._begin_timeouts(attempt)
+
+    def _function_ended(self, attempt: Attempt) -> None:
+        self._end_timeouts(attempt)
+        self._return_permits(attempt)
 
     def _begin_timeouts(self, attempt: Attempt) -> None:
         """Start the timeout and the heartbeat timeout of an attempt whose function is starting."""

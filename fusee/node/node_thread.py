@@ -135,6 +135,8 @@ class NodeThread:
         self._me = me
         self._open_log = open_log
         self._environment = environment
+        self.timing = environment.timing
+        """The configured timeouts, or None for the defaults."""
         self._tls = tls
         self._checkpoints = checkpoints
         self._history_file = history_file

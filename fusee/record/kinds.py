@@ -527,6 +527,33 @@ class WaiterAdded(Record, frozen=True, tag=23):
 LinkRecord = ChildStarted | ChildrenInherited | ChildEnded | WaiterAdded
 """Records that only the outbox reads. They are no operations, so a replay ignores them."""
 
+
+class LimitRule(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The definition of a limit. A concurrency limit has no period and no burst."""
+
+    name: str
+    size: int
+    per_us: int = 0
+    burst: int = 0
+
+    def text(self) -> str:
+        """Return the definition for messages."""
+        if not self.per_us:
+            return f"{self.size} at a time"
+        return f"{self.size} per {self.per_us / 1e6:g} s with a burst of {self.burst}"
+
+
+class LimitsChanged(Record, frozen=True, tag=30):
+    """All limits that are changed at run time. From format level 4 on (K-4).
+
+    It belongs to no user's run; see `engine.commands.limits`. `requests` has the latest request IDs.
+    """
+
+    at_us: int
+    rules: tuple[LimitRule, ...]
+    requests: tuple[str, ...]
+
+
 Immediate = Drawn | Described
 """Records that hold a whole operation: the call and its outcome.
 
@@ -553,6 +580,7 @@ AnyRecord = (
     | LinkRecord
     | Heartbeat
     | CompletionStarted
+    | LimitsChanged
     | Configured
     | Controlled
     | StatusText

@@ -181,6 +181,7 @@ class Runtime:
         self.core.defers_encryption = self.config.defer_encryption
         self.scheduler = RunScheduler(self.core)
         self.runner.bind(self.core)
+        self.runner.permits.register(self.registry.limits)
         self._wire_pump()
         self.controller = backend.create_controller(self)
         self.local, self.client = self.controller.local, self.controller.router

@@ -14,6 +14,7 @@ from fusee.base.durations import instant, instant_us, to_us
 from fusee.base.format_levels import FormatLevel
 from fusee.base.names import check_id, check_name
 from fusee.record.kinds import OpKind
+from fusee.sdk.limits import LimitOption
 from fusee.sdk.messages import (
     Query,
     SignalReceiver,
@@ -148,6 +149,7 @@ class Context:
         timeout: Duration | None = None,
         read_only: bool | None = None,
         heartbeat: Duration | None = None,
+        limit: LimitOption | None = None,
         on_cancel: OnCancel | None = None,
         close_policy: ClosePolicyName | None = None,
         on_conflict: OnConflict | None = None,
@@ -165,6 +167,7 @@ class Context:
             timeout: The time limit of one attempt of a step, or of a whole child.
             read_only: Whether the steps change nothing outside the process; see `fusee.step`.
             heartbeat: The longest time between two heartbeats of a step or a completion.
+            limit: The limits of its steps. They replace those of `@step`; `[]` removes them.
             on_cancel: What a cancellation does to a running step or child; see `fusee.step`.
             close_policy: What the end of this run does to a child that is still open: "terminate"
                 (the default), "cancel" or "abandon".
@@ -179,7 +182,7 @@ class Context:
             A new context for the same run. Options that are None keep their current values.
         """
         options = make_options(
-            name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat
+            name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat, limit=limit
         ).over(self._options)
         context = Context(self._activation, self.info, options)
         context._child_options = self._child_options.updated(

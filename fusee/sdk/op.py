@@ -254,6 +254,7 @@ class StepOp(Op[T]):
         "args",
         "heartbeat_s",
         "kwargs",
+        "limits",
         "on_cancel",
         "retry",
         "spec",
@@ -290,6 +291,7 @@ class StepOp(Op[T]):
         self.retry: Retry | None = spec.retry
         self.timeout_s: float | None = spec.timeout_s
         self.heartbeat_s: float | None = spec.heartbeat_s
+        self.limits = spec.limits
         self.read_only = spec.read_only
         self.on_cancel: OnCancel = spec.on_cancel
         self.due_us = 0
@@ -303,6 +305,8 @@ class StepOp(Op[T]):
         self.retry = options.retry or self.retry
         self.timeout_s = options.timeout_s or self.timeout_s
         self.heartbeat_s = options.heartbeat_s or self.heartbeat_s
+        if options.limits is not None:
+            self.limits = options.limits
 
     def take_recorded(self, recorded: bytes | None, given: bytes) -> None:
         """Use the recorded arguments, so that one idempotency key always has one input (ST-2).

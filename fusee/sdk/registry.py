@@ -6,13 +6,15 @@ from collections.abc import Iterable
 from typing import Any
 
 from fusee.base.errors import UnknownWorkflow
+from fusee.sdk.limits import LimitOption, rules_of, uses_of
+from fusee.sdk.step import limits_in_modules
 from fusee.sdk.workflow import Workflow
 
 
 class Registry:
     """The workflows that an engine was opened with. A name may have several versions."""
 
-    def __init__(self, workflows: Iterable[Workflow[Any, Any]]) -> None:
+    def __init__(self, workflows: Iterable[Workflow[Any, Any]], limits: LimitOption = ()) -> None:
         self._by_name: dict[str, dict[str, Workflow[Any, Any]]] = {}
         if not isinstance(workflows, Iterable):  # pyright: ignore[reportUnnecessaryIsInstance]
             raise TypeError(f"workflows={workflows!r}: pass a list of workflows")
@@ -31,6 +33,9 @@ class Registry:
                     "of them another name= or version="
                 )
             versions[workflow.version] = workflow
+        found = limits_in_modules(workflow.fn for workflow in self)
+        self.limits = rules_of([*uses_of(limits, "limits"), *found])
+        """The definitions of the limits that are known before any step runs."""
 
     def __iter__(self) -> Any:
         return (w for versions in self._by_name.values() for w in versions.values())

@@ -10,7 +10,7 @@ import contextlib
 import functools
 import inspect
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
 from types import FunctionType, MethodType
 from typing import Any, TypeVar, cast, get_args, overload
 
@@ -18,6 +18,7 @@ import msgspec
 
 from fusee.base.durations import seconds
 from fusee.base.names import check_name
+from fusee.engine.permits import LimitUse
 from fusee.engine.step_task import OnCancel
 from fusee.record.codec.payload import Codec
 from fusee.record.codec.signature import (
@@ -27,6 +28,7 @@ from fusee.record.codec.signature import (
     name_of,
     step_signature,
 )
+from fusee.sdk.limits import BaseLimit, LimitOption, uses_of
 from fusee.sdk.retry import Duration, Retry
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -45,6 +47,7 @@ class StepOptions(msgspec.Struct, frozen=True):
     read_only: bool | None = None
     on_cancel: OnCancel | None = None
     heartbeat_s: float | None = None
+    limits: tuple[LimitUse, ...] | None = None
 
     def over(self, below: StepOptions) -> StepOptions:
         """Return these options, with the unset ones taken from `below`."""
@@ -55,6 +58,7 @@ class StepOptions(msgspec.Struct, frozen=True):
             below.read_only if self.read_only is None else self.read_only,
             self.on_cancel or below.on_cancel,
             self.heartbeat_s or below.heartbeat_s,
+            below.limits if self.limits is None else self.limits,
         )
 
 
@@ -78,6 +82,7 @@ def make_options(
     on_cancel: OnCancel | None = None,
     *,
     heartbeat: Duration | None = None,
+    limit: LimitOption | None = None,
 ) -> StepOptions:
     """Validate the options that a user has given, and convert durations to seconds."""
     if name is not None:
@@ -88,7 +93,8 @@ def make_options(
     heartbeat_s = positive_seconds("heartbeat", heartbeat)
     if on_cancel is not None and on_cancel not in get_args(OnCancel):
         raise ValueError(f"on_cancel={on_cancel!r}: one of 'wait', 'try', 'abandon'")
-    return StepOptions(name, retry, timeout_s, read_only, on_cancel, heartbeat_s)
+    limits = None if limit is None else uses_of(limit)
+    return StepOptions(name, retry, timeout_s, read_only, on_cancel, heartbeat_s, limits)
 
 
 def positive_seconds(option: str, duration: Duration | None) -> float | None:
@@ -111,6 +117,7 @@ def step(
     on_cancel: OnCancel | None = None,
     process: bool = False,
     heartbeat: Duration | None = None,
+    limit: LimitOption | None = None,
 ) -> Callable[[F], F]: ...
 def step(
     fn: F | None = None,
@@ -123,6 +130,7 @@ def step(
     on_cancel: OnCancel | None = None,
     process: bool = False,
     heartbeat: Duration | None = None,
+    limit: LimitOption | None = None,
 ) -> F | Callable[[F], F]:
     """Set the options of a step function, as `@fusee.step(retry=fusee.Retry(5))`.
 
@@ -144,6 +152,7 @@ def step(
             slow the engine. It must be a plain `def` at the top level of a module.
         heartbeat: The longest time for which an attempt may go without calling
             `current_step().heartbeat()`. It then fails with `HeartbeatTimeout`.
+        limit: A `Limit` or `RateLimit`, or a list of them. Each attempt waits for their permits.
 
     Returns:
         The function itself. For a callable that cannot hold attributes, such as a bound method or a
@@ -157,7 +166,9 @@ def step(
         raise TypeError(
             f"process={process!r}: give True or False; Engine.open(step_processes=) sets how many"
         )
-    options = make_options(name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat)
+    options = make_options(
+        name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat, limit=limit
+    )
 
     def decorate(target: F) -> F:
         # Attribute access returns the function inside these two, so it must carry the options.
@@ -215,6 +226,7 @@ class StepSpec:
         "heartbeat_s",
         "in_process",
         "is_async",
+        "limits",
         "name",
         "on_cancel",
         "read_only",
@@ -238,6 +250,7 @@ class StepSpec:
         self.retry = options.retry
         self.timeout_s = options.timeout_s
         self.heartbeat_s = declared.options.heartbeat_s
+        self.limits = declared.options.limits or ()
         self.read_only = bool(options.read_only)
         self.on_cancel: OnCancel = options.on_cancel or "wait"
         self.signature = LegacySignature(fn) if is_legacy else _signature_of(fn)
@@ -258,6 +271,18 @@ class StepSpec:
 def _declaration_of(fn: Any) -> _Declaration | None:
     found = getattr(fn, _DECLARATION, None)
     return found if isinstance(found, _Declaration) else None  # A proxy has every attribute.
+
+
+def limits_in_modules(functions: Iterable[Callable[..., Any]]) -> Iterator[LimitUse]:
+    """Yield the limits, and those of step functions, that are globals of these functions."""
+    scopes = [getattr(inspect.unwrap(function), "__globals__", {}) for function in functions]
+    for scope in {id(scope): scope for scope in scopes}.values():
+        for value in list(scope.values()):
+            # Ask for the type, because `isinstance` would wake a lazy proxy.
+            if issubclass(type(value), BaseLimit):
+                yield value.use
+            elif type(value) is FunctionType and (declared := _declaration_of(value)):
+                yield from declared.options.limits or ()
 
 
 def _resolve_declaration(fn: Callable[..., Any]) -> _Declaration:

@@ -8,8 +8,10 @@ from typing import Any, Literal
 import msgspec
 
 import fusee
-from fusee import Context, Engine, Query, Retry, Update, workflow
+from fusee import Context, Engine, Query, RateLimit, Retry, Update, workflow
 from tests.support.aio import in_loop
+
+llm = RateLimit("llm", 600, per="1m", burst=50)
 
 
 class ToolCall(msgspec.Struct, frozen=True):
@@ -31,7 +33,7 @@ class Turn(msgspec.Struct, frozen=True):
 tools_may_end: list[asyncio.Event] = []
 
 
-@fusee.step(read_only=True, retry=Retry(8, max="30s"), timeout="2m")
+@fusee.step(read_only=True, retry=Retry(8, max="30s"), timeout="2m", limit=llm)
 async def complete(history: tuple[Message, ...]) -> Message:
     if len(history) == 1:
         calls = ToolCall("1", "search", {"for": "tea"}), ToolCall("2", "stock", {})

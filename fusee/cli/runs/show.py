@@ -56,6 +56,8 @@ def print_run(info: RunInfo, journal: list[JournalEntry] | None, result: str | N
         ]
         print_table(PENDING_HEADER, rows, _INDENT)
         for p in info.pending:
+            if p.waits_for_limits:
+                click.echo(f"{p.position} waits for limit {visible(', '.join(p.waits_for_limits))}")
             if p.heartbeat_at is not None:
                 details = f"  {visible(p.details[:RESULT_CHARS_MAX])}" if p.details else ""
                 click.echo(f"last heartbeat of {p.position}: {timestamp(p.heartbeat_at)}{details}")

@@ -48,6 +48,7 @@ from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
 from fusee.store.stores import StoreFiles
 from fusee.vr.reconfig.members import is_replaced
+from fusee.vr.state import ProtocolTiming
 from fusee.wire.hello import local_identity
 
 if TYPE_CHECKING:
@@ -200,6 +201,7 @@ class ReplicatedBackend:
 
     def create_controller(self, runtime: Runtime) -> RoleController:
         """See `Backend.create_controller`."""
+        timing = self.thread.timing or ProtocolTiming()
         membership = Membership(
             self.node,
             self.stored.recovery,
@@ -208,6 +210,7 @@ class ReplicatedBackend:
             self.thread.handovers.listen,
             self.store.is_going,
             self.thread.lag_probe.measure,
+            withhold_permits_ns=timing.quorum_ns + timing.silence_ns,
         )
         self._controller = RoleController(runtime, membership)
         return self._controller

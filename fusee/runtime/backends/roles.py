@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from fusee.base.clock import FOREVER_NS
 from fusee.base.errors import NotPrimary, RunStoreDamaged
 from fusee.base.limits import HANDOVER_GRACE_S
 from fusee.base.logging import logger
@@ -45,6 +46,8 @@ class Membership:
     """Whether the run store is being replaced by another replica's (C-17)."""
     measure_lag: MeasureLag | None = None
     """Measures how late the node's thread runs; None where the node has no thread (ST-10)."""
+    withhold_permits_ns: int = 0
+    """For how long a new primary hands out no permit of a limit (LM-4)."""
 
 
 class RoleController:
@@ -57,6 +60,7 @@ class RoleController:
         self._core = core
         self._loop = loop
         self._runner = runner
+        self._withhold_permits_ns = membership.withhold_permits_ns
         self._ticks = runtime.ticks
         self._wake = wake = runtime.pump.wake
         self._check_usable = runtime.check_usable
@@ -140,8 +144,17 @@ class RoleController:
                 error,
             )
         if self.roles.leads:
+            self._withhold_permits()
             self.forwarder.deliver()
             self.router.role_changed()
+
+    def _withhold_permits(self) -> None:
+        """Give the previous primary the time to notice its end and stop its functions (LM-4)."""
+        table = self._core.table
+        has_others = self._core.log.may_act_until_ns < FOREVER_NS
+        has_runs = table.index.last_number or next(table.in_memory(), None) is not None
+        if has_others and has_runs and self._withhold_permits_ns:
+            self._runner.permits.withhold(self._withhold_permits_ns)
 
     def step_down(self) -> bool:
         """Begin a handover if this is the primary; return whether it is a backup now (RS-20)."""

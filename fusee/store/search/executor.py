@@ -23,6 +23,7 @@ from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.describe import RunListRow, RunStatus
 from fusee.engine.list_types import NO_CODE, RunCount, RunPage
 from fusee.engine.projection.fold import RunRow as StoredRow
+from fusee.engine.run_table import LIMITS_ID
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
 from fusee.search.expressions import All, IsNull
@@ -59,6 +60,7 @@ KEYS_MAX = 1_000
 
 _COLUMNS = Sql(", ".join(f"runs.{name}" for name in (*StoredRow.__struct_fields__, "checksum")))
 _WORDS = {number: RunStatus(word) for word, number in STATUSES.items()}
+_ID_COLUMN = StoredRow.__struct_fields__.index("id")
 _GROUPS = {
     "status": "runs.status",
     "workflow": "runs.workflow",
@@ -149,8 +151,9 @@ class SearchExecutor:
             start = self._start(resolved.where)
             found: list[tuple[Any, ...]] = []
             for leg in _legs(resolved, start, keys, cursor):
-                left = wanted.limit + 1 - len(found)
-                found += self._execute(sql("{} LIMIT {}", leg, parameter(left)))
+                left = wanted.limit + 2 - len(found)  # One may be the run of `LIMITS_ID`.
+                page = self._execute(sql("{} LIMIT {}", leg, parameter(left)))
+                found += (values for values in page if values[_ID_COLUMN] != LIMITS_ID)
                 if len(found) > wanted.limit:
                     break
             rows = [self._row(values[:-2], held) for values in found[: wanted.limit]]
@@ -178,8 +181,11 @@ class SearchExecutor:
             if start is None and begins_at_number(resolved.where):
                 # Otherwise SQLite would scan all of a smaller index.
                 runs = Sql("runs NOT INDEXED")
-            if resolved.where is not None:
-                runs = sql("{} WHERE {}", runs, where(resolved.where))
+            tests = [] if resolved.where is None else [where(resolved.where)]
+            hidden = sql("SELECT number FROM runs WHERE id = {}", parameter(LIMITS_ID))
+            tests += (sql("+runs.number != {}", parameter(n)) for (n,) in self._execute(hidden))
+            if tests:
+                runs = sql("{} WHERE ({})", runs, joined(") AND (", tests))
             if search.group is None:
                 ((total,),) = self._execute(sql("SELECT count(*) FROM {}", runs))
                 return RunCount(total)

@@ -23,6 +23,7 @@ from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.runtime.config import EngineConfig
+from fusee.testing.checkers.permits import PermitChecker
 from fusee.testing.cold_process import make_loop, make_threads, modules_of
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.process_device import ProcessDevice
@@ -93,6 +94,7 @@ class Process:
         self._asides: list[SimBackgroundJob] = []
         self._calls: dict[int, Callable[[Answer | None], None]] = {}
         self._called = 0
+        self._permits: PermitChecker | None = None
         cipher = None
         if keys := world.settings.keys:
             cipher = cipher_of(keys, stream(world.seed, f"nonces {number}").randbytes)
@@ -255,6 +257,9 @@ class Process:
         try:
             async with self.engine:
                 self.is_open = self.has_opened = True
+                runtime = self.engine.runtime
+                clock = runtime.environment.clock
+                self._permits = PermitChecker(runtime.runner, clock.monotonic_ns, self._blame)
                 self.world.on_open(self)
                 await self._closing
             if not self.is_alive:
@@ -312,11 +317,16 @@ class Process:
             self.point("iteration")
             self.world.watcher.on_iterated(self)
             if self.is_idle:
+                assert self._permits is not None, "an idle process is open"
+                self._permits.check_idle()
                 self.world.watcher.on_idle(self)
             elif self.is_open and not self._closing.done() and self.engine.runtime.core.ready:
                 self.world.watcher.on_turned(self)
         except PowerLost:
             return  # The world has already handled the crash.
+
+    def _blame(self, text: str) -> None:
+        self.world.on_error(f"process {self.number}: {text}", None)
 
     def _on_error(self, context: dict[str, Any]) -> None:
         error = context.get("exception")

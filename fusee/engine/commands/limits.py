@@ -1,0 +1,126 @@
+"""Change limits at run time, and keep the changes across restarts and failovers (LM-5).
+
+The log is trimmed and the run store holds only runs, so the changes are stored as a run: the only
+one of the reserved ID `LIMITS_ID`. It starts and ends in one group, whose `LimitsChanged` record
+has all changes, and it is kept for ever. The same ticket deletes its predecessor. Lists and exports
+leave it out, and no client can name it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import replace
+
+from fusee.base.errors import Overloaded, RunStoreDamaged, UnknownLimit, UpgradeRequired
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import LIMIT_NAMES_MAX, LIMIT_REQUESTS_KNOWN
+from fusee.engine.core import WARNING
+from fusee.engine.lookup import CommandRefusal
+from fusee.engine.run_state import records_of
+from fusee.engine.run_table import LIMITS_ID
+from fusee.record.group import CLOSES, STARTS, encode_deletion, encode_group, encode_records
+from fusee.record.kinds import Closed, LimitRule, LimitsChanged, Started, Status
+
+if TYPE_CHECKING:
+    from fusee.base.errors import FuseeError
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.permits import PermitTable
+    from fusee.engine.run_state import RunState
+
+_NO_CHANGES = LimitsChanged(0, (), ())
+
+
+def permits_of(core: Core) -> PermitTable[Any]:
+    """Return the table of permits of an engine that runs steps."""
+    assert core.permits is not None, "the executor has set it"
+    return core.permits
+
+
+def load_limits(core: Core) -> None:
+    """Apply the committed changes. Call it when a reign begins."""
+    if core.permits is None:
+        return
+    try:
+        core.permits.set_overrides(_stored(core).rules)
+    except RunStoreDamaged as error:  # A damaged store must not keep an engine from opening.
+        core.say([(WARNING, f"run-time changes of limits could not be read: {error}")])
+
+
+def change_limit(
+    core: Core, name: str, size: int | None, per_us: int, burst: int, request_id: str
+) -> Ticket:
+    """Override a limit, or remove its override if `size` is None. Raises `CommandRefusal`.
+
+    A `per_us` or `burst` of 0 keeps the value in force. The change applies once the returned ticket
+    has committed.
+    """
+    if core.log.format_level < FormatLevel.LIMITS:
+        raise _refusal(core, UpgradeRequired(level_needed("changing a limit", FormatLevel.LIMITS)))
+    stored = _stored(core)
+    if request_id in stored.requests:
+        return core.log.appended
+    rules = {rule.name: rule for rule in stored.rules}
+    current = _current(core, name, rules.pop(name, None))
+    if size is not None:
+        if (per_us or burst) and not current.per_us:
+            error = UnknownLimit(f"limit '{name}' is not a rate limit, so it has only a size")
+            raise _refusal(core, error)
+        if len(rules) >= LIMIT_NAMES_MAX:
+            text = f"{LIMIT_NAMES_MAX:,} limits have been changed; reset some of them first"
+            raise _refusal(core, Overloaded(text))
+        rules[name] = LimitRule(name, size, per_us or current.per_us, burst or current.burst)
+    requests = (*stored.requests, request_id)[-LIMIT_REQUESTS_KNOWN:]
+    changed = replace(stored, at_us=core.log.now_us(), rules=(*rules.values(),), requests=requests)
+    return _append(core, changed)
+
+
+def _current(core: Core, name: str, override: LimitRule | None) -> LimitRule:
+    """Return the rule that a change starts from. `override` may not be committed yet."""
+    in_force = permits_of(core).rule_of(name) or override
+    if in_force is None:
+        known = ", ".join(info.name for info in permits_of(core).describe()[:20]) or "none"
+        text = (
+            f"there is no limit '{name}' (known: {known}); if no step has used it yet, pass it to"
+            " Engine.open(limits=[...])"
+        )
+        raise _refusal(core, UnknownLimit(text))
+    is_same_kind = override is not None and bool(override.per_us) == bool(in_force.per_us)
+    return override if override is not None and is_same_kind else in_force
+
+
+def _refusal(core: Core, error: FuseeError) -> CommandRefusal:
+    return CommandRefusal(error, core.log.appended)
+
+
+def _stored(core: Core) -> LimitsChanged:
+    """Return the last recorded changes, which may not be committed yet."""
+    run = core.table.latest(LIMITS_ID)
+    records = [] if run is None else records_of(run)[0]
+    return next((record for record in records if type(record) is LimitsChanged), _NO_CHANGES)
+
+
+def _append(core: Core, changed: LimitsChanged) -> Ticket:
+    """Append the run that holds the changes. It bypasses `Core.append`, so no metric counts it."""
+    at_us, level = changed.at_us, core.log.format_level
+    started = Started("", "", b"", b"", at_us, retention_s=0, format_level=level)
+    records = encode_records([started, changed, Closed(Status.COMPLETED, at_us)])
+    run = core.table.add(LIMITS_ID, started)
+    run.groups.append(records)
+    core.table.close(run, Status.COMPLETED)
+    groups = [encode_group(LIMITS_ID, run.ordinal, STARTS | CLOSES, records)]
+    if run.ordinal > 1:
+        groups.append(encode_deletion(LIMITS_ID, run.ordinal - 1))
+    run.last_ticket = core.log.append_together([(run.shard, group) for group in groups])
+    core.gate.when(run.last_ticket, _is_committed, (core, run, changed))
+    core.wake()
+    return run.last_ticket
+
+
+def _is_committed(change: tuple[Core, RunState, LimitsChanged]) -> None:
+    core, run, changed = change
+    core.compact(run)
+    if run.ordinal > 1:
+        core.table.delete(LIMITS_ID, run.ordinal - 1, core.log.committed_op)
+    permits_of(core).set_overrides(changed.rules)

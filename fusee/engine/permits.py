@@ -1,0 +1,463 @@
+"""The permits of concurrency limits and rate limits, and the attempts that wait for them. Pure.
+
+Nothing here is recorded, so no permit can leak in a crash (LM-1). An attempt gets the permits of
+all its limits at once, and holds none while it waits (LM-2).
+
+    bucket   the permits of one limit and key
+    lane     the attempts that wait for the same buckets, oldest first
+    gate     one keyed bucket, or all unkeyed buckets of a lane together
+
+Each lane waits at one of its gates that has no room. A returned permit therefore costs a look at
+the oldest lane of a few gates, however many attempts and keys are waiting (LM-3).
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from heapq import heapify, heappop, heappush
+from itertools import count
+from typing import TYPE_CHECKING, Generic, Literal, NamedTuple, TypeVar
+
+import msgspec
+
+from fusee.base.limits import LIMIT_NAMES_MAX
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator
+
+    from fusee.record.kinds import LimitRule
+
+W = TypeVar("W")
+
+
+class LimitUse(NamedTuple):
+    """A limit as a step names it: its definition, and the key if it has one."""
+
+    rule: LimitRule
+    key: str | None = None
+
+
+class LimitInfo(msgspec.Struct, frozen=True):
+    """One limit as `engine.limits.list()` returns it. The counts are sums over all its keys.
+
+    Attributes:
+        name: The limit's name.
+        kind: "concurrency" for a `Limit`, and "rate" for a `RateLimit`.
+        size: The number of permits in force for each key: at a time, or in each period.
+        per_s: The period of a rate limit in seconds, else None.
+        burst: The burst of a rate limit, else None.
+        declared_size: The size in the code, or None if this process has not seen the limit there.
+        is_changed: Whether `engine.limits.set` has replaced what the code declares.
+        in_use: How many attempts have a permit of a concurrency limit.
+        waiting: How many attempts use this limit and wait for their permits.
+        granted: How many permits this process has handed out.
+        waited_s: The total time for which those attempts had waited.
+    """
+
+    name: str
+    kind: Literal["concurrency", "rate"]
+    size: int
+    per_s: float | None
+    burst: int | None
+    declared_size: int | None
+    is_changed: bool
+    in_use: int = 0
+    waiting: int = 0
+    granted: int = 0
+    waited_s: float = 0.0
+
+
+class _Limit:
+    """The state of one name."""
+
+    __slots__ = ("buckets", "declared", "granted", "in_use", "rule", "waited_ns", "waiting")
+
+    def __init__(self, declared: LimitRule, rule: LimitRule) -> None:
+        self.declared = declared
+        self.rule = rule
+        """The rule in force."""
+        self.buckets: dict[str | None, _Bucket] = {}
+        self.in_use = self.waiting = self.granted = self.waited_ns = 0
+
+    @property
+    def interval_ns(self) -> int:
+        """The time in which a bucket of a rate limit gains one token."""
+        return -(-self.rule.per_us * 1000 // max(1, self.rule.size))
+
+
+class _Bucket:
+    """The permits of one limit and key. It exists only while it differs from a new one."""
+
+    __slots__ = ("due_ns", "full_ns", "gates", "key", "limit", "taken")
+
+    def __init__(self, limit: _Limit, key: str | None) -> None:
+        self.limit = limit
+        self.key = key
+        self.taken = 0
+        """The permits that are out. For a rate limit, the tokens of attempts yet to start."""
+        self.full_ns = 0
+        """For a rate limit, when the bucket will be full again."""
+        self.due_ns: int | None = None
+        """When the table looks at this bucket again."""
+        self.gates: dict[_Gate, None] = {}
+
+    def room_at_ns(self) -> int | None:
+        """Return from when there is room for another attempt, or None if time does not make any."""
+        rule = self.limit.rule
+        if not rule.per_us:
+            return 0 if self.taken < rule.size else None
+        spare = rule.burst - self.taken - 1
+        if spare < 0 or not rule.size:
+            return None
+        return self.full_ns - spare * self.limit.interval_ns
+
+
+class _Gate:
+    """Some buckets, and a heap of the lanes that wait until all of them have room."""
+
+    __slots__ = ("buckets", "lane_count", "lanes")
+
+    def __init__(self, buckets: tuple[_Bucket, ...]) -> None:
+        self.buckets = buckets
+        self.lanes: list[tuple[int, _Lane]] = []
+        """By the number of a lane's first waiter. A lane that has become empty is removed later."""
+        self.lane_count = 0
+        """How many lanes need this gate, wherever they wait."""
+
+    def oldest(self) -> int | None:
+        """Return the number of the first waiter of the first lane, or None if there is none."""
+        lanes = self.lanes
+        while lanes:
+            number, lane = lanes[0]
+            if number in lane.waiters:
+                return number
+            heappop(lanes)
+            if lane.waiters:
+                heappush(lanes, (next(iter(lane.waiters)), lane))
+        return None
+
+
+class _Lane:
+    """The numbers of the waiters that need the same buckets, oldest first."""
+
+    __slots__ = ("buckets", "gates", "waiters")
+
+    def __init__(self, buckets: tuple[_Bucket, ...], gates: list[_Gate]) -> None:
+        self.buckets = buckets
+        self.gates = gates
+        self.waiters: OrderedDict[int, None] = OrderedDict()
+
+
+class PermitTable(Generic[W]):
+    """Hands out permits to waiters of the type `W`. Not thread-safe.
+
+    Args:
+        monotonic_ns: Returns the time.
+        on_grant: Takes a waiter that now has its permits. It must not call the table.
+        call_at: Asks for a call of `advance` at this time or soon after it.
+        on_conflict: Takes a definition that differs from the first one of its name, and that one.
+    """
+
+    def __init__(
+        self,
+        monotonic_ns: Callable[[], int],
+        on_grant: Callable[[W], None],
+        call_at: Callable[[int], None],
+        on_conflict: Callable[[LimitRule, LimitRule], None],
+    ) -> None:
+        self._monotonic_ns = monotonic_ns
+        self._on_grant = on_grant
+        self._call_at = call_at
+        self._on_conflict = on_conflict
+        self._limits: dict[str, _Limit] = {}
+        self._registered: set[str] = set()
+        self._overrides: dict[str, LimitRule] = {}
+        self._gates: dict[tuple[_Bucket, ...], _Gate] = {}
+        self._lanes: dict[tuple[_Bucket, ...], _Lane] = {}
+        self._numbers = count()
+        self._waiting: dict[W, tuple[int, _Lane]] = {}
+        self._by_number: dict[int, tuple[W, int]] = {}
+        """Each waiter, with the time of its request."""
+        self._held: dict[W, tuple[_Bucket, ...]] = {}
+        self._due: list[tuple[int, int, _Bucket]] = []
+        self._forget_at = LIMIT_NAMES_MAX
+        self.withheld_until_ns = 0
+        """No permit is handed out before this time. 0 once it has passed."""
+
+    # ------------------------------------------------------------ definitions
+
+    def register(self, rules: Iterable[LimitRule]) -> None:
+        """Take the limits that are known before any step uses them."""
+        for rule in rules:
+            self._limit_of(rule)
+            self._registered.add(rule.name)
+
+    def set_overrides(self, rules: Iterable[LimitRule]) -> None:
+        """Replace all run-time changes. Permits that are out stay valid (LM-5)."""
+        self._overrides = {rule.name: rule for rule in rules}
+        now_ns = self._monotonic_ns()
+        changed: list[_Bucket] = []
+        for limit in self._limits.values():
+            rule = self._rule_for(limit.declared)
+            if rule == limit.rule:
+                continue
+            before_ns, limit.rule = limit.interval_ns, rule
+            changed += limit.buckets.values()
+            for bucket in limit.buckets.values() if rule.per_us else ():
+                # Keep the number of missing tokens, up to the new burst.
+                missing_ns = min(max(0, bucket.full_ns - now_ns), rule.burst * before_ns)
+                bucket.full_ns = now_ns + missing_ns * limit.interval_ns // before_ns
+        self._dispatch(changed, now_ns)
+
+    def withhold(self, duration_ns: int) -> None:
+        """Hand out no permit for a while: an earlier primary's functions may still run (LM-4)."""
+        self.withheld_until_ns = self._monotonic_ns() + duration_ns
+
+    def rule_of(self, name: str) -> LimitRule | None:
+        """Return the rule in force for a name, or None if the name is unknown."""
+        limit = self._limits.get(name)
+        return self._overrides.get(name) if limit is None else limit.rule
+
+    def describe(self) -> list[LimitInfo]:
+        """Return all known limits, by name."""
+        return [self._info(name) for name in sorted(self._limits.keys() | self._overrides.keys())]
+
+    def _info(self, name: str) -> LimitInfo:
+        limit, rule = self._limits.get(name), self.rule_of(name)
+        assert rule is not None
+        info = LimitInfo(
+            name,
+            "rate" if rule.per_us else "concurrency",
+            rule.size,
+            rule.per_us / 1e6 or None,
+            rule.burst or None,
+            None if limit is None else limit.declared.size,
+            rule == self._overrides.get(name),
+        )
+        if limit is None:
+            return info
+        return msgspec.structs.replace(
+            info,
+            in_use=limit.in_use,
+            waiting=limit.waiting,
+            granted=limit.granted,
+            waited_s=limit.waited_ns / 1e9,
+        )
+
+    def _rule_for(self, declared: LimitRule) -> LimitRule:
+        """Return the rule in force. An override does not apply to a limit of the other kind."""
+        override = self._overrides.get(declared.name, declared)
+        return override if bool(override.per_us) == bool(declared.per_us) else declared
+
+    def _limit_of(self, rule: LimitRule) -> _Limit:
+        limit = self._limits.get(rule.name)
+        if limit is None:
+            limit = self._limits[rule.name] = _Limit(rule, self._rule_for(rule))
+        elif rule != limit.declared:
+            self._on_conflict(rule, limit.declared)
+        return limit
+
+    def _forget_unused(self) -> None:
+        """Drop the idle limits that steps have introduced: code may make up names without end."""
+        self._limits = {
+            name: limit
+            for name, limit in self._limits.items()
+            if limit.buckets or name in self._registered
+        }
+        self._forget_at = max(LIMIT_NAMES_MAX, 2 * len(self._limits))
+
+    # ------------------------------------------------------------ waiters
+
+    @property
+    def waiters(self) -> Iterator[W]:
+        """The waiters that have no permits yet, oldest first."""
+        return iter(self._waiting)
+
+    def request(self, waiter: W, uses: Iterable[LimitUse]) -> None:
+        """Ask for permits. `uses` must be sorted, without duplicates."""
+        now_ns = self.advance()  # Older waiters get the tokens that time has brought.
+        if self.withheld_until_ns:
+            self._call_at(self.withheld_until_ns)
+        if len(self._limits) >= self._forget_at:
+            self._forget_unused()
+        buckets = tuple(map(self._bucket_of, uses))
+        number, lane = next(self._numbers), self._lanes.get(buckets)
+        is_new = lane is None
+        if lane is None:
+            lane = self._add_lane(buckets)
+        lane.waiters[number] = None
+        self._waiting[waiter] = number, lane
+        self._by_number[number] = waiter, now_ns
+        for limit in _limits_of(buckets):
+            limit.waiting += 1
+        if is_new:
+            heappush(lane.gates[0].lanes, (number, lane))
+            self._dispatch(buckets, now_ns)
+
+    def withdraw(self, waiter: W) -> bool:
+        """Remove a waiter that has no permits yet; return whether there was one."""
+        if waiter not in self._waiting:
+            return False
+        buckets, now_ns = self._remove(waiter).buckets, self._monotonic_ns()
+        for bucket in buckets:
+            self._settle(bucket, now_ns)
+        return True
+
+    def started(self, waiter: W) -> None:
+        """Use up the tokens of a waiter whose function starts now."""
+        buckets, now_ns = self._held[waiter], self._monotonic_ns()
+        tokens = [bucket for bucket in buckets if bucket.limit.rule.per_us]
+        if not tokens:
+            return
+        self._held[waiter] = tuple(bucket for bucket in buckets if bucket not in tokens)
+        for bucket in tokens:
+            bucket.taken -= 1
+            bucket.full_ns = max(bucket.full_ns, now_ns) + bucket.limit.interval_ns
+        self._dispatch(tokens, now_ns)
+
+    def release(self, waiter: W) -> None:
+        """Take back the permits of a waiter, and the tokens if it has not started. Idempotent."""
+        buckets = self._held.pop(waiter, ())
+        if not buckets:
+            return
+        now_ns = self.advance()
+        for bucket in buckets:
+            bucket.taken -= 1
+        for limit in _limits_of(buckets):
+            limit.in_use -= not limit.rule.per_us
+        self._dispatch(buckets, now_ns)
+
+    def advance(self) -> int:
+        """Hand out the permits that time has freed, and return the time."""
+        now_ns, due = self._monotonic_ns(), self._due
+        changed: list[_Bucket] = []
+        if 0 < self.withheld_until_ns <= now_ns:
+            self.withheld_until_ns = 0
+            changed += (bucket for buckets in self._gates for bucket in buckets)
+        while due and due[0][0] <= now_ns:
+            due_ns, _, bucket = heappop(due)
+            if bucket.due_ns == due_ns:
+                bucket.due_ns = None
+                changed.append(bucket)
+        if changed:
+            self._dispatch(changed, now_ns)
+        return now_ns
+
+    @property
+    def next_due_ns(self) -> int | None:
+        """When `advance` has something to do, or None for never."""
+        times = [due_ns for due_ns, _, _ in self._due[:1]]
+        return min(filter(None, (*times, self.withheld_until_ns)), default=None)
+
+    # ------------------------------------------------------------ granting
+
+    def _dispatch(self, changed: Iterable[_Bucket], now_ns: int) -> None:
+        """Serve the lanes that wait at the gates of these buckets, oldest waiter first."""
+        touched = dict.fromkeys(changed)
+        gates = list({gate: None for bucket in touched for gate in bucket.gates})
+        # The number of each gate's oldest waiter. A gate without room drops out, because nothing
+        # here makes room.
+        heads = [(n, at) for at, gate in enumerate(gates) if (n := gate.oldest()) is not None]
+        heapify(heads)
+        while heads:
+            _, at = heappop(heads)
+            gate = gates[at]
+            if not self._has_room(gate, now_ns):
+                continue
+            number, lane = heappop(gate.lanes)
+            touched.update(dict.fromkeys(lane.buckets))
+            blocking = next((one for one in lane.gates if not self._has_room(one, now_ns)), None)
+            if blocking is None:
+                self._grant(number, now_ns)
+            if lane.waiters:
+                heappush((blocking or gate).lanes, (next(iter(lane.waiters)), lane))
+            if (following := gate.oldest()) is not None:
+                heappush(heads, (following, at))
+        for bucket in touched:
+            self._settle(bucket, now_ns)
+
+    def _has_room(self, gate: _Gate, now_ns: int) -> bool:
+        if self.withheld_until_ns:
+            return False
+        for bucket in gate.buckets:
+            room_at_ns = bucket.room_at_ns()
+            if room_at_ns is None or room_at_ns > now_ns:
+                return False
+        return True
+
+    def _grant(self, number: int, now_ns: int) -> None:
+        waiter, since_ns = self._by_number[number]
+        buckets = self._held[waiter] = self._remove(waiter).buckets
+        for bucket in buckets:
+            bucket.taken += 1
+        for limit in _limits_of(buckets):
+            limit.in_use += not limit.rule.per_us
+            limit.granted += 1
+            limit.waited_ns += now_ns - since_ns
+        self._on_grant(waiter)
+
+    def _settle(self, bucket: _Bucket, now_ns: int) -> None:
+        """Schedule the next look at a bucket, or drop it if it is like a new one."""
+        if bucket.gates:
+            due_ns = bucket.room_at_ns()
+        elif bucket.taken:
+            return
+        elif bucket.full_ns > now_ns:
+            due_ns = bucket.full_ns
+        else:
+            if bucket.limit.buckets.get(bucket.key) is bucket:
+                del bucket.limit.buckets[bucket.key]
+            return
+        if due_ns is not None and now_ns < due_ns < (bucket.due_ns or due_ns + 1):
+            bucket.due_ns = due_ns
+            heappush(self._due, (due_ns, next(self._numbers), bucket))
+            self._call_at(due_ns)
+
+    # ------------------------------------------------------------ buckets, gates and lanes
+
+    def _bucket_of(self, use: LimitUse) -> _Bucket:
+        limit = self._limit_of(use.rule)
+        bucket = limit.buckets.get(use.key)
+        if bucket is None:
+            bucket = limit.buckets[use.key] = _Bucket(limit, use.key)
+        return bucket
+
+    def _add_lane(self, buckets: tuple[_Bucket, ...]) -> _Lane:
+        unkeyed = tuple(bucket for bucket in buckets if bucket.key is None)
+        keyed = [(bucket,) for bucket in buckets if bucket.key is not None]
+        gates: list[_Gate] = []
+        for members in [unkeyed, *keyed] if unkeyed else keyed:
+            gate = self._gates.get(members)
+            if gate is None:
+                gate = self._gates[members] = _Gate(members)
+                for bucket in members:
+                    bucket.gates[gate] = None
+            gate.lane_count += 1
+            gates.append(gate)
+        lane = self._lanes[buckets] = _Lane(buckets, gates)
+        return lane
+
+    def _remove(self, waiter: W) -> _Lane:
+        """Take a waiter out of its lane, and drop the lane and its gates if they are unused."""
+        number, lane = self._waiting.pop(waiter)
+        del self._by_number[number], lane.waiters[number]
+        for limit in _limits_of(lane.buckets):
+            limit.waiting -= 1
+        if lane.waiters:
+            return lane
+        del self._lanes[lane.buckets]
+        for gate in lane.gates:
+            gate.lane_count -= 1
+            if len(gate.lanes) > 2 * gate.lane_count:
+                gate.lanes = [entry for entry in gate.lanes if entry[1].waiters]
+                heapify(gate.lanes)
+            if not gate.lane_count:
+                del self._gates[gate.buckets]
+                for bucket in gate.buckets:
+                    del bucket.gates[gate]
+        return lane
+
+
+def _limits_of(buckets: Iterable[_Bucket]) -> set[_Limit]:
+    """Return the limits of some buckets. An attempt may use one limit with several keys."""
+    return {bucket.limit for bucket in buckets}

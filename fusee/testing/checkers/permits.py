@@ -1,0 +1,117 @@
+"""Check the limits of one simulated process, by counting its functions independently of its table.
+
+    when a function begins   no more run than the size, and no more have begun than the rate allows
+    when the process idles   every permit belongs to a function, and no attempt waits needlessly
+
+A function counts until the executor has seen it end, so a thread that outlives its timeout counts.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from fusee.executor.attempt import Attempt
+    from fusee.executor.runner import StepRunner
+    from fusee.record.kinds import LimitRule
+
+Bucket = tuple[str, str | None]
+"""The name of a limit, and a key."""
+SLACK_NS = 1_000
+"""The checker and the table read the clock at nearly the same time, and may round differently."""
+
+
+class PermitChecker:
+    """Watches one runner, and passes each violation to `blame`."""
+
+    def __init__(
+        self, runner: StepRunner, monotonic_ns: Callable[[], int], blame: Callable[[str], None]
+    ) -> None:
+        self._runner = runner
+        self._table = runner.permits
+        self._monotonic_ns = monotonic_ns
+        self._blame = blame
+        self._tokens: dict[Bucket, tuple[LimitRule, float, int]] = {}
+        """For each bucket of a rate limit: the rule, its tokens, and when they were counted."""
+        self._earlier: set[Attempt] = set()
+        """Attempts that had their permits when a limit was changed, and may keep them (LM-5)."""
+        prepare, set_overrides = runner.prepare_context, self._table.set_overrides
+
+        def watched_prepare(attempt: Attempt) -> object:
+            if attempt.task.call.limits and attempt.asyncio_task is None:
+                self._on_begin(attempt)
+            return prepare(attempt)
+
+        def watched_change(rules: Iterable[LimitRule]) -> None:
+            self._earlier.update(runner.queued)
+            self._tokens.clear()
+            set_overrides(rules)
+
+        runner.prepare_context = watched_prepare
+        self._table.set_overrides = watched_change  # type: ignore[method-assign]
+
+    def _on_begin(self, attempt: Attempt) -> None:
+        if attempt in self._earlier:
+            self._earlier.remove(attempt)
+            return
+        running = _count(other for other in self._runner.running if other is not attempt)
+        for bucket in _buckets_of(attempt):
+            rule = self._rule(bucket)
+            if rule.per_us:
+                self._take_token(attempt, bucket, rule)
+            elif running[bucket] >= rule.size:
+                self._blame(
+                    f"step {attempt.key} began while {running[bucket]} functions had the"
+                    f" {rule.size} permits of limit {bucket} (LM-1)"
+                )
+
+    def _take_token(self, attempt: Attempt, bucket: Bucket, rule: LimitRule) -> None:
+        now_ns, per_ns = self._monotonic_ns(), rule.per_us * 1000
+        _, tokens, counted_ns = self._tokens.get(bucket, (rule, rule.burst, now_ns))
+        tokens = min(rule.burst, tokens + (now_ns - counted_ns + SLACK_NS) * rule.size / per_ns)
+        if tokens < 1 or not rule.size:
+            self._blame(f"step {attempt.key} began above the rate of limit {bucket} (LM-1)")
+        self._tokens[bucket] = rule, tokens - 1, now_ns
+
+    def check_idle(self) -> None:
+        """Check for leaked permits and forgotten waiters. Call it when no callback is ready."""
+        limits = self._table.describe()
+        if not limits:
+            return
+        holders = [*self._runner.running, *self._runner.queued]
+        by_name = Counter(name for one in holders for name in {b[0] for b in _buckets_of(one)})
+        for info in limits:
+            if info.kind == "concurrency" and info.in_use != by_name[info.name]:
+                self._blame(
+                    f"limit '{info.name}' counts {info.in_use} permits in use, but"
+                    f" {by_name[info.name]} attempts have one (LM-1)"
+                )
+        if self._table.next_due_ns is not None:
+            return  # A waiter may be waiting for that time.
+        held = _count(holders)
+        for task in self._table.waiters:
+            buckets = [(use.rule.name, use.key) for use in task.call.limits]
+            if all(self._has_room(bucket, held) for bucket in buckets):
+                self._blame(f"step {task.key} waits although all its limits have room (LM-2)")
+
+    def _has_room(self, bucket: Bucket, held: Counter[Bucket]) -> bool:
+        rule = self._rule(bucket)
+        if rule.per_us:  # An attempt that has not begun has reserved a token.
+            return rule.size > 0 and bucket not in _count(self._runner.queued)
+        return held[bucket] < rule.size
+
+    def _rule(self, bucket: Bucket) -> LimitRule:
+        rule = self._table.rule_of(bucket[0])
+        assert rule is not None, "the table knows every limit that is in use"
+        return rule
+
+
+def _buckets_of(attempt: Attempt) -> list[Bucket]:
+    return [(use.rule.name, use.key) for use in attempt.task.call.limits]
+
+
+def _count(attempts: Iterable[Attempt]) -> Counter[Bucket]:
+    return Counter(bucket for attempt in attempts for bucket in _buckets_of(attempt))
