@@ -69,6 +69,9 @@ nav:
           - examples/flask_expenses/README.md
           - examples/django_signup/README.md
           - examples/agent/README.md
+      - docs/from-temporal.md
+      - docs/from-dbos.md
+      - docs/from-restate.md
       - docs/roadmap.md
   - Write workflows:
       - docs/workflows.md
