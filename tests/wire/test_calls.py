@@ -100,7 +100,22 @@ def test_requests_at_format_level_1_begin_with_the_fields_of_its_release_and_add
     )
 
     assert [msgspec.msgpack.decode(encode(one.at_level(1))) for one in (start, *ASKED[1:])] == [
-        ["start", "a", "order", "1", b"{}", bytes(16), "fail", "allow", {}, None, True, {}],
+        [
+            "start",
+            "a",
+            "order",
+            "1",
+            b"{}",
+            bytes(16),
+            "fail",
+            "allow",
+            {},
+            None,
+            True,
+            {},
+            None,
+            None,
+        ],
         ["signal", "a", None, "go", b"", "s 1", 0],
         ["query", "a", 3, "seen", b""],
         ["result", "a", 1, None],
