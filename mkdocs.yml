@@ -76,6 +76,7 @@ nav:
   - Write workflows:
       - docs/workflows.md
       - docs/controlling-runs.md
+      - docs/children.md
       - docs/step-functions.md
       - docs/updates.md
       - docs/values.md
@@ -120,6 +121,7 @@ nav:
       - docs/internals/journal.md
       - docs/internals/updates.md
       - docs/internals/control.md
+      - docs/internals/children.md
       - docs/internals/log.md
       - docs/internals/store.md
       - docs/internals/replication.md

@@ -3,6 +3,9 @@
 Prints three ratios with their bounds, and exits with 1 if one is missed. COUNT is 10,000 by
 default. Each measurement runs in a process of its own, on a directory, and includes the run store's
 work up to the close of the engine. CPU time is the least of three trials.
+
+The cost of a small parent is the mean of ten in a row. Both sizes thus write the same amount, and
+pay alike for the log's next segment and for the size of the store.
 """
 
 from __future__ import annotations
@@ -40,7 +43,8 @@ async def leaf(ctx: Context, number: int) -> int:
 
 @workflow
 async def parent(ctx: Context, count: int) -> int:
-    return sum(await asyncio.gather(*(ctx.child(leaf, id_of("leaf", n), n) for n in range(count))))
+    children = (ctx.child(leaf, id_of(ctx.info.id, n), n) for n in range(count))
+    return sum(await asyncio.gather(*children))
 
 
 @workflow
@@ -48,16 +52,16 @@ async def waits(ctx: Context) -> None:
     await ctx.wait_for("never")
 
 
-async def cpu_s(directory: Path, count: int, *, as_children: bool) -> float:
-    """Return the CPU time of `count` concurrent runs of one step each."""
+async def cpu_s(directory: Path, count: int, *, parents: int) -> float:
+    """Return the CPU time of `count` runs of one step, started by parents or else from outside."""
     async with Engine.open(directory, workflows=[leaf, parent]) as engine:
-        began_s = time.process_time()
-        if as_children:
-            total = await engine.run(parent, "parent", count)
+        began_s, size = time.process_time(), count // (parents or 1)
+        if parents:
+            totals = [await engine.run(parent, f"parent{n}", size) for n in range(parents)]
         else:
-            runs = (engine.run(leaf, id_of("leaf", n), n) for n in range(count))
-            total = sum(await asyncio.gather(*runs))
-        assert total == count * (count + 1) // 2
+            runs = (engine.run(leaf, id_of("outside", n), n) for n in range(count))
+            totals = [sum(await asyncio.gather(*runs))]
+        assert set(totals) == {size * (size + 1) // 2}
     return time.process_time() - began_s
 
 
@@ -88,8 +92,9 @@ async def cancel_runs(directory: Path, count: int) -> float:
 
 
 PARTS = {
-    "children": functools.partial(cpu_s, as_children=True),
-    "outside": functools.partial(cpu_s, as_children=False),
+    "one": functools.partial(cpu_s, parents=1),
+    "ten": functools.partial(cpu_s, parents=10),
+    "outside": functools.partial(cpu_s, parents=0),
     "park": park_runs,
     "cancel": cancel_runs,
 }
@@ -107,9 +112,9 @@ def measure(count: int, *parts: str) -> float:
 
 def main(count: int) -> int:
     """Print the three ratios, and return the exit code."""
-    cases = (count, "children"), (count // 10, "children"), (count, "outside")
-    trials = [[measure(*case) for case in cases] for _ in range(TRIALS)]
-    many_s, few_s, outside_s = map(min, zip(*trials, strict=True))
+    trials = [[measure(count, part) for part in ("one", "ten", "outside")] for _ in range(TRIALS)]
+    many_s, ten_s, outside_s = map(min, zip(*trials, strict=True))
+    few_s = ten_s / 10
     added_bytes = measure(count, "park", "cancel")
     rows = (
         (f"CPU of {count:,} children over that of {count // 10:,}", many_s, few_s, "s", 12),

@@ -75,8 +75,9 @@ class RunTable:
         """Called when an open run leaves memory."""
         self.awaited: dict[tuple[str, int], list[Callable[[RunState], None]]] = {}
         """Callbacks that wait for the end of an open run, whether or not it is in memory."""
-        self.sending: dict[tuple[str, int], None] = {}
-        """The closed runs whose outboxes still have messages (OB-4)."""
+        self.sending: dict[tuple[str, int], RunState | None] = {}
+        """The closed runs whose outboxes still have messages (OB-4), each with the object that
+        takes its turns, if this reign has queued one."""
         self._latest: dict[str, RunState | FinishedRun] = {}
         self._older: dict[tuple[str, int], RunState | FinishedRun] = {}
         self._requests: dict[tuple[str, bytes], dict[Ordinal, None]] = {}

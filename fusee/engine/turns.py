@@ -336,7 +336,7 @@ def _may_close(core: Core, run: RunState, program: Program) -> bool:
         return True
     assert program.ending is not None
     run.finishing = True
-    # A cancelled run waits for its steps (CT-3), and any run for its cancelled children (CH-4).
+    # A cancelled run waits for its steps (CT-3), and any run for its cancelled children (CH-2).
     is_unlimited = program.ending.status is Status.CANCELLED or program.cancelled_children
     if not is_unlimited and GRACE_POSITION not in run.timers:
         core.arm_timer(run, GRACE_POSITION, core.log.now_us() + GRACE_US)

@@ -72,7 +72,7 @@ class Links:
         self.waiters: dict[OpRef, None] = {}
         """The operations of other runs, apart from its parent's, that wait for this run's end."""
         self.unchecked: list[LinkKey] = []
-        """Children that a reset has re-attached. They may have ended before it (CH-7)."""
+        """Children that a reset has re-attached. They may have ended before it (CH-5)."""
         self.closing: Iterator[OpRef | ChildLink] | None = None
         """For a closed run, the receivers that its outbox has not reached yet."""
         self.is_due = False
@@ -139,7 +139,7 @@ class Links:
         """Yield everyone to whom the end of the run sends a message: waiters first."""
         yield from self.waiters
         if status == Status.CONTINUED:
-            return  # The next run has the same parent and the same children (CH-6).
+            return  # The next run has the same parent and the same children (CH-4).
         if parent is not None:
             yield parent
         for link in self.children.values():

@@ -27,10 +27,10 @@ class ChildHandler(OpHandler):
         raise AssertionError("a child has no timer")
 
     def cancel(self, core: Core, run: RunState, op: PendingOp) -> None:
-        """Do nothing: the code has recorded the cancellation as a message of its own (CH-4)."""
+        """Do nothing: the code has recorded the cancellation as a message of its own (CH-2)."""
 
     def blocks_close(self, op: PendingOp) -> bool:
-        """Return whether the child was cancelled: its parent waits for it to clean up (CH-4)."""
+        """Return whether the child was cancelled: its parent waits for it to clean up (CH-2)."""
         return op.cancel_requested and cast("Any", op).on_cancel == "wait"
 
     def may_park(self, run: RunState, op: PendingOp) -> bool:

@@ -62,13 +62,13 @@ def is_parent(call: OpRef, child: RunState | FinishedRun) -> bool:
 
 
 def apply_close_policy(core: Core, parent: RunState, link: ChildLink) -> None:
-    """Terminate or cancel an open child of a closed run (CH-5)."""
+    """Terminate or cancel an open child of a closed run (CH-3)."""
     key = link.origin, link.position
     successor = core.table.remembered(parent.workflow_id)
     if successor is None or successor.ordinal != parent.ordinal:
         successor = core.table.latest_open(parent.workflow_id)
         if successor is not None and key in links_of(successor).children:
-            return  # A reset has re-attached the child (CH-7).
+            return  # A reset has re-attached the child (CH-5).
     child = core.table.latest_open(link.workflow_id)
     origin = None if child is None else child.facts().parent
     if child is None or origin is None:

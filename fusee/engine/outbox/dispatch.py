@@ -37,6 +37,9 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
 
     Returns how many turns the work counts for, so that a long outbox does not block the loop.
     """
+    if run.viewing:
+        links.is_due = False  # A replay that only checks the code must not reach other runs.
+        return 0
     if core.refuses_data and has_no_key(core):
         links.is_due = False  # The next engine with the key resumes the outbox (OB-8).
         return 0
@@ -61,6 +64,10 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
 
 def _send_requests(core: Core, run: RunState, links: Links) -> None:
     """Deliver the oldest messages of an open run. Once none is left, the run may go on."""
+    earlier = core.table.sending.get((run.workflow_id, run.ordinal - 1))
+    if earlier is not None and earlier.links is not None and earlier.links.is_due:
+        send_some(core, earlier, earlier.links)  # Its close policies may free the IDs (OB-6).
+        return
     if links.unchecked:
         for _ in range(min(MESSAGES_PER_TURN_MAX, len(links.unchecked))):
             check_reattached(core, run, links.unchecked[-1])
@@ -133,6 +140,7 @@ def resume_outbox(core: Core, workflow_id: str, ordinal: int) -> None:
         core.table.sending.pop((workflow_id, ordinal), None)
         return
     links_of(run).is_due = True
+    core.table.sending[workflow_id, ordinal] = run
     core.queue(run)
 
 

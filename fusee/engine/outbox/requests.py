@@ -114,7 +114,7 @@ def _start_child(core: Core, run: RunState, call: ChildScheduled) -> None:
 
 
 def _check_open_children(core: Core, run: RunState, call: ChildScheduled) -> None:
-    """Raise unless the run may have one more open child (CH-8)."""
+    """Raise unless the run may have one more open child (CH-6)."""
     links, limits = links_of(run), core.child_limits
     if call.target == run.workflow_id:
         raise AlreadyRunning(f"run {run.key} cannot be its own child; give the child another ID")
@@ -183,7 +183,7 @@ def _earlier_child(core: Core, run: RunState, workflow_id: str) -> RunState | Fi
 
 
 def _attach(core: Core, run: RunState, call: ChildScheduled, found: RunState | FinishedRun) -> None:
-    """Make a call wait for a run that exists already (CH-3)."""
+    """Make a call wait for a run that exists already (CH-1)."""
     facts = found.facts()
     if facts.workflow != call.workflow:
         raise RunNotFound(
@@ -211,7 +211,7 @@ def _attach(core: Core, run: RunState, call: ChildScheduled, found: RunState | F
 
 
 def check_reattached(core: Core, run: RunState, key: tuple[int, int]) -> None:
-    """Record the result of a child that had ended before a reset re-attached it (CH-7)."""
+    """Record the result of a child that had ended before a reset re-attached it (CH-5)."""
     link = links_of(run).children.get(key)
     if link is not None:
         child = current_run(core, link.workflow_id, link.ordinal)
@@ -275,7 +275,7 @@ def _is_owned(links: Links, run: RunState, child: RunState) -> bool:
 
 
 def _stop_waiting(core: Core, run: RunState, message: MessageScheduled, done: Completed) -> None:
-    """End the wait for a run that someone else has started, and leave that run alone (CH-3)."""
+    """End the wait for a run that someone else has started, and leave that run alone (CH-1)."""
     error = StepCancelled(
         f"the wait for {message.target!r} was cancelled; that run continues, because {run.key} did"
         " not start it"

@@ -27,6 +27,6 @@ def note_closed(core: Core, run: RunState) -> None:
     links = links_of(run)
     links.is_due = leaves_messages(run)
     if links.is_due:
-        core.table.sending[run.workflow_id, run.ordinal] = None
+        core.table.sending[run.workflow_id, run.ordinal] = run
         if core.watch.run is not run:  # Otherwise the scheduler goes on after the current turn.
             core.queue(run)

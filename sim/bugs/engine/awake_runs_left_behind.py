@@ -1,9 +1,11 @@
 DESCRIPTION = "Runs that were active when an engine ended are not reloaded from the store."
 MODULE = "fusee.engine.residency.resume"
 FRAGMENT = """\
+not run.is_parked:
                 yield run
 """
 INSTEAD = """\
+not run.is_parked:
                 yield from ()
 """
 LEVEL = "full"

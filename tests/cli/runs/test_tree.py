@@ -11,6 +11,7 @@ from fusee.base.durations import instant
 from fusee.cli.runs.tree import drawn
 from fusee.engine.describe import RunInfo, RunStatus
 from fusee.engine.tree import RunTree, grow
+from tests.embed.children.flows import awaiter, waiter
 from tests.support.owners import live
 
 go = Signal[str]("go")
@@ -136,3 +137,19 @@ def test_the_python_api_grows_the_same_tree(trip_dir):
             owner.call(lambda: owner.engine.tree("nobody"))
 
     assert [branch.id for branch in tree.branches[:4]] == ["trip", "hotel", "trip", "trip"]
+
+
+def test_a_tree_has_the_children_of_a_run_and_its_parent(fusee, tmp_path):
+    with live(tmp_path, [awaiter, waiter]) as owner:
+        owner.start(awaiter, "p", "c")
+        owner.until_waiting("c", 1)
+
+    def lines(*words):
+        return fusee("runs", *words, "--dir", tmp_path).stdout.splitlines()
+
+    parent = "p/1  awaiter@1  running  waits for child 'waiter as c' (position 1)"
+    child = "c/1  waiter@1  running  waits for wait 'go' (position 1)"
+    assert lines("tree", "p") == [parent, f"└─ child  {child}"]
+    assert lines("tree", "c") == [child, f"└─ parent  {parent}"]
+    assert "children: 1, 1 open; `fusee runs tree` lists them" in lines("show", "p")
+    assert "parent: p/1" in lines("show", "c")
