@@ -92,6 +92,7 @@ nav:
       - docs/cluster.md
       - docs/deployment.md
       - docs/containers.md
+      - docs/encryption.md
       - docs/http-api.md
       - docs/web-access.md
   - Operate:
@@ -118,6 +119,7 @@ nav:
       - docs/internals/loop.md
       - docs/internals/payloads.md
       - docs/internals/failures.md
+      - docs/internals/encryption.md
       - docs/internals/journal.md
       - docs/internals/updates.md
       - docs/internals/control.md

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import tempfile
 from pathlib import Path
 
@@ -38,12 +39,22 @@ EXAMPLES = """
 
 UNIT = Path("/etc/systemd/system") / SERVICE
 COMMAND = Path("/usr/local/bin/fusee")
+KEY_FILE_SETTING = re.compile(r'encryption_key_file = "(/etc/fusee/payload-keys/[0-9a-f]+\.keys)"')
+
+
+def config_to_check(module: AnsibleModule) -> str:
+    """Return the configuration, without a key file that a dry run has not written."""
+    config: str = module.params["config"]
+    setting = KEY_FILE_SETTING.search(config)
+    if module.check_mode and setting and not Path(setting[1]).exists():
+        return config.replace(setting[0], "")
+    return config
 
 
 def check_config(module: AnsibleModule, command: Path) -> None:
     """Fail unless the release accepts the configuration."""
     with tempfile.NamedTemporaryFile("w", dir=CONFIG.parent, prefix=".", suffix=".toml") as file:
-        file.write(module.params["config"])
+        file.write(config_to_check(module))
         file.flush()
         code, output, errors = module.run_command(
             [str(command), "config", "check"], environ_update={"FUSEE_CONFIG": file.name}

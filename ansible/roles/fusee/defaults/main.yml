@@ -13,6 +13,7 @@ fusee_command: uvicorn shop.app:app --host 0.0.0.0 --port {{ fusee_app_port }} -
 fusee_app_port: 8000
 fusee_environment: {}
 fusee_config: {}
+fusee_encryption_keys: []
 fusee_unit_options: {}
 
 fusee_user: fusee

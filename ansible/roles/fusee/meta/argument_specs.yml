@@ -65,6 +65,12 @@ argument_specs:
         description: More settings for fusee.toml, with those of its table below the key cluster. A null value restores Fusee's default.
         type: dict
         default: {}
+      fusee_encryption_keys:
+        description: The keys of payload encryption, in base64 or hexadecimal. The first encrypts, and all decrypt.
+        type: list
+        elements: str
+        default: []
+        no_log: true
       fusee_unit_options:
         description: More settings for the [Service] section of the unit.
         type: dict

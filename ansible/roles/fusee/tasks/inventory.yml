@@ -5,3 +5,13 @@
     peer_port: "{{ fusee_peer_port }}"
     health_port: "{{ fusee_health_port }}"
     whole_group: "{{ fusee_whole_group | default(true) }}"
+
+- name: Refuse an encryption key that is not valid
+  ansible.builtin.fail:
+    msg: >-
+      fusee_encryption_keys must be a list of keys. A key is 32 random bytes in base64 or
+      hexadecimal; make one with `openssl rand -base64 32`.
+  when: >-
+    fusee_encryption_keys is string
+    or fusee_encryption_keys | map('trim')
+    | reject('match', '([A-Za-z0-9+/_-]{43}=?|[0-9A-Fa-f]{64})$') | list | length > 0

@@ -22,6 +22,9 @@
     state: directory
     mode: "0755"
 
+- name: Install the encryption keys
+  ansible.builtin.import_tasks: keys.yml
+
 - name: Build the release
   ansible.builtin.import_tasks: release.yml
 

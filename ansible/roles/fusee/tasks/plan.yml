@@ -11,6 +11,9 @@
   vars:
     fusee_advice: No replica was stopped. Follow the advice below, then run this again.
 
+- name: Install the encryption keys
+  ansible.builtin.import_tasks: keys.yml
+
 - name: Validate the new configuration on every host
   ansible.builtin.import_tasks: activate.yml
   check_mode: true

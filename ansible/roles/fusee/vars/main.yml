@@ -9,3 +9,6 @@ fusee_backup_credentials_path: /etc/fusee/backup-credentials.toml
 fusee_backup_is_verified_here: >-
   {{ fusee_backup_url | length > 0 and fusee_backup_verify_calendar | length > 0
      and inventory_hostname == groups['fusee'][0] }}
+fusee_config_path: /etc/fusee/fusee.toml
+fusee_keys_dir: /etc/fusee/payload-keys
+fusee_key_file: "{{ fusee_keys_dir }}/{{ (fusee_encryption_keys | map('trim') | join(' ') | hash('sha256'))[:16] }}.keys"
