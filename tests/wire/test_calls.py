@@ -119,7 +119,7 @@ def test_requests_at_format_level_1_begin_with_the_fields_of_its_release_and_add
         ["signal", "a", None, "go", b"", "s 1", 0],
         ["query", "a", 3, "seen", b""],
         ["result", "a", 1, None, False],
-        ["show", "a", None, True, True],
+        ["show", "a", None, True, True, False],
         ["newest", "a"],
         ["runs", "running", 10, None, {}],
         ["count", "running", {}],
