@@ -166,7 +166,7 @@ class Archive:
     def write_chunk(self, base_name: str, number: int, data: bytes) -> None:
         """Create a chunk of a base."""
         key = self._chunk_key(base_name, number)
-        if not self._put(key, data) and self._get(key) != data:
+        if not self._put(key, data) and bytes(self._get(key)) != data:
             raise self._damaged(key, "exists already, with other content")
 
     def read_chunks(self, base: Base) -> Generator[bytes, None, None]:

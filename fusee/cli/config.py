@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import click
 
+from fusee.archive.objects import check_installed
 from fusee.base.errors import ConfigError
 from fusee.cli.host_config import config_option, loaded_config
 from fusee.cli.options import output_option
@@ -44,6 +45,8 @@ def check() -> None:
     _check_directory(loaded)
     resolve_cipher(None, loaded.config)
     check_backup(loaded.config)
+    if loaded.config.backup is not None:
+        check_installed()
     cluster = cluster_of(loaded)
     role = "a standalone engine"
     if cluster is not None:

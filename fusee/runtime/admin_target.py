@@ -71,7 +71,9 @@ class OwnerTarget:
         """Execute a request, on the primary if this engine is a backup."""
         if isinstance(request, StartRequest):
             request = cast("Request[R]", self._checked_start(request))
-        is_about_backup = isinstance(request, BackupRequest | EndRestorePauseRequest)
+        is_about_backup = isinstance(
+            cast("object", request), BackupRequest | EndRestorePauseRequest
+        )
         if is_about_backup and self.format_level < FormatLevel.BACKUP_CALLS:
             raise UpgradeRequired(level_needed("this command", FormatLevel.BACKUP_CALLS))
         return await self._runtime.client.call(request)
