@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 import tomllib
+from pathlib import Path
 
 import yaml
 
@@ -49,3 +50,11 @@ def test_a_restore_without_a_backup_stops_before_it_connects(play):
     assert code == 2
     assert "Set fusee_backup_url" in output
     assert "Inspect the host" not in output
+
+
+def test_a_release_with_a_backup_installs_what_the_extra_names():
+    root = Path(__file__).parents[2]
+    project = tomllib.loads((root / "pyproject.toml").read_text())["project"]
+    variables = yaml.safe_load((root / "ansible/roles/fusee/vars/main.yml").read_text())
+
+    assert variables["fusee_backup_requirements"] == project["optional-dependencies"]["backup"]

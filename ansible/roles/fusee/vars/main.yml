@@ -12,3 +12,5 @@ fusee_backup_is_verified_here: >-
 fusee_config_path: /etc/fusee/fusee.toml
 fusee_keys_dir: /etc/fusee/payload-keys
 fusee_key_file: "{{ fusee_keys_dir }}/{{ (fusee_encryption_keys | map('trim') | join(' ') | hash('sha256'))[:16] }}.keys"
+# The content of Fusee's extra `backup`. Naming the extra could make pip look for Fusee in an index.
+fusee_backup_requirements: ["obstore>=0.12.1,<0.13"]
