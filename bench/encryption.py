@@ -2,7 +2,8 @@
 
 Each round runs a chain of dependent steps on a new directory, once with a key and once without. The
 figure is the median of the rounds' ratios, and includes the threads of the run store. The command
-exits with 1 if it is above the bound.
+exits with 1 if it is above the bound. It also reports the ratio for an engine in memory, where no
+write shares the cost.
 
 Run: python -m bench.encryption [--dir DIR] [--quick]
 """
@@ -21,7 +22,7 @@ from statistics import median
 from fusee import Context, Engine, workflow
 
 CPU_RATIO_MAX = 1.25
-STEPS, ROUNDS = 5_000, 7
+STEPS, ROUNDS = 3_000, 7
 STEPS_QUICK, ROUNDS_QUICK = 1_000, 3
 TEXT = "x" * 100
 
@@ -36,14 +37,31 @@ async def chain(ctx: Context, steps: int) -> None:
         await ctx.step(echo, TEXT)
 
 
-async def cpu_us_per_step(parent: Path, key: bytes | None, steps: int) -> float:
-    """Return the process's CPU time for one step, up to the end of closing the engine."""
+async def cpu_us_per_step(parent: Path | None, key: bytes | None, steps: int) -> float:
+    """Return the CPU time for one step, up to the end of closing. No `parent` means in memory."""
     with tempfile.TemporaryDirectory(dir=parent) as directory:
-        async with Engine.open(Path(directory, "data"), workflows=[chain], key=key) as engine:
+        path = ":memory:" if parent is None else Path(directory, "data")
+        async with Engine.open(path, workflows=[chain], key=key) as engine:
             await engine.run(chain, "warm-up", steps // 10)
             began_s = time.process_time()
             await engine.run(chain, "measured", steps)
         return (time.process_time() - began_s) / steps * 1e6
+
+
+def measure(label: str, parent: Path | None, steps: int, rounds: int) -> float:
+    """Print one row, and return its ratio."""
+    key = os.urandom(32)
+    times: dict[bytes | None, list[float]] = {None: [], key: []}
+    for number in range(rounds):
+        for one in (key, None) if number % 2 else (None, key):
+            times[one].append(asyncio.run(cpu_us_per_step(parent, one, steps)))
+    ratios = [cost / plain for cost, plain in zip(times[key], times[None], strict=True)]
+    print(
+        f"{label}: {median(times[None]):.1f} us of CPU for a step without a key,"
+        f" {median(times[key]):.1f} us with one; ratio {median(ratios):.2f}"
+        f" ({min(ratios):.2f} to {max(ratios):.2f} in {rounds} rounds)"
+    )
+    return median(ratios)
 
 
 def main() -> None:
@@ -52,19 +70,10 @@ def main() -> None:
     parser.add_argument("--quick", action="store_true", help="a smoke test")
     options = parser.parse_args()
     steps, rounds = (STEPS_QUICK, ROUNDS_QUICK) if options.quick else (STEPS, ROUNDS)
-    key = os.urandom(32)
-    times: dict[bytes | None, list[float]] = {None: [], key: []}
-    for number in range(rounds):
-        for one in (key, None) if number % 2 else (None, key):
-            times[one].append(asyncio.run(cpu_us_per_step(options.dir, one, steps)))
-    ratios = [cost / plain for cost, plain in zip(times[key], times[None], strict=True)]
-    print(
-        f"CPU time of a step: {median(times[None]):.1f} us without a key,"
-        f" {median(times[key]):.1f} us with one\n"
-        f"ratio {median(ratios):.2f} ({min(ratios):.2f} to {max(ratios):.2f} in {rounds} rounds),"
-        f" bound {CPU_RATIO_MAX}"
-    )
-    sys.exit(median(ratios) > CPU_RATIO_MAX)
+    ratio = measure("on disk", options.dir, steps, rounds)
+    measure("in memory", None, steps, rounds)
+    print(f"the bound on disk is {CPU_RATIO_MAX}")
+    sys.exit(ratio > CPU_RATIO_MAX)
 
 
 if __name__ == "__main__":

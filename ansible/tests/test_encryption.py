@@ -7,6 +7,7 @@ import json
 import os
 import stat
 import subprocess
+import sys
 import tomllib
 
 import pytest
@@ -30,6 +31,7 @@ def install(tmp_path, keys):
     collection = f"{os.environ['ANSIBLE_COLLECTIONS_PATH']}/ansible_collections/fusee/cluster"
     variables = {
         "ansible_connection": "local",
+        "ansible_python_interpreter": sys.executable,
         "text": f"{{{{ lookup('template', '{collection}/roles/fusee/templates/fusee.toml.j2') }}}}",
         "fusee_cluster_name": "orders",
         "fusee_whole_group": False,
