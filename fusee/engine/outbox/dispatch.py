@@ -149,6 +149,8 @@ def _sender_of(core: Core, closed: RunState | FinishedRun) -> RunState:
     shard = ShardId(shard_of(closed.workflow_id, core.table.shard_count))
     run = RunState(closed.workflow_id, closed.ordinal, shard, None, closed.codec)
     run.closed_status = closed.closed_status
-    is_finished = isinstance(closed, FinishedRun)
-    run.groups.extend(split_journal(closed.journal) if is_finished else closed.groups)
+    if isinstance(closed, FinishedRun):
+        run.groups.extend(split_journal(closed.journal))
+    else:
+        run.groups.extend(closed.groups)
     return run

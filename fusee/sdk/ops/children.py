@@ -5,7 +5,7 @@ Each call records everything that its delivery needs, so the engine delivers it 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal, TypeVar, get_args, overload
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, get_args, overload
 
 import msgspec
 
@@ -24,10 +24,10 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from fusee.engine.program import OpResult
+    from fusee.engine.step_task import OnCancel
     from fusee.journal.machine import Machine
     from fusee.sdk.activation import Activation
     from fusee.sdk.retry import Duration
-    from fusee.sdk.step import OnCancel
     from fusee.sdk.workflow import Workflow
 
 R = TypeVar("R")
@@ -98,11 +98,14 @@ class Child(Op[R]):
         id: The child's workflow ID.
     """
 
-    __slots__ = ("_activation", "id", "on_cancel")
+    __slots__ = ("id", "on_cancel")
 
     id: str
     on_cancel: OnCancel
-    _activation: Activation
+
+    @property
+    def _activation(self) -> Activation:
+        return cast("Activation", self.owner)
 
     def started(self) -> Op[None]:
         """Wait until the child has been started, without waiting for its result.
@@ -270,7 +273,7 @@ def call_child(
             )
         )
     child: Child[R] = Child(activation, OpKind.CHILD, position, name, code.signature.result_codec)
-    child.id, child.on_cancel, child._activation = workflow_id, options.on_cancel, activation
+    child.id, child.on_cancel = workflow_id, options.on_cancel
     activation.pending[position] = child
     return child
 
