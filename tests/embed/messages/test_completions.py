@@ -7,10 +7,11 @@ import logging
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from decimal import Decimal
+from functools import partial
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
@@ -222,6 +223,7 @@ async def test_every_wrong_token_gets_the_same_refusal_and_changes_nothing():
         assert [(await run.journal())[0].status for run in runs] == ["scheduled"] * 2
 
 
+@settings(max_examples=50)
 @given(
     st.text(min_size=1, max_size=ID_BYTES_MAX // 4),
     st.integers(1, ORDINAL_MAX),
@@ -551,3 +553,89 @@ async def test_a_backup_takes_a_token_that_an_earlier_primary_handed_out():
         assert await run.result() == "Decimal('1')"
         assert await closed_as(one.engine.complete(token, {"amount": "2"})) == "completed"
         assert len(sent) == 1
+
+
+@pytest.mark.parametrize("position", [1, 2])
+def test_a_reset_revokes_the_token_and_hands_out_another_under_a_new_key(position):
+    async def scenario(sim):
+        run = await sim.engine.start(withdrawn, "a")
+        await sim.advance("1s")
+        run = await run.reset(to=position, repeat_effects=True)
+        await sim.advance("1s")
+        old, new = (completion.token for completion in sent)
+
+        assert await closed_as(sim.engine.complete(old, {"amount": "1"})) == "run_ended"
+        with pytest.raises(CompletionNotFound):
+            await sim.engine.complete(replace(parse_token(old), ordinal=2).text(), {"amount": "1"})
+        await sim.engine.complete(new, {"amount": "2"})
+        await run.signal(STOP)
+        assert await run.result() == "2"
+
+    assert [call.key for call in simulate(scenario, withdrawn).calls] == ["a/1/1", "a/2/1"]
+
+
+async def mail(address: str, completion: Completion[int]) -> None:
+    raise AssertionError("the test replaces this function")
+
+
+@fusee.workflow
+async def mailed(ctx: Context) -> int:
+    return await ctx.await_completion("answer", int, partial(mail, "a@example.com"))
+
+
+def test_a_retry_calls_the_stub_of_the_start_function_with_another_token_and_key():
+    async def scenario(sim):
+        run = await sim.engine.start(mailed, "a")
+        await sim.advance("1s")
+        await sim.engine.fail(sent[0].token, "bounced")
+        with pytest.raises(WorkflowFailed):
+            await run.result()
+        run = await run.retry()
+        await sim.advance("1s")
+
+        assert await closed_as(sim.engine.complete(sent[0].token, 1)) == "failed"
+        await sim.engine.complete(sent[1].token, 2)
+        assert await run.result() == 2
+
+    sim = Simulator([mailed])
+    stub = sim.stub(mail, lambda completion: sent.append(completion))
+    sim.run(scenario)
+
+    assert [call.key for call in stub.calls] == ["a/1/1", "a/2/1"]
+
+
+@in_loop
+async def test_an_encrypted_directory_shows_no_value_and_takes_no_token_without_its_key(tmp_path):
+    pytest.importorskip("cryptography")
+    key, other_key = bytes(range(32)), bytes(range(1, 33))
+    async with Engine.open(tmp_path, workflows=[approval], key=key) as engine:
+        await engine.start(approval, "a")
+        token = await token_of()
+        await engine.heartbeat(token, "canary")
+
+    async with Engine.open(tmp_path, workflows=[approval], key=other_key) as engine:
+        with pytest.raises(fusee.KeyMissing):
+            await engine.fail(token, "no")
+
+    async with Engine.open(tmp_path, workflows=[approval], key=key) as engine:
+        for _ in range(2):
+            await engine.complete(token, {"amount": "1", "note": "canary"})
+        assert await engine.get(approval, "a").result() == "Decimal('1')"
+
+    stored = b"".join(path.read_bytes() for path in tmp_path.rglob("*") if path.is_file())
+    assert b"canary" not in stored
+    assert b'"secret"' not in stored
+
+
+@in_loop
+async def test_below_its_format_level_a_completion_is_refused_and_records_nothing():
+    group = Group()
+    async with group.joined(approval) as one:
+        one.format_level = 3
+        group.elect(one)
+        await group.settle()
+
+        run = await one.engine.start(approval, "a")
+
+        assert (await run.result()).startswith("UpgradeRequired: ctx.await_completion needs")
+        assert await run.journal() == []

@@ -449,3 +449,21 @@ async def test_a_new_primary_withholds_permits_until_the_old_one_has_stopped_its
         assert held.cancelled == ["a"]
         assert loop.time() - began_s >= 3.3  # The group's quorum and silence timeouts together.
         assert await use_of(group.engines[old], "pair") == (1, 1, 1)
+
+
+@in_loop
+async def test_below_its_format_level_a_change_is_refused_and_limits_still_apply():
+    group = Group()
+    async with group.joined(one_step) as one:
+        one.format_level = 3
+        group.elect(one)
+        await group.settle()
+        await start_all(one.engine, "ab", "single")
+
+        with pytest.raises(fusee.UpgradeRequired):
+            await one.engine.limits.set(SINGLE, 2)
+
+        assert await use_of(one.engine, "single") == (1, 1, 1)
+        for name in "ab":
+            await held.called(name)
+            held.give(name)
