@@ -78,6 +78,9 @@ nav:
       - docs/controlling-runs.md
       - docs/children.md
       - docs/step-functions.md
+      - docs/heartbeats.md
+      - docs/limits.md
+      - docs/completions.md
       - docs/updates.md
       - docs/values.md
       - docs/errors.md
@@ -121,6 +124,7 @@ nav:
       - docs/internals/failures.md
       - docs/internals/encryption.md
       - docs/internals/journal.md
+      - docs/internals/steps.md
       - docs/internals/updates.md
       - docs/internals/control.md
       - docs/internals/children.md

@@ -465,6 +465,32 @@ RUNS = Dashboard(
                 },
             ),
         ],
+        "Limits (all workflows)": [
+            Panel(
+                "Permits in use",
+                "The size is for each key, and the permits in use are the sum over all keys.",
+                "short",
+                {
+                    "{{limit}}": f"max by (limit) (fusee_limit_in_use{{{GROUP}}})",
+                    "{{limit}} size": f"max by (limit) (fusee_limit_size{{{GROUP}}})",
+                },
+            ),
+            Panel(
+                "Permits granted",
+                "A rate limit is saturated while its permits follow its rate.",
+                "ops",
+                {
+                    "{{limit}}": rate("fusee_limit_granted_total", GROUP, "limit"),
+                    "{{limit}} rate": f"max by (limit) (fusee_limit_rate_per_second{{{GROUP}}})",
+                },
+            ),
+            Panel(
+                "Steps waiting for a permit",
+                "Steady growth means that work arrives faster than the limit lets it run.",
+                "short",
+                {"{{limit}}": f"max by (limit) (fusee_limit_waiting{{{GROUP}}})"},
+            ),
+        ],
         "Engine (all workflows)": [
             latency(
                 "Step gate wait",

@@ -24,6 +24,7 @@ SIZES_BYTES = tuple(float(128 * 4**power) for power in range(10))
 
 WRITE_SAMPLES_MAX = 32
 WORKFLOW_LABELS_MAX = 200
+LIMIT_LABELS_MAX = 200
 OTHER_WORKFLOW = "_other"
 """The label of workflows that are not registered, and of those beyond the first 200 (MX-3)."""
 ARCHIVE_OPERATIONS = ("get", "put", "list", "delete", "other")
@@ -101,6 +102,18 @@ class ArchiveMeasurements:
     failures: dict[str, int] = field(default_factory=lambda: dict.fromkeys(ARCHIVE_OPERATIONS, 0))
 
 
+@dataclass(frozen=True, slots=True)
+class LimitUsage:
+    """One limit, summed over its keys. None means that a value does not apply to its kind."""
+
+    size: int | None
+    rate_per_s: float | None
+    in_use: int | None
+    waiting: int
+    granted: int
+    waited_s: float
+
+
 class Measurements:
     """Everything that one engine has measured since it was opened. None means not known."""
 
@@ -111,6 +124,8 @@ class Measurements:
         self.held_runs: dict[tuple[str, str], int] | None = None
         """By workflow label and reason. It is replaced as a whole, never changed."""
         self.pending_timers: int | None = None
+        self.limits: dict[str, LimitUsage] = {}
+        """By name. It is replaced as a whole, never changed."""
         self.is_encrypted: bool | None = None
         self.key_ids: tuple[str, ...] = ()
         """The IDs of the encryption keys. The first is the active key."""

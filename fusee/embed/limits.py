@@ -52,7 +52,7 @@ class Limits:
             burst: The new burst of a `RateLimit`. The default keeps the present one.
 
         Raises:
-            UnknownLimit: The engine knows no such limit, or `per` or `burst` is given for a `Limit`.
+            UnknownLimit: There is no such limit, or `per` or `burst` is given for a `Limit`.
             UpgradeRequired: The group is below format level 4.
             ValueError: A number or the period is invalid, or the limit has a key.
         """

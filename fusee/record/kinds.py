@@ -546,7 +546,7 @@ class LimitRule(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class LimitsChanged(Record, frozen=True, tag=30):
     """All limits that are changed at run time. From format level 4 on (K-4).
 
-    It belongs to no user's run; see `engine.commands.limits`. `requests` has the latest request IDs.
+    It belongs to no user's run; see `engine.commands.limits`. `requests` has recent request IDs.
     """
 
     at_us: int

@@ -17,7 +17,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
-from fusee.base.measurements import DiskUsage, Measurements
+from fusee.base.measurements import LIMIT_LABELS_MAX, DiskUsage, LimitUsage, Measurements
 from fusee.engine.encryption import has_marker
 from fusee.engine.list_types import NO_CODE, ListRequest
 from fusee.engine.meter import Meter
@@ -30,6 +30,7 @@ from fusee.runtime.service import Service
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from fusee.engine.permits import LimitInfo
     from fusee.runtime.lifecycle import Runtime
 
 TIMER_S = 0.25
@@ -38,6 +39,12 @@ HELD_PAUSE_S_MIN, HELD_PAUSE_S_MAX = 1.0, 60.0
 HELD_PAUSE_FACTOR = 20
 """A count of held runs may read every open run. The pause after it is this many times as long."""
 _WITHOUT_CODE = ListRequest(f"held = '{NO_CODE}' GROUP BY workflow")
+
+
+def _usage_of(info: LimitInfo) -> LimitUsage:
+    if info.per_s is None:
+        return LimitUsage(info.size, None, info.in_use, info.waiting, info.granted, info.waited_s)
+    return LimitUsage(None, info.size / info.per_s, None, info.waiting, info.granted, info.waited_s)
 
 
 class MetricsService(Service):
@@ -77,9 +84,12 @@ class MetricsService(Service):
         measurements.is_encrypted = has_marker(core)
         if core.gate.shut:  # Only the primary knows these (MX-2).
             measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
+            measurements.limits = {}
             return
         measurements.open_runs = core.table.open_count
         measurements.pending_timers = len(core.timers)
+        limits = self._runtime.runner.permits.describe()[:LIMIT_LABELS_MAX]
+        measurements.limits = {info.name: _usage_of(info) for info in limits}
         self._sample_batch()
 
     def close(self) -> None:

@@ -20,7 +20,7 @@ from urllib.parse import urlencode
 import pytest
 
 from cluster.local.ports import free_ports
-from fusee import BackupConfig, Context, RetriesExhausted, Retry, workflow
+from fusee import BackupConfig, Context, Limit, RateLimit, RetriesExhausted, Retry, workflow
 from fusee.io.net.dev_certificates import Authority
 from tests.archive.helpers import archived, beside, document
 from tests.support.aio import in_loop
@@ -73,7 +73,7 @@ async def pack() -> None:
 
 @workflow
 async def order(ctx: Context) -> None:
-    await ctx.step(pack)
+    await ctx.options(limit=[Limit("packers", 4), RateLimit("parcels", 1000)]).step(pack)
     await ctx.sleep(0.01)
     with suppress(RetriesExhausted):
         await ctx.options(retry=Retry(attempts=2, initial=0.01)).step(flaky)

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from collections import Counter
 
     from fusee.admin.health.checks import Vitals
-    from fusee.base.measurements import DiskUsage, Histogram, Measurements, PeerTraffic
+    from fusee.base.measurements import DiskUsage, Histogram, LimitUsage, Measurements, PeerTraffic
 
 T = TypeVar("T")
 Labelled = Mapping[tuple[str, ...], T]
@@ -47,6 +47,10 @@ def _single(read: Callable[[Measurements], T]) -> Callable[[Vitals], Labelled[T]
 
 def _of_disk(read: Callable[[DiskUsage], int]) -> Callable[[Vitals], Samples]:
     return _single(lambda it: None if it.disk is None else read(it.disk))
+
+
+def _by_limit(read: Callable[[LimitUsage], float | None]) -> Callable[[Vitals], Samples]:
+    return _measured(lambda it: {(name,): read(usage) for name, usage in it.limits.items()})
 
 
 def _peer_names(vitals: Vitals) -> dict[int, str]:
@@ -161,6 +165,42 @@ WORK_METRICS = (
         "Failed step attempts after which a retry was committed.",
         _measured(lambda it: {(name,): one.step_retries for name, one in it.workflows.items()}),
         ("workflow",),
+    ),
+    Metric(
+        "fusee_limit_size",
+        "The size in force of a concurrency limit, for each key. Primary only.",
+        _by_limit(lambda usage: usage.size),
+        ("limit",),
+    ),
+    Metric(
+        "fusee_limit_rate_per_second",
+        "The rate in force of a rate limit, for each key. Primary only.",
+        _by_limit(lambda usage: usage.rate_per_s),
+        ("limit",),
+    ),
+    Metric(
+        "fusee_limit_in_use",
+        "Attempts that have a permit of a concurrency limit. Primary only.",
+        _by_limit(lambda usage: usage.in_use),
+        ("limit",),
+    ),
+    Metric(
+        "fusee_limit_waiting",
+        "Attempts that use the limit and wait for their permits. Primary only.",
+        _by_limit(lambda usage: usage.waiting),
+        ("limit",),
+    ),
+    Metric(
+        "fusee_limit_granted_total",
+        "Permits that were handed out. Primary only.",
+        _by_limit(lambda usage: usage.granted),
+        ("limit",),
+    ),
+    Metric(
+        "fusee_limit_wait_seconds_total",
+        "Time for which attempts waited before they got a permit. Primary only.",
+        _by_limit(lambda usage: usage.waited_s),
+        ("limit",),
     ),
     Metric(
         "fusee_replayed_events_total",
