@@ -23,7 +23,7 @@ from fusee.journal.machine import USUAL_LIMITS
 from fusee.record.group import CLOSES, ENCODED_MARKS, encode_records
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Sequence
+    from collections.abc import Callable, Sequence
 
     from fusee.base.ids import ShardId, Ticket
     from fusee.engine.commit_log import CommitLog
@@ -51,11 +51,6 @@ def _ignore_failure(failure: tuple[str, str]) -> None:
 
 class CrashGuard(Protocol):
     """Looks for crash loops among the runs that a reign inherits; see `residency.crash_loop`."""
-
-    @property
-    def waiting(self) -> Container[RunState]:
-        """The runs whose trial cannot begin yet."""
-        ...
 
     def defers(self, run: RunState, history: History | None) -> bool:
         """Return whether a run must not be loaded now."""

@@ -38,10 +38,12 @@ BLOCKED_LOOP = "blocked-loop"
 class RunScheduler:
     """Drives one `Core`. Not thread-safe: use it on the core's thread."""
 
-    __slots__ = ("_loader", "core", "parking", "takeover")
+    __slots__ = ("_loader", "core", "has_injected_crashes", "parking", "takeover")
 
     def __init__(self, core: Core) -> None:
         self.core = core
+        self.has_injected_crashes = False
+        """A simulation kills the process at random, so no run is delayed or held for that."""
         self.parking = RunParker(core)
         self.takeover: TakeoverReplay | None = None
         """Set from the start of a reign until the runs that it inherited are replayed."""
@@ -159,7 +161,7 @@ class RunScheduler:
         begin_encryption(self.core)
         load_limits(self.core)
         self.core.reign_began_us = self.core.log.now_us()
-        self.core.crash_guard = CrashLoopGuard(self.core)
+        self.core.crash_guard = CrashLoopGuard(self.core, may_blame=not self.has_injected_crashes)
         for run in self.core.table.open_runs():
             finish_copy(self.core, run)
         if dues is None:  # Only a standalone engine reads its active runs after this point.

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine import control
 from fusee.engine.commands.query import answer_queries, answer_suspended, query
-from fusee.engine.commands.update import UPDATE_TURN, index_of, inherited_updates, run_closed
+from fusee.engine.commands.update import index_of, inherited_updates, run_closed
 from fusee.engine.core import WARNING
 from fusee.engine.encryption import has_no_key, no_key_hold, unreadable_hold
 from fusee.engine.inbox import release_weight
@@ -29,6 +29,7 @@ from fusee.engine.outbox.run_end import is_awaited_by_run, note_closed
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION
+from fusee.engine.update_index import UPDATE_TURN
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.texts import RunFacts

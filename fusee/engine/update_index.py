@@ -20,6 +20,7 @@ from fusee.record.kinds import (
     OpKind,
     Outcome,
     Scheduled,
+    SignalReceived,
     UpdateRefused,
     UpdateRequested,
     UpdatesKnown,
@@ -31,6 +32,9 @@ if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
     from fusee.record.kinds import AnyRecord
 
+UPDATE_TURN = ""
+"""The item in a run's inbox that asks for a turn for its oldest waiting update. The other strings
+in an inbox are names of signals, which are never empty."""
 _DIGEST_BYTES = 16
 _KNOWN_BYTES = _DIGEST_BYTES + 8
 """An entry of `UpdatesKnown.entries`: the digest of an update's ID, and the ordinal of its run."""
@@ -98,7 +102,7 @@ class UpdateEntry(msgspec.Struct, eq=False):
 class UpdateIndex:
     """The updates of one run."""
 
-    __slots__ = ("_groups_read", "deferred", "entries", "running", "waiting")
+    __slots__ = ("_groups_read", "_signal_count", "deferred", "entries", "running", "waiting")
 
     def __init__(self) -> None:
         self.entries: dict[str, UpdateEntry] = {}
@@ -111,11 +115,17 @@ class UpdateIndex:
         self.running: dict[int, UpdateEntry] = {}
         """By position, the accepted updates that have no outcome."""
         self._groups_read = 0
+        self._signal_count = 0
 
     @property
     def is_busy(self) -> bool:
         """Whether an update or a caller would be lost if the run left memory."""
         return bool(self.waiting) or any(entry.callers for entry in self.running.values())
+
+    def precedes(self, signal_number: int) -> bool:
+        """Return whether the update that is next in line arrived before a signal."""
+        entry = next((e for e in self.waiting.values() if e.update_id not in self.deferred), None)
+        return entry is not None and entry.signals_before < signal_number
 
     def add_waiting(self, entry: UpdateEntry) -> None:
         """Add an update that is not validated yet."""
@@ -148,6 +158,9 @@ class UpdateIndex:
             self.add_waiting(
                 UpdateEntry(record.update_id, record.name, record.payload, is_recorded=True)
             )
+            self.waiting[record.update_id].signals_before = self._signal_count
+        elif type(record) is SignalReceived:
+            self._signal_count = record.number
         elif type(record) is UpdateRefused:
             entry = self.waiting.pop(record.update_id, None)
             if entry is not None:

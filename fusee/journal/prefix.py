@@ -51,11 +51,20 @@ failure is dropped, so the new run calls the function, or looks at the other run
 
 
 def cut_at(records: Sequence[AnyRecord], position: int) -> int:
-    """Return the cut of a reset: just before the call at `position`, or else after all records."""
+    """Return the cut of a reset: just before the call at `position`.
+
+    For the position after the last call, the cut follows all records. If the code received a
+    cancellation after that call, the cut precedes it, or the new run would end in the same way.
+    """
+    cut = len(records)
     for index, record in enumerate(records):
-        if isinstance(record, Scheduled | Immediate) and record.position == position:
-            return index
-    return len(records)
+        if isinstance(record, Scheduled | Immediate):
+            if record.position == position:
+                return index
+            cut = len(records)
+        elif _delivered_position(record) == CANCEL_POSITION:
+            cut = index
+    return cut
 
 
 def cut_of_retry(records: Sequence[AnyRecord]) -> int:

@@ -180,6 +180,7 @@ class Runtime:
         self.core.table.codec.cipher = self.cipher
         self.core.defers_encryption = self.config.defer_encryption
         self.scheduler = RunScheduler(self.core)
+        self.scheduler.has_injected_crashes = environment.has_injected_crashes
         self.runner.bind(self.core)
         self.runner.permits.register(self.registry.limits)
         self._wire_pump()

@@ -17,6 +17,7 @@ from fusee.engine.lookup import CommandRefusal, find_open, not_found, ticket_of
 from fusee.engine.ops.wait import signals_of
 from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.engine.update_index import (
+    UPDATE_TURN,
     UpdateCaller,
     UpdateEntry,
     UpdateIndex,
@@ -34,10 +35,6 @@ from fusee.record.kinds import UpdateRequested, UpdatesKnown
 if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.record.kinds import AnyRecord
-
-UPDATE_TURN = ""
-"""The item in a run's inbox that asks for a turn for its oldest waiting update. The other strings
-in an inbox are names of signals, which are never empty."""
 
 
 def check_level(core: Core, feature: str) -> None:

@@ -13,6 +13,7 @@ from fusee.engine.ops.continue_as_new import missing_signals, signals_in, withhe
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import Signals
+from fusee.engine.update_index import UPDATE_TURN
 from fusee.record.kinds import Outcome, SignalReceived
 
 if TYPE_CHECKING:
@@ -69,7 +70,10 @@ def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | No
         ]
         if not found:
             return None
-        _, name = min(found)
+        number, name = min(found)
+        if run.updates is not None and run.updates.precedes(number) and UPDATE_TURN in run.inbox:
+            run.inbox.append(name)  # Messages that have piled up keep their order of arrival.
+            return None
         if program.continued_at is not None:
             if not signals.withheld:
                 signals.withheld = True

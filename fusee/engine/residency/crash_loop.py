@@ -57,10 +57,21 @@ class _Work(NamedTuple):
 class CrashLoopGuard:
     """The trials of one reign. It removes itself from the core when none can follow."""
 
-    __slots__ = ("_began_us", "_core", "_is_takeover", "_suspects", "_timer", "_trials", "waiting")
+    __slots__ = (
+        "_began_us",
+        "_core",
+        "_is_takeover",
+        "_may_blame",
+        "_suspects",
+        "_timer",
+        "_trials",
+        "_waiting",
+    )
 
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, *, may_blame: bool) -> None:
+        """Without `may_blame`, counts stay so low that every run resumes at once."""
         self._core = core
+        self._may_blame = may_blame
         self._began_us = core.log.now_us()
         self._is_takeover = True
         self._timer: TimerKey | None = None
@@ -68,12 +79,12 @@ class CrashLoopGuard:
         """The runs on trial, oldest first, each with the time at which it has survived."""
         self._suspects: dict[RunState, int] = {}
         """The counts of those among them whose number is limited."""
-        self.waiting: dict[RunState, _Work] = {}
+        self._waiting: dict[RunState, _Work] = {}
         """The runs whose trial cannot begin yet."""
 
     def defers(self, run: RunState, history: History | None) -> bool:
         """Return whether a run must not be loaded now. The guard then queues or holds it."""
-        if run in self.waiting:
+        if run in self._waiting:
             return True
         if run in self._trials or not self._is_inherited(run):
             return False
@@ -85,13 +96,14 @@ class CrashLoopGuard:
                 return False
             calls = [record for record in due if calls_function(history, record)]
         steps = tuple(record.position for record in calls)
-        work = _Work(recorded_crashes(records_of(run), steps) + 1, steps)
+        crashes = recorded_crashes(records_of(run), steps) + 1
+        work = _Work(crashes if self._may_blame else min(crashes, _FEW - 1), steps)
         if work.crashes >= CRASHES_MAX:
             hold(core, run, Hold(CRASH_LOOP, _held_text(run, calls)))
         elif self._has_room(work.crashes):
             self._begin(run, work)
         else:
-            self.waiting[run] = work
+            self._waiting[run] = work
             self._arm()
             if work.crashes == _ALONE:
                 core.gate.when(run.last_ticket, core.say, [(WARNING, _waiting_text(run))])
@@ -167,15 +179,15 @@ class CrashLoopGuard:
     def _advance(self) -> None:
         """Begin the trials that have room, and arm the timer. Remove the guard when it is done."""
         core = self._core
-        for run, work in list(self.waiting.items()):
+        for run, work in list(self._waiting.items()):
             if len(self._suspects) >= SUSPECTS_MAX:
                 break
             if not run.is_open:
-                del self.waiting[run]
+                del self._waiting[run]
             elif self._has_room(work.crashes):
-                del self.waiting[run]
+                del self._waiting[run]
                 self._begin(run, work)
-        if self._trials or self.waiting:
+        if self._trials or self._waiting:
             self._arm()
             return
         if self._timer is not None:

@@ -144,6 +144,8 @@ class Environment:
     """A run that has waited this long is parked, at the latest after twice this time."""
     turns_max: int = TURNS_PER_ITERATION_MAX
     """The most turns and timers that run before the engine yields to the application's tasks."""
+    has_injected_crashes: bool = False
+    """The process is killed on purpose and at random, so no run may be blamed for a crash loop."""
     function_of: Callable[[StepSpec], Callable[..., Any]] = attrgetter("fn")
     """Returns the function to call for a step. A test may return a substitute, which must be async
     if the step's own function is."""

@@ -15,7 +15,6 @@ from fusee.engine.timers import (
     CONTROL_POSITION,
     PARKED_POSITION,
     PREFETCH_POSITION,
-    TRIAL_POSITION,
     TimerKey,
 )
 from fusee.record.kinds import OpKind
@@ -40,8 +39,6 @@ def lost_wakeups(core: Core) -> Iterator[str]:
     in_memory = core.table.open_runs()
     for run in in_memory:
         if run.held is not None:
-            continue
-        if _awaits_trial(core, run):
             continue
         program = run.program
         if program is None and run.is_parked:
@@ -70,13 +67,6 @@ def lost_wakeups(core: Core) -> Iterator[str]:
         key = due.workflow_id, due.ordinal
         if key not in known and not core.table.is_gone(*key):
             yield from _overslept(core, due)
-
-
-def _awaits_trial(core: Core, run: RunState) -> bool:
-    """Return whether a run is suspected of a crash loop, and a timer will begin its trial."""
-    if core.crash_guard is None or run not in core.crash_guard.waiting:
-        return False
-    return any(key.position == TRIAL_POSITION for key in core.timers.live)
 
 
 def _overslept(core: Core, due: Due) -> Iterator[str]:

@@ -201,6 +201,7 @@ class Process:
             clock_check_s=self.world.settings.clock_check_s,
             park_after_s=self.world.settings.park_after_s,
             turns_max=self.world.settings.turns_max,
+            has_injected_crashes=True,
             function_of=partial(self.world.function_of, self),
             python="3.x",
         )
