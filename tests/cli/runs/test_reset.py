@@ -1,0 +1,136 @@
+"""`fusee runs reset` and `fusee runs retry`."""
+
+from __future__ import annotations
+
+import json
+import os
+import pty
+
+import pytest
+
+from fusee import WorkflowFailed
+from tests.embed.runs.test_reset import checkout_of
+from tests.support import dev_shop as shop
+from tests.support.owners import live
+from tests.support.payments import Bank, review
+
+
+def test_a_reset_needs_confirmation_and_works_without_an_engine(fusee, shop_dir):
+    def ask(*words):
+        return fusee("runs", *words, "--dir", shop_dir)
+
+    refused = ask("reset", "order-2", "--to", "1")
+    dry = ask("reset", "order-2", "--to", "1", "--dry-run")
+    done = ask("reset", "order-2/1", "--to", "1", "--repeat-effects")
+
+    assert refused.exit_code == 5
+    assert "runs again with a new key" in refused.stderr
+    assert dry.stdout == done.stdout.replace("started", "would start")
+    assert done.stdout.startswith(
+        "order-2/2 started from position 1; new keys from 1 on; 1 signals and 0 updates reapplied\n"
+    )
+    with live(shop_dir) as owner:
+        owner.call(owner.engine.get(shop.checkout, "order-2").result)
+        assert "reset of run 1 to position 1\n" in ask("show", "order-2").stdout
+
+
+def test_a_completed_run_shows_its_own_result_after_a_reset(fusee, shop_dir):
+    def shown():
+        return fusee("runs", "show", "order-2/1", "-o", "json", "--dir", shop_dir).stdout
+
+    with live(shop_dir):
+        before = json.loads(shown())["result"]
+        fusee(
+            "runs",
+            "reset",
+            "order-2",
+            "--to",
+            "3",
+            "--reapply",
+            "none",
+            "--repeat-effects",
+            "--dir",
+            shop_dir,
+        )
+
+        assert json.loads(shown())["result"] == before
+        keys = "keys: order-2/1/<pos>, from position 3 order-2/2/<pos>"
+        assert keys in fusee("runs", "show", "order-2", "--dir", shop_dir).stdout
+
+
+@pytest.mark.real
+@pytest.mark.parametrize(("answer", "exit_code", "runs"), [("y", 0, "2"), ("n", 1, "1")])
+def test_a_terminal_is_asked_about_the_effects(
+    fusee, start_fusee, shop_dir, answer, exit_code, runs
+):
+    ours, theirs = pty.openpty()
+    try:
+        asking = start_fusee("runs", "reset", "order-2", "--to", 1, "--dir", shop_dir, stdin=theirs)
+        os.write(ours, f"{answer}\n".encode())
+        _, prompt = asking.communicate(timeout=300)
+    finally:
+        os.close(ours)
+        os.close(theirs)
+
+    assert "runs again with a new key\n" in prompt
+    assert "reset order-2/1 to position 1?" in prompt
+    assert asking.returncode == exit_code
+    counted = fusee("runs", "count", "--query", "id = 'order-2'", "--dir", shop_dir)
+    assert counted.stdout.strip() == runs
+
+
+def test_a_bulk_retry_takes_each_failed_id_once(fusee, tmp_path):
+    bank = Bank(down={"charge"})
+    checkout = checkout_of(bank)
+    asked = ("runs", "retry", "--query", "workflow = 'checkout'", "--yes", "--dir", tmp_path)
+    with live(tmp_path, [checkout]) as owner:
+        runs = [owner.start(checkout, name) for name in "abc"]
+        for run in runs:
+            with pytest.raises(WorkflowFailed):
+                owner.call(run.result)
+        bank.down = set()
+
+        one = fusee("runs", "retry", "a", "--dir", tmp_path)
+        first, second = fusee(*asked), fusee(*asked)
+
+        assert one.stdout == (
+            "a/2 continues run 1 with its keys (durable)\n"
+            "  step 'charge' at position 2 has failed and runs again with the same key\n"
+        )
+        assert first.stdout == "retried 2 runs: 2 moved on, 0 held again, 0 failed again\n"
+        assert second.stdout.startswith("retried 0 runs")
+        assert "skipped 3 runs that are not the newest" in second.stderr
+        for run in runs:
+            owner.call(lambda run=run: run.signal(review, True))
+            assert owner.call(run.result)[1] == "charge 10"
+    assert sorted(set(bank.keys)) == [f"{name}/1/{at}" for name in "abc" for at in (1, 2)]
+
+
+def test_a_bulk_reset_refuses_the_runs_with_unconfirmed_effects(fusee, shop_dir):
+    asked = ("runs", "reset", "--query", "workflow = 'checkout'", "--yes", "--dir", shop_dir)
+    with live(shop_dir):
+        refused = fusee(*asked, "--to", "1")
+        done = fusee(*asked, "--to", "1", "--repeat-effects", "-o", "json")
+
+    assert (refused.exit_code, "0 runs done, 2 refused" in refused.stderr) == (1, True)
+    runs = sorted((run["id"], run["ordinal"]) for run in json.loads(done.stdout)["runs"])
+    assert runs == [("order-1", 2), ("order-2", 2)]
+
+
+@pytest.mark.parametrize(
+    ("words", "exit_code", "text"),
+    [
+        (["retry", "order-2"], 5, "has ended as completed"),
+        (["retry", "nobody"], 9, "no run has the ID"),
+        (["retry"], 2, "expected an ID, or --query"),
+        (["reset", "order-1", "--to", "0"], 2, "positions count from 1"),
+        (["reset", "order-1", "--to", "9" * 5000], 2, "positions count from 1"),
+        (["reset", "order-1", "--to", "99"], 5, "has no position 99"),
+        (["reset", "order-1", "--to", "1", "--run", "7"], 9, "there is no run 7"),
+    ],
+)
+def test_bad_requests_are_refused(fusee, shop_dir, words, exit_code, text):
+    with live(shop_dir):
+        result = fusee("runs", *words, "--dir", shop_dir)
+
+    assert (result.exit_code, text in result.stderr) == (exit_code, True), result.stderr

@@ -1,0 +1,97 @@
+"""Patches, resets and retries in a group: from a backup, across a failover, and below level 4."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from fusee import Context, ResetNotConfirmed, UpgradeRequired, WorkflowFailed, workflow
+from fusee.base.format_levels import NEWEST_LEVEL
+from tests.embed.group.test_calls import three
+from tests.embed.runs.test_reset import bulky_of, checkout_of, note
+from tests.support.aio import in_loop, until
+from tests.support.payments import Bank, review
+
+
+@pytest.mark.parametrize("verb", ["reset", "retry"])
+@in_loop
+async def test_a_request_whose_answer_is_lost_starts_one_run(verb):
+    bank = Bank(down={"charge"})
+    checkout = checkout_of(bank)
+    async with three(checkout) as (group, (first, second, third)):
+        run = await third.engine.start(checkout, "o")
+        with pytest.raises(WorkflowFailed):
+            await run.result()
+        with pytest.raises(ResetNotConfirmed, match="step 'charge' at position 2 has failed"):
+            await run.reset(to=2)
+        send = first.line.send
+        # From the moment of the request on, its answers are lost.
+        first.line.send = lambda slot, data: (
+            first.engine.runtime.core.table.last_ordinal("o") > 1 or send(slot, data)
+        )
+        call = run.retry() if verb == "retry" else run.reset(to=2, repeat_effects=True)
+        asking = asyncio.ensure_future(call)
+        await until(lambda: len(bank.keys) == 3)
+        await group.settle()
+
+        group.elect(second)
+
+        assert (await asking).ordinal == 2
+        assert (await third.engine.get(checkout, "o").describe()).ordinal == 2
+        assert bank.keys[2:] == ["o/1/2" if verb == "retry" else "o/2/2"]
+
+
+@pytest.mark.parametrize("surviving", [0, 1, 3, 8])
+@in_loop
+async def test_a_failover_in_the_middle_of_a_copy_loses_nothing(surviving):
+    calls: list[int] = []
+    bulky = bulky_of(calls)
+    async with three(bulky) as (group, (first, second, third)):
+        run = await third.engine.start(bulky, "o")
+        await run.signal(note, "before")
+        await group.settle()
+        first.slow(True)
+        asking = asyncio.ensure_future(run.reset(to=8))
+        await until(lambda: first.engine.runtime.core.table.last_ordinal("o") == 2)
+
+        group.elect(second, surviving)
+        first.slow(False)
+
+        assert (await asking).ordinal == 2
+        await run.signal(note, "after")
+        assert await run.result() == ["0123456", "before", "after"]
+        assert calls == list(range(7))
+
+
+@in_loop
+async def test_a_run_of_an_earlier_level_is_patched_and_reset_once_the_group_is_upgraded(caplog):
+    @workflow
+    async def bill(ctx: Context) -> list[bool]:
+        before = ctx.patched("fee")
+        await ctx.wait_for(review)
+        after = ctx.patched("fee")
+        await ctx.wait_for(review)
+        return [before, after]
+
+    async with three(bill) as (group, replicas):
+        for replica in replicas:
+            replica.format_level = 1
+        run = await replicas[2].engine.start(bill, "o")
+        await group.settle()
+        assert "takes the old branch: patch 'fee' needs format level 4" in caplog.text
+        for engine in (replicas[0].engine, replicas[2].engine):
+            with pytest.raises(UpgradeRequired):
+                await engine.get(bill, "o").reset(to=1)
+            with pytest.raises(UpgradeRequired):
+                await engine.get(bill, "o").retry()
+
+        for replica in replicas:
+            replica.format_level = NEWEST_LEVEL
+        await run.signal(review, True)
+        await group.settle()
+        await run.reset(to=3)
+        group.elect(replicas[1])
+        await run.signal(review, True)
+
+        assert await run.result() == [False, True]
