@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING, Any
 
 import fusee
-from fusee import Context, Retry
+from fusee import Completion, Context, Retry
 from sim.model.interpreter import Interpreter
 from sim.model.semantics.events import StepCall
 
@@ -26,7 +26,9 @@ class Application:
     def __init__(self, service: Service, ledger: Ledger) -> None:
         self.step_calls: list[StepCall] = []
         self.is_deployed = False
-        """Whether runs that are loaded from now on get the second release, which has the patches."""
+        """Whether runs are now loaded with the second release, which has the patches."""
+        self.tokens: dict[str, str] = {}
+        """The tokens that were handed out, by the key of their operation."""
         self._service = service
         self._ledger = ledger
 
@@ -34,11 +36,19 @@ class Application:
         async def work(label: int, plan: dict[str, Any], digest: int) -> str:
             value = self._begin(label, plan, digest)
             if plan["time_us"]:
-                await _take_time(plan)
+                await _take_time(plan, value)
             return _end(plan, value)
 
         def work_sync(label: int, plan: dict[str, Any], digest: int) -> str:
             return _end(plan, self._begin(label, plan, digest))
+
+        async def hand_out(completion: Completion[str]) -> None:
+            key = fusee.current_step().key
+            service.call(is_read_only=True)  # The ledger cannot compare this function's input.
+            if key not in ledger.facts.scheduled:
+                ledger.blame(f"the token of {key} was handed out before it was durable")
+            if self.tokens.setdefault(key, completion.token) != completion.token:
+                ledger.blame(f"the token of {key} has changed")
 
         @fusee.workflow
         async def perform(ctx: Context, program: list[dict[str, Any]]) -> dict[str, Any]:
@@ -47,7 +57,7 @@ class Application:
             ctx.on_update("update")(interpreter.handle).validator(interpreter.validate)
             return await interpreter.main(program)
 
-        self.work, self.work_sync = work, work_sync
+        self.work, self.work_sync, self.hand_out = work, work_sync, hand_out
         self.workflow: Workflow[Any, Any] = perform
 
     def _begin(self, label: int, plan: dict[str, Any], digest: int) -> str:
@@ -62,13 +72,18 @@ class Application:
             digest=digest,
         )
         is_deposed = getattr(ledger, "overlaps", 0) > overlaps
-        self.step_calls.append(StepCall(step.key, label, step.attempt, index, is_deposed, value))
+        self.step_calls.append(
+            StepCall(step.key, label, step.attempt, index, is_deposed, value, step.details)
+        )
         return value
 
 
-async def _take_time(plan: dict[str, Any]) -> None:
+async def _take_time(plan: dict[str, Any], value: str) -> None:
     try:
-        await asyncio.sleep(plan["time_us"] / 1e6)
+        for _ in range(2):
+            if plan["heartbeat_us"]:
+                fusee.current_step().heartbeat(value)
+            await asyncio.sleep(plan["time_us"] / 2e6)
     except asyncio.CancelledError:
         if not plan["is_stubborn"]:
             raise
@@ -96,6 +111,7 @@ class EngineHost:
             retry=Retry(plan["attempts"], initial=0.01) if plan["attempts"] > 1 else None,
             timeout=plan["timeout_us"] / 1e6 or None,
             read_only=plan["kind"] == "read",
+            heartbeat=plan["heartbeat_us"] / 1e6 or None,
             on_cancel=plan["on_cancel"],
         )
         function = application.work_sync if plan["kind"] == "sync" else application.work
@@ -109,6 +125,29 @@ class EngineHost:
 
     def tell(self, workflow_id: str, signal: str, value: str) -> Any:
         return self._ctx.external(workflow_id).signal(signal, value)
+
+    def cancel_run(self, workflow_id: str) -> Any:
+        return self._ctx.external(workflow_id).cancel()
+
+    def child(self, options: dict[str, Any]) -> Any:
+        ctx = self._ctx.options(
+            **{
+                name: options[name]
+                for name in ("on_conflict", "reuse", "close_policy", "on_cancel")
+            },
+            delay=options["delay_us"] / 1e6 or None,
+            timeout=options["timeout_us"] / 1e6 or None,
+        )
+        return ctx.child(self._application.workflow, options["id"], options["program"])
+
+    def completion(self, label: int, time_us: int, heartbeat_us: int) -> Any:
+        return self._ctx.await_completion(
+            str(label),
+            str,
+            self._application.hand_out,
+            timeout=time_us / 1e6,
+            heartbeat=heartbeat_us / 1e6 or None,
+        )
 
     def condition(self, predicate: Any, time_us: int) -> Any:
         return self._ctx.condition(predicate, timeout=time_us / 1e6)

@@ -12,7 +12,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.errors import FuseeError
 from fusee.record.kinds import Action, Controlled, OpKind
-from sim.model.programs import SIGNALS
+from sim.model.application import Declined
+from sim.model.programs import POLICIES, SIGNALS
 from sim.model.semantics.events import Request, Result
 
 if TYPE_CHECKING:
@@ -30,11 +31,8 @@ if TYPE_CHECKING:
 ACTIONS: Final = {
     "start": 7, "signal": 4, "query": 3, "describe": 1, "repeat": 1, "aim": 5, "cancel": 2,
     "terminate": 0.7, "pause": 1.5, "deploy": 0.5, "update": 5, "with_start": 2,
+    "complete": 3,
 }  # fmt: skip
-POLICIES: Final = (
-    ("fail", "allow_failed_only"), ("fail", "allow"), ("fail", "allow"), ("fail", "reject"),
-    ("use_existing", "allow"), ("terminate_existing", "allow"),
-)  # fmt: skip
 START_OPTIONS: Final = {"delay": 0.15, "time-limit": 0.25, "grace": 0.7}
 """How often a start has each option."""
 AIM_US_MAX: Final = 400_000
@@ -238,6 +236,22 @@ class Clients:
 
         self._tasks.append(asyncio.ensure_future(self._send_idempotent(request, call)))
 
+    async def _complete(self, workflow_id: str, ordinal: int | None, key: str = "") -> None:
+        """Use a token, most often a recent one: give it a value, an error or a heartbeat."""
+        tokens = self._application.tokens
+        if not tokens:
+            return
+        key = key if key in tokens else self._random.choice(list(tokens)[-3:])
+        verb = self._random.choice(["complete", "complete", "fail", "heartbeat"])
+        kind = "heartbeat" if verb == "heartbeat" else "complete"
+        request = self._request(kind, *_address(key.rpartition("/")[0]), key=key)
+
+        def call(engine: Engine) -> Awaitable[None]:
+            argument = Declined(request.name) if verb == "fail" else request.name
+            return getattr(engine, verb)(tokens[key], argument)
+
+        await self._send_idempotent(request, call)
+
     def _duration_us(self, option: str) -> int:
         duration_us = self._generator.duration_us()
         is_used = self._random.random() < START_OPTIONS[option] and option not in self._without
@@ -325,6 +339,8 @@ class Clients:
         await self._gateway.sleep(max(0, record.due_us - now_us - random.randrange(500)) / 1e6)
         if record.op == OpKind.WAIT and random.random() < 0.7:
             await self._signal(workflow_id, int(number), record.name)
+        elif record.op == OpKind.COMPLETION and random.random() < 0.7:
+            await self._complete(workflow_id, int(number), key)
         else:
             action = random.choice([name for name in self._actions if name != "aim"])
             await self._act(action, workflow_id, int(number))

@@ -22,7 +22,7 @@ Head = tuple[str, int, range, int]
 
 def events_of(facts: Facts) -> list[events.Event]:
     """Return the events of all durable records, in the order of the log."""
-    translator = _Translator(facts)
+    translator = _Translator()
     found: list[events.Event] = []
     count = 0
     for records in facts.batches:
@@ -41,9 +41,15 @@ def _error(payload: bytes) -> Result:
     return Result(error=describe_failure(payload)[0].rpartition(":")[2])
 
 
+def _token_use(record: kinds.Completed) -> str:
+    """Return the name of the request that gave a completion its value or its error, or ""."""
+    is_failure = record.outcome == Outcome.FAILURE
+    text = describe_failure(record.payload)[1] if is_failure else _value(record.payload).value
+    return text if isinstance(text, str) and text.startswith("complete ") else ""
+
+
 class _Translator:
-    def __init__(self, facts: Facts) -> None:
-        self._facts = facts
+    def __init__(self) -> None:
         self._updates: dict[str, str] = {}
         self._signals: dict[tuple[str, int], Result] = {}
 
@@ -66,7 +72,8 @@ class _Translator:
             case kinds.AttemptFailed():
                 yield events.AttemptFailed(*head, record.position, record.attempt)
             case kinds.Completed():
-                yield events.Finished(*head, record.position, self._result(run, record))
+                result = self._result(run, record)
+                yield events.Finished(*head, record.position, result, _token_use(record))
                 if record.delivered:
                     yield events.Delivered(*head, record.position)
             case kinds.Delivered(position=kinds.CANCEL_POSITION):
@@ -76,6 +83,14 @@ class _Translator:
             case kinds.Controlled():
                 action = kinds.Action(record.action).name.lower()
                 yield events.Controlled(*head, action, record.reason)
+            case kinds.Heartbeat():
+                yield events.Heartbeat(*head, record.position, _value(record.details).value)
+            case kinds.CompletionStarted():
+                yield events.Heartbeat(*head, record.position, None)
+            case kinds.ChildStarted():
+                yield events.ChildLinked(*head, record.position, record.ordinal, record.is_new)
+            case kinds.ChildrenInherited() | kinds.ChildEnded() | kinds.WaiterAdded():
+                pass
             case kinds.Patched():
                 yield events.Patched(*head, record.patch_id)
             case kinds.Delivered():
@@ -100,7 +115,13 @@ class _Translator:
                 return f"timer {time_us}"
             case OpKind.WAIT:
                 return f"wait {record.name} {time_us}"
-            case OpKind.MESSAGE:
+            case OpKind.CHILD:
+                return f"child {json.loads(record.input)['program'][0]['n']}"
+            case OpKind.CANCEL:
+                return f"cancel {record.target}"
+            case OpKind.COMPLETION:
+                return f"completion {record.name}"
+            case OpKind.MESSAGE | OpKind.SEND:
                 return f"message {_value(record.input).value}"
             case _:
                 raise AssertionError(f"the model has no name for {record}")
@@ -111,6 +132,8 @@ class _Translator:
                 return self._signals[run, record.number]
             case Outcome.TIMED_OUT:
                 return Result(error="TimeoutError")
+            case Outcome.FAILURE if record.number:  # The payload is a child's own exception.
+                return Result(error="WorkflowFailed")
             case Outcome.FAILURE:
                 return _error(record.payload)
             case _:

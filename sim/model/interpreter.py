@@ -86,11 +86,29 @@ class Interpreter:
 
     async def _withdraw(self, instruction: Instruction) -> Any:
         """Cancel a step after a while, and ask for its real outcome."""
-        op = self._call_step(instruction)
-        if instruction["us"]:
-            await self._host.sleep(instruction["us"])
+        return await self._cancel_after(self._call_step(instruction), instruction["us"])
+
+    async def _cancel_after(self, op: Any, time_us: int) -> Any:
+        if time_us:
+            await self._host.sleep(time_us)
         op.cancel()
         return await op.outcome()
+
+    async def _child(self, instruction: Instruction) -> Any:
+        """Start a child and perhaps signal it. Then await it, leave it alone, or cancel it."""
+        child = self._host.child(instruction["options"])
+        if instruction["signal"]:
+            await child.signal(instruction["signal"], f"told {instruction['n']}")
+        if instruction["then"] == "withdraw":
+            return await self._cancel_after(child, instruction["us"])
+        return await child if instruction["then"] == "await" else None
+
+    async def _stop(self, instruction: Instruction) -> None:
+        await self._host.cancel_run(instruction["id"])
+
+    async def _completion(self, instruction: Instruction) -> Any:
+        times_us = instruction["us"], instruction["heartbeat_us"]
+        return await self._host.completion(instruction["n"], *times_us)
 
     async def _sleep(self, instruction: Instruction) -> None:
         await self._host.sleep(instruction["us"])

@@ -21,12 +21,19 @@ Program = list[Instruction]
 SIGNALS: Final = ("paid", "packed")
 LEAVES: Final = {
     "step": 8, "sleep": 3, "wait": 5, "tell": 2, "background": 2, "withdraw": 2, "raise": 1,
-    "patch": 2, "condition": 3,
+    "patch": 2, "condition": 3, "child": 4, "stop": 0.5, "completion": 3,
 }  # fmt: skip
 BRANCHES: Final = {"group": 3, "timeout": 3, "first": 2, "try": 5}
-FEATURES: Final = (*LEAVES, *BRANCHES, "continue")
+FEATURES: Final = (*LEAVES, *BRANCHES, "continue", "heartbeat")
 """The parts of programs that a seed can leave out."""
 DEPTH_MAX: Final = 2
+GENERATIONS_MAX: Final = 3
+"""How deeply the programs of children and successors are nested."""
+POLICIES: Final = (
+    ("fail", "allow_failed_only"), ("fail", "allow"), ("fail", "allow"), ("fail", "reject"),
+    ("use_existing", "allow"), ("terminate_existing", "allow"),
+)  # fmt: skip
+"""Pairs of `on_conflict` and `reuse`."""
 
 
 class ProgramGenerator:
@@ -43,19 +50,25 @@ class ProgramGenerator:
         self._ids = ids
         self._without = without
         self._long_ms = long_ms
-        self._label = 0
+        self._label = self._generation = 0
         share = random.choice([0.5, 0.75, 1.0])
         self._features = {name for name in FEATURES if random.random() < share} | {"step", "try"}
 
-    def program(self, generation: int = 0) -> Program:
-        """Return the program of a run. `generation` counts the programs that contain it."""
-        program = [self._new("mark"), *self._block(0, 4)]
-        if generation < 2 and "continue" in self._features and self._random.random() < 0.3:
-            program.append(self._new("continue", program=self.program(generation + 1)))
+    def program(self) -> Program:
+        """Return the program of a run. It contains those of its children and its successor."""
+        self._generation += 1
+        program = [self._new("mark"), *self._block(0, 5 - self._generation)]
+        if (
+            self._generation < GENERATIONS_MAX
+            and "continue" in self._features
+            and self._random.random() < 0.3
+        ):
+            program.append(self._new("continue", program=self.program()))
+        self._generation -= 1
         return program
 
     def update(self, name: str) -> dict[str, Any]:
-        """Return the input of an update. A run accepts it only while it has had fewer than `limit`."""
+        """Return the input of an update. A run that has had `limit` updates rejects it."""
         program = self._block(1) if self._random.random() < 0.7 else []
         return {"name": name, "limit": self._random.choice([0, 1, 9, 9, 9, 9]), "program": program}
 
@@ -93,6 +106,14 @@ class ProgramGenerator:
         plan["on_cancel"] = random.choice(["wait", "wait", "wait", "try", "abandon"])
         has_timeout = time_us and random.random() < 0.25
         plan["timeout_us"] = time_us + random.choice([-500, 0, 500]) if has_timeout else 0
+        has_heartbeat = (
+            time_us
+            and kind == "async"
+            and random.random() < 0.25
+            and "heartbeat" not in self._without
+        )
+        # The function beats at its start and halfway, so half of its time is the critical value.
+        plan["heartbeat_us"] = time_us // random.choice([1, 2, 3]) if has_heartbeat else 0
         return plan
 
     def _step(self, depth: int) -> Instruction:
@@ -120,6 +141,43 @@ class ProgramGenerator:
 
     def _condition(self, depth: int) -> Instruction:
         return self._new("condition", more=self._random.randint(0, 3), us=self.duration_us())
+
+    def _child(self, depth: int) -> Instruction:
+        random = self._random
+        if self._generation >= GENERATIONS_MAX or random.random() < 0.25 * self._generation:
+            return self._step(depth)
+        program = self.program()
+        on_conflict, reuse = random.choice(POLICIES)
+        options = {
+            "id": random.choice(self._ids) if random.random() < 0.3 else f"child-{self._label}",
+            "program": program,
+            "message": "",
+            "on_conflict": on_conflict,
+            "reuse": reuse,
+            "close_policy": random.choice(["terminate", "cancel", "abandon"]),
+            "on_cancel": random.choice(["wait", "wait", "try", "abandon"]),
+            "delay_us": self.duration_us() * (random.random() < 0.1),
+            "timeout_us": self.duration_us() * (random.random() < 0.15),
+        }
+        child = self._new(
+            "child",
+            options=options,
+            signal=random.choice(["", *SIGNALS]),
+            then=random.choice(["await", "await", "detach", "withdraw"]),
+            us=self.duration_us(),
+        )
+        if on_conflict != "use_existing":
+            return child
+        # Two runs could attach to each other, and would then wait forever.
+        options["on_cancel"], child["then"] = "wait", "await"
+        return self._new("timeout", us=self.duration_us(), body=[child])
+
+    def _stop(self, depth: int) -> Instruction:
+        return self._new("stop", id=self._random.choice(self._ids))
+
+    def _completion(self, depth: int) -> Instruction:
+        heartbeat_us = self.duration_us() * (self._random.random() < 0.3)
+        return self._new("completion", us=self.duration_us(), heartbeat_us=heartbeat_us)
 
     def _raise(self, depth: int) -> Instruction:
         return self._new("raise", strict=True)

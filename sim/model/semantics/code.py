@@ -13,6 +13,10 @@ from sim.model.semantics.tasks import Discarded, Future, Loop, Task, TaskGroup, 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
+    from sim.model.semantics.events import ChildLinked, Finished, Heartbeat
+
+TIMERS = ("timer", "wait")
+"""The kinds of operation that have no effects, and end at their due time."""
 _OWN_CANCEL = Result(error="StepCancelled")
 """The failure of a run whose main task was cancelled although nothing cancelled the run."""
 
@@ -40,13 +44,20 @@ class Operation(Future):
         self.name = f"{kind} {name}"
         self.details = details
         self.due_us = 0
-        self.has_effects = kind == "step" and details["plan"]["kind"] != "read"
+        self.called_us = 0
+        self.has_effects = (
+            details["plan"]["kind"] != "read" if kind == "step" else kind not in TIMERS
+        )
+        self.is_in_handler = host.loop.current.is_in_handler
+        self.is_copied = False
         self.is_cancel_requested = False
         self.cancelled_index: int | None = None
         """The index of the turn in which the operation was cancelled."""
         self.position = 0
         self.failed_attempts = 0
-        self.result: Result | None = None
+        self.heartbeats: list[Heartbeat] = []
+        self.link: ChildLinked | None = None
+        self.end: Finished | None = None
         """The recorded outcome, which the code may not have seen yet."""
         self._host = host
         self._outcome = Future(host.loop)
@@ -60,12 +71,22 @@ class Operation(Future):
         self.is_cancel_requested = True
         if not self.has_effects:
             self._host.pending.remove(self)
+        if self.kind == "child" and self.details["on_cancel"] != "abandon":
+            Operation(self._host, "cancel", self.details["id"], id=self.details["id"], child=self)
         return True
+
+    def signal(self, signal: str, value: str) -> Operation:
+        """Send a signal to the child that this operation has started."""
+        return Operation(
+            self._host, "message", value, id=self.details["id"], value=value, child=self
+        )
 
     @property
     def blocks_close(self) -> bool:
         """Whether the run has to wait for the outcome before it ends."""
-        if not self.has_effects:
+        if self.kind == "child":
+            return self.cancelled() and self.details["on_cancel"] == "wait"
+        if self.kind != "step" or not self.has_effects:
             return False
         return not self.is_cancel_requested or self.details["plan"]["on_cancel"] == "wait"
 
@@ -94,7 +115,7 @@ class ModelHost:
         self.pending: list[Operation] = []
         self.unrecorded: list[Operation] = []
         """The calls that the journal must show next."""
-        self.is_continuing = self._is_cancelled = False
+        self.is_continuing = self._is_cancelled = self._has_outbox = False
         self.patches: list[str] = []
         """The markers that the journal must show next."""
         self.ending: tuple[str, Result] | None = None
@@ -132,6 +153,7 @@ class ModelHost:
     def accept(self, position: int, update: dict[str, Any]) -> None:
         """Start the handler of an update."""
         handler = self.handlers[position] = Task(self.loop, self.interpreter.handle(update))
+        handler.is_in_handler = True
         self._uncancelled.append(handler)
 
     def _cancel_handlers(self) -> None:
@@ -169,11 +191,26 @@ class ModelHost:
         return Operation(self, "wait", f"{signal} {time_us}", signal=signal)
 
     def tell(self, workflow_id: str, signal: str, value: str) -> Operation:
-        """Send a signal to another run. The outcome is known within the turn."""
-        op = Operation(self, "message", value, id=workflow_id, signal=signal, value=value)
-        if (result := self._recorded(op.name)) is not None:
+        """Send a signal to another run. Without an outbox, its outcome is known in this turn."""
+        op = Operation(self, "message", value, id=workflow_id, value=value, child=None)
+        if not self._has_outbox and (result := self._recorded(op.name)) is not None:
+            op.details["is_immediate"] = True
             op.deliver(result)
         return op
+
+    def cancel_run(self, workflow_id: str) -> Operation:
+        """Ask another run to cancel."""
+        self._has_outbox = True
+        return Operation(self, "cancel", workflow_id, id=workflow_id, child=None)
+
+    def child(self, options: dict[str, Any]) -> Operation:
+        """Start a child."""
+        self._has_outbox = True
+        return Operation(self, "child", str(options["program"][0]["n"]), **options)
+
+    def completion(self, label: int, time_us: int, heartbeat_us: int) -> Operation:
+        """Hand out a token, and wait until a client uses it."""
+        return Operation(self, "completion", str(label), heartbeat_us=heartbeat_us)
 
     async def condition(self, is_true: Callable[[], bool], time_us: int) -> None:
         """Wait until a predicate is true, with a timeout."""
@@ -197,7 +234,8 @@ class ModelHost:
 
     def continue_as_new(self, program: Any) -> Continuation:
         """Return the value that ends the run and starts the next one."""
-        if any(op.has_effects and not op.is_cancel_requested for op in self.pending):
+        steps = (op for op in self.pending if op.kind == "step" and op.has_effects)
+        if any(not (op.is_cancel_requested or op.is_in_handler) for op in steps):
             raise error_named("PendingAtContinue")
         self.is_continuing = True
         return Continuation(program)

@@ -6,8 +6,12 @@ keeps the order of the events of one workflow ID, but a batch may reorder those 
 
 from __future__ import annotations
 
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
 
 
 class Mismatch(Exception):
@@ -18,6 +22,17 @@ def require(condition: object, text: str) -> None:
     """Raise `Mismatch` with the text unless the condition holds."""
     if not condition:
         raise Mismatch(text)
+
+
+@contextmanager
+def about(event: Event) -> Iterator[None]:
+    """Add an event to the message of a `Mismatch` that has none yet."""
+    try:
+        yield
+    except Mismatch as mismatch:
+        if mismatch.__cause__ is not None:
+            raise
+        raise Mismatch(f"{event.run}: {mismatch}; the log has {event}") from mismatch
 
 
 class Result(NamedTuple):
@@ -102,7 +117,25 @@ class Finished(Event):
 
     position: int
     result: Result
-    attempt: int = 1
+    token_use: str = ""
+    """The name of the request, if a client has ended a completion with its token."""
+
+
+@dataclass
+class Heartbeat(Event):
+    """A step or a completion is alive. Handing out the token counts as the first heartbeat."""
+
+    position: int
+    details: Any
+
+
+@dataclass
+class ChildLinked(Event):
+    """A call of `ctx.child` now waits for a run: one that it started, or an existing one."""
+
+    position: int
+    ordinal: int
+    is_new: bool
 
 
 @dataclass
@@ -164,6 +197,9 @@ class StepCall:
     is_deposed: bool
     """The caller had lost its place as the primary, and did not know that yet."""
     value: str
+    """What the function returns, and sends as the details of its heartbeats."""
+    details: str | None
+    """The details of an earlier attempt that the function received."""
 
 
 @dataclass

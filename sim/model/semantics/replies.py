@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from sim.model.interpreter import is_valid
+from sim.model.semantics.chains import OPEN, chain_of, newest_at, result_at, start_refusal
 from sim.model.semantics.events import Finished, Result, require
-from sim.model.semantics.system import OPEN, chain_of, newest_at, start_refusal
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -14,13 +14,6 @@ if TYPE_CHECKING:
     from sim.model.semantics.events import Request
     from sim.model.semantics.run import RunModel
     from sim.model.semantics.system import SystemModel
-
-ERRORS: Final = {
-    "failed": "WorkflowFailed",
-    "cancelled": "WorkflowCancelled",
-    "terminated": "WorkflowTerminated",
-    "timed_out": "WorkflowTimedOut",
-}
 
 
 class ReplyChecker:
@@ -125,9 +118,17 @@ class ReplyChecker:
         is_paused = status == "running" and control.is_paused(index)
         yield Result([run.ordinal, status, bool(control.cancellation(index)), is_paused])
 
+    def _complete(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        key, _, position = request.options["key"].rpartition("/")
+        owner = self._system.runs[key]
+        end = owner.operations[int(position)].end
+        if (end and end.index <= index) or owner.status_at(index) != "running":
+            yield Result(error="CompletionClosed")
+        elif request.kind == "heartbeat":
+            yield Result()
+
+    _heartbeat = _complete
+
     def _result(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
-        status = run.status_at(index)
-        if status in ERRORS:
-            yield Result(error=ERRORS[status])
-        elif run.closed and status == "completed":
-            yield run.closed.result
+        if (result := result_at(run, index)) is not None:
+            yield result

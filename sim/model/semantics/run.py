@@ -5,18 +5,20 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from sim.model.interpreter import is_valid
-from sim.model.semantics.code import ModelHost, Operation
+from sim.model.semantics.code import TIMERS, ModelHost, Operation
 from sim.model.semantics.control import Control
 from sim.model.semantics.events import (
     AttemptFailed,
     Called,
     CancelDelivered,
+    ChildLinked,
     Closed,
     Configured,
     Controlled,
     Delivered,
     Event,
     Finished,
+    Heartbeat,
     Patched,
     Result,
     Signalled,
@@ -26,6 +28,7 @@ from sim.model.semantics.events import (
     UpdateRequested,
     require,
 )
+from sim.model.semantics.outcomes import check_completion, check_failed_attempt, check_step
 
 if TYPE_CHECKING:
     from sim.model.semantics.events import StepCall
@@ -49,6 +52,8 @@ class RunModel:
         self.next: RunModel | None = None
         self.signals: dict[str, Signalled] = {}
         """All signals that the run accepted, by value."""
+        self.new_signals: list[Signalled] = []
+        """The signals that the run did not inherit."""
         self.unread: list[Signalled] = []
         self.inherited: list[Signalled] = []
         """The signals of the previous run that this run has yet to record."""
@@ -64,7 +69,7 @@ class RunModel:
         """Each state of the code, with the index from which it is durable."""
         self.host = ModelHost(started.program, self._outcome_of)
         self.control = Control()
-        self._events = events
+        self.events = events
         self._step_calls = step_calls
         self._ended_us = 0
         self.host.turn()
@@ -92,6 +97,11 @@ class RunModel:
                 self._on_finished(event)
             case Delivered():
                 self._on_delivered(event)
+            case Heartbeat():
+                self.operations[event.position].heartbeats.append(event)
+            case ChildLinked():
+                require(self.operations[event.position].link is None, "the child is linked twice")
+                self.operations[event.position].link = event
             case Patched():
                 self._on_patched(event)
             case Configured():
@@ -107,20 +117,34 @@ class RunModel:
             case _:
                 raise AssertionError(f"the model has no rule for {event}")
 
+    def continue_from(self, previous: RunModel) -> None:
+        """Make this run the successor of one that has continued as new."""
+        assert previous.host.ending is not None
+        require(self.started.program == previous.host.ending[1].value, "the run has another input")
+        previous.next, self.previous = self, previous
+        self.inherited = list(previous.unread)
+
+    def end_of_link(self, op: Operation) -> Closed | None:
+        """Return the end that applies the close policy to the child of an operation."""
+        run = self
+        while run.next is not None:
+            run = run.next
+        return run.closed
+
     def status_at(self, index: int) -> str:
         """Return the status of the run when so many records were durable."""
         return self.closed.status if self.closed and self.closed.index <= index else "running"
 
     def _outcome_of(self, name: str) -> Result | None:
         """Look ahead for the outcome of an operation. It is checked when its event comes."""
-        if any(isinstance(e, Patched) and f"patch {e.name}" == name for e in self._events):
+        if any(isinstance(e, Patched) and f"patch {e.name}" == name for e in self.events):
             return Result(True)
-        positions = {e.position for e in self._events if isinstance(e, Called) and e.name == name}
-        ends = (e for e in self._events if isinstance(e, Finished) and e.position in positions)
+        positions = {e.position for e in self.events if isinstance(e, Called) and e.name == name}
+        ends = (e for e in self.events if isinstance(e, Finished) and e.position in positions)
         return next((event.result for event in ends), None)
 
     def _on_code_event(self, event: Event) -> None:
-        """Check an event that only a turn of the code records. The first one ends the first turn."""
+        """Check an event that only a turn records. The first such event ends the first turn."""
         require(not self.inherited, "the code runs before the run has inherited its signals")
         self.control.require_may_advance(event.at_us)
         if not self.states:
@@ -136,7 +160,7 @@ class RunModel:
             self._ended_us = self._ended_us or event.at_us
             if host.ending[0] not in ("completed", "continued"):
                 for op in host.pending:
-                    op.is_cancel_requested = True
+                    op.is_cancel_requested |= op.kind == "step"
         for op in (*host.pending, *host.unrecorded):
             if op.is_cancel_requested and op.cancelled_index is None:
                 op.cancelled_index = event.index
@@ -160,8 +184,8 @@ class RunModel:
         found = [op for op in unrecorded if op.name == event.name]
         require(found, f"the code should call only {[op.name for op in unrecorded]}")
         unrecorded.remove(found[0])
-        found[0].position, found[0].due_us = event.position, event.due_us
-        self.operations[event.position] = found[0]
+        op = self.operations[event.position] = found[0]
+        op.position, op.called_us, op.due_us = event.position, event.at_us, event.due_us
 
     def _on_patched(self, event: Patched) -> None:
         self._on_code_event(event)
@@ -170,51 +194,40 @@ class RunModel:
 
     def _on_attempt_failed(self, event: AttemptFailed) -> None:
         op = self.operations[event.position]
-        plan = op.details["plan"]
-        require(event.attempt < plan["attempts"], "the last attempt is retried")
-        require(event.attempt <= plan["failures"] or plan["timeout_us"], "the attempt cannot fail")
+        check_failed_attempt(op, event)
         op.failed_attempts = event.attempt
+
+    def calls_of(self, op: Operation) -> list[StepCall]:
+        """Return the calls of a step's function.
+
+        A crash may undo a read-only step, and another step then takes its position and its key.
+        """
+        key, label = f"{self.key}/{op.position}", op.details["label"]
+        return [call for call in self._step_calls if (call.key, call.label) == (key, label)]
 
     def _on_finished(self, event: Finished) -> None:
         op = self.operations[event.position]
-        require(op.result is None, f"{op.name} has a second outcome")
-        op.result = event.result
+        require(op.end is None, f"{op.name} has a second outcome")
+        op.end = event
         if op.kind == "step":
-            self._check_step(op, event)
+            check_step(op, event, self.calls_of(op))
+        elif op.kind == "completion":
+            check_completion(op, event)
         elif op.kind == "wait" and not event.result.error:
             self._read_signal(op, event.result.value)
-        elif op.kind != "message":
+        elif op.kind in TIMERS:
             self._check_timer(op, event)
 
     def _on_delivered(self, event: Delivered) -> None:
         op = self.operations[event.position]
-        if op.kind == "message":
+        if op.details.get("is_immediate"):
             return
         self._on_code_event(event)
         self._require_calls_recorded()
         require(op in self.host.pending, f"{op.name} is delivered, but no longer pending")
-        assert op.result is not None
-        op.deliver(op.result)
+        assert op.end is not None
+        op.deliver(op.end.result)
         self._turn(event)
-
-    def _check_step(self, op: Operation, event: Finished) -> None:
-        plan, error = op.details["plan"], event.result.error
-        attempt = op.failed_attempts + 1
-        if not error:
-            key = f"{self.key}/{op.position}"
-            calls = (c for c in self._step_calls if c.key == key and c.attempt == attempt)
-            values = [call.value for call in calls if call.label == op.details["label"]]
-            require(event.result.value in values, f"attempt {attempt} returned only {values}")
-            require(attempt > plan["failures"], f"attempt {attempt} must fail")
-            return
-        causes = {"Declined"} if attempt <= plan["failures"] else set()
-        causes |= {"StepTimeout"} if plan["timeout_us"] else set()
-        allowed = causes | {"StepCancelled"} if op.is_cancel_requested else set()
-        if plan["attempts"] == 1:
-            allowed |= causes
-        elif causes and attempt == plan["attempts"]:
-            allowed.add("RetriesExhausted")
-        require(error in allowed, f"attempt {attempt} of {op.name} can only raise {allowed}")
 
     def _check_timer(self, op: Operation, event: Finished) -> None:
         """Timers fire in the order of their due times, and after the messages that came earlier."""
@@ -222,7 +235,7 @@ class RunModel:
         require(event.result.error == ("" if op.kind == "timer" else "TimeoutError"), "bad outcome")
         for other in self.host.pending:
             is_earlier = (other.due_us, other.position) < (op.due_us, op.position)
-            if other.due_us and other.result is None:
+            if other.kind in TIMERS and other.end is None:
                 require(not is_earlier, f"{op.name} overtakes {other.name}, which is due earlier")
         for signal in self._deliverable():
             require(signal.at_us >= op.due_us, f"{op.name} overtakes the signal {signal.value!r}")
@@ -255,6 +268,8 @@ class RunModel:
         if self.inherited:
             expected = self.inherited.pop(0).value
             require(event.value == expected, f"the run should inherit {expected!r} next")
+        else:
+            self.new_signals.append(event)
         self.signals[event.value] = event
         self.unread.append(event)
 
@@ -327,8 +342,15 @@ class RunModel:
         require(event.status in self._end_statuses(status), f"the code ends as {status}")
         if status in ("completed", "failed"):
             require(event.result == result, f"the run should end with {result}")
+        outbox = (
+            op for op in self.operations.values() if op.kind in ("message", "cancel", "child")
+        )
+        unsent = [op.name for op in outbox if not (op.end or op.link)]
+        require(not unsent, f"the run ends before it has sent {unsent}")
         running = [op.name for op in self.host.pending if op.blocks_close]
-        is_past_grace = status != "cancelled" and event.at_us >= self._ended_us + GRACE_US
+        has_child = any(name.startswith("child") for name in running)
+        is_limited = status != "cancelled" and not has_child
+        is_past_grace = is_limited and event.at_us >= self._ended_us + GRACE_US
         require(not running or is_past_grace, f"the run must wait for {running}")
 
     def _end_statuses(self, status: str) -> list[str]:

@@ -85,6 +85,8 @@ class Task(Future):
     def __init__(self, loop: Loop, coroutine: Coroutine[Any, Any, Any]) -> None:
         super().__init__(loop)
         self.cancelling = 0
+        self.is_in_handler = bool(loop.tasks) and loop.current.is_in_handler
+        """Whether the task is an update handler, or was created by one."""
         self._coroutine = coroutine
         self._awaited: Future | None = None
         self._must_cancel = False

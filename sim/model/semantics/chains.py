@@ -1,0 +1,61 @@
+"""Workflow IDs and chains: which run a call reaches, and what a start does."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from sim.model.semantics.events import Result
+
+if TYPE_CHECKING:
+    from sim.model.semantics.run import RunModel
+
+OPEN: Final = ("running", "continued")
+"""The statuses at which a chain of runs is open. A successor starts as its predecessor ends."""
+ERRORS: Final = {
+    "failed": "WorkflowFailed",
+    "cancelled": "WorkflowCancelled",
+    "terminated": "WorkflowTerminated",
+    "timed_out": "WorkflowTimedOut",
+}
+
+
+def chain_of(run: RunModel) -> list[RunModel]:
+    """Return the runs that callers see as one with this run, oldest first."""
+    while run.previous is not None:
+        run = run.previous
+    chain = [run]
+    while chain[-1].next is not None:
+        chain.append(chain[-1].next)
+    return chain
+
+
+def newest_at(runs: list[RunModel], index: int) -> RunModel | None:
+    """Return the last of these runs that existed at an index."""
+    return next((run for run in reversed(runs) if run.started.index <= index), None)
+
+
+def result_at(run: RunModel | None, index: int) -> Result | None:
+    """Return what a caller that waits for a run gets at an index, or None if it has to wait."""
+    if run is None or run.closed is None or run.status_at(index) in OPEN:
+        return None
+    status = run.closed.status
+    return Result(error=ERRORS[status]) if status in ERRORS else run.closed.result
+
+
+def message_refusal(run: RunModel | None, index: int) -> str:
+    """Return the error of a message to a run at an index, or ""."""
+    if run is None:
+        return "RunNotFound"
+    return "" if run.status_at(index) in OPEN else "WorkflowFinished"
+
+
+def start_refusal(before: str | None, options: dict[str, Any]) -> str:
+    """Return why a start creates no run, or "". `before` is the status of the ID's newest run."""
+    if before is None:
+        return ""
+    if before in OPEN:
+        refusals = {"fail": "AlreadyRunning", "use_existing": "existing", "terminate_existing": ""}
+        return refusals[options["on_conflict"]]
+    reuse = options["reuse"]
+    is_allowed = reuse == "allow" or (reuse == "allow_failed_only" and before != "completed")
+    return "" if is_allowed else "AlreadyFinished"

@@ -1,0 +1,163 @@
+"""The rules for what one run does to another: signals, cancellations and children.
+
+The two sides of a message are in one batch, in any order. So these rules apply to the finished
+models of all runs, and accept any state that the receiver had during that batch.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from sim.model.semantics.chains import (
+    chain_of,
+    message_refusal,
+    newest_at,
+    result_at,
+    start_refusal,
+)
+from sim.model.semantics.events import Delivered, about, require
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from sim.model.semantics.code import Operation
+    from sim.model.semantics.events import Event, Finished, Signalled
+    from sim.model.semantics.run import RunModel
+
+LATE_TURNS_MAX: Final = 3
+"""In how many batches after its parent's end a child may take turns before its close policy
+applies. A crash can come between the two, and the policy is then applied after the recovery."""
+
+
+class Links:
+    """All operations of a seed that concern another run."""
+
+    def __init__(self, by_id: dict[str, list[RunModel]]) -> None:
+        self._by_id = by_id
+        self._operations = [
+            (run, op)
+            for runs in by_id.values()
+            for run in runs
+            for op in run.operations.values()
+            if op.kind in ("message", "cancel", "child") and not op.is_copied
+        ]
+
+    def _of_kind(self, kind: str) -> Iterator[tuple[RunModel, Operation]]:
+        return ((run, op) for run, op in self._operations if op.kind == kind)
+
+    def _child_of(self, op: Operation) -> RunModel | None:
+        """Return the run to which a call of `ctx.child` is linked."""
+        if op.link is None:
+            return None
+        runs = self._by_id.get(op.details["id"], [])
+        require(op.link.ordinal <= len(runs), f"the run of {op.name} does not exist")
+        return runs[op.link.ordinal - 1]
+
+    # ------------------------------------------------------------ the causes of events
+
+    def start_of(self, child: RunModel) -> Operation | None:
+        """Return the call of `ctx.child` that started a run."""
+        calls = (op for _, op in self._of_kind("child") if op.link and op.link.is_new)
+        return next((op for op in calls if self._child_of(op) is child), None)
+
+    def is_cancelled_by_run(self, run: RunModel, event: Event) -> bool:
+        """Return whether a cancellation that a run has sent explains an event."""
+        return any(
+            op.details["id"] == run.workflow_id and op.end and op.end.index in event.batch
+            for _, op in self._of_kind("cancel")
+        )
+
+    def is_closed_by_policy(self, run: RunModel, event: Event, policy: str) -> bool:
+        """Return whether the end of the run's parent explains an event."""
+        for parent, op in self._of_kind("child"):
+            is_owned = op.link and op.link.is_new and op.details["close_policy"] == policy
+            if is_owned and self._child_of(op) in chain_of(run):
+                end = parent.end_of_link(op)
+                return end is not None and end.index <= event.batch[-1]
+        return False
+
+    # ------------------------------------------------------------ the effects of operations
+
+    def check(self, received: list[tuple[RunModel, Signalled]]) -> None:
+        """Check every operation. `received` are the signals that runs have got from other runs."""
+        for run, op in self._operations:
+            if op.end is not None:
+                with about(op.end):
+                    if op.kind == "child":
+                        self._check_child_outcome(run, op, op.end)
+                    else:
+                        self._check_message(op, op.end, received)
+            if op.link is not None:
+                with about(op.link):
+                    self._check_link(run, op)
+        require(not received, f"no run has sent {[signal for _, signal in received]}")
+
+    def _check_message(
+        self, op: Operation, end: Finished, received: list[tuple[RunModel, Signalled]]
+    ) -> None:
+        """A message that succeeds arrives once, in the batch of its receipt. No other one does."""
+        runs, error = self._by_id.get(op.details["id"], []), end.result.error
+        call: Operation | None = op.details["child"]
+        if call is not None:
+            child = self._child_of(call)
+            if child is None or (op.kind == "cancel" and call.link and not call.link.is_new):
+                expected = call.end.result.error if call.end and op.kind == "message" else ""
+                require(error == expected, f"the message should end with {expected!r}")
+                return
+            runs = chain_of(child)
+        errors = {message_refusal(newest_at(runs, index), index) for index in end.batch}
+        if op.kind == "cancel":
+            require(error in errors or (call and not error), f"it should end with one of {errors}")
+            receivers = {newest_at(runs, index) for index in end.batch}
+            is_cancelled = any(one and one.control.cancellation(end.batch[-1]) for one in receivers)
+            require(is_cancelled or errors != {""}, "the receiver is not cancelled")
+            return
+        require(error in errors, f"the message should end with one of {errors}")
+        arrivals = [
+            (run, signal)
+            for run, signal in received
+            if run in runs and signal.value == op.details["value"] and signal.index in end.batch
+        ]
+        require(len(arrivals) == (not error), f"the message arrives as {arrivals}")
+        if arrivals:
+            received.remove(arrivals[0])
+
+    def _refusals(self, parent: RunModel, op: Operation, event: Event) -> set[str]:
+        """Return what the ID policy of a child's start may have said during a batch."""
+        if op.details["id"] == parent.workflow_id:
+            return {"AlreadyRunning"}
+        runs = self._by_id.get(op.details["id"], [])
+        states = ((newest_at(runs, index), index) for index in event.batch)
+        return {start_refusal(run and run.status_at(index), op.details) for run, index in states}
+
+    def _check_child_outcome(self, parent: RunModel, op: Operation, end: Finished) -> None:
+        child = self._child_of(op)
+        if child is None:
+            refusals = self._refusals(parent, op, end) - {""}
+            require(end.result.error in refusals, f"the start can only fail with {refusals}")
+            return
+        assert op.link is not None
+        if op.is_cancel_requested and not op.link.is_new and end.result.error == "StepCancelled":
+            return  # The parent stops waiting for a run that it did not start.
+        results = [result_at(run, end.batch[-1]) for run in chain_of(child)]
+        require(end.result in results, f"the child has only the results {results}")
+
+    def _check_link(self, parent: RunModel, op: Operation) -> None:
+        child, link = self._child_of(op), op.link
+        assert child is not None
+        assert link is not None
+        if not link.is_new:
+            require("existing" in self._refusals(parent, op, link), "the call should start a run")
+            return
+        require(child.started.program == op.details["program"], "the child has another input")
+        end, policy = parent.end_of_link(op), op.details["close_policy"]
+        if end is None or policy == "abandon":
+            return
+        late: set[int] = set()
+        for run in chain_of(child):
+            turns = (e for e in run.events if isinstance(e, Delivered) and e.index > end.batch[-1])
+            cancel = run.control.cancellation() if policy == "cancel" else None
+            late |= {e.batch[0] for e in turns if cancel is None or e.index < cancel.index}
+            if cancel is not None:
+                break
+        require(len(late) <= LATE_TURNS_MAX, f"the close policy {policy!r} is not applied")
