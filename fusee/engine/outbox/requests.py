@@ -84,7 +84,8 @@ def _refuse(
 
 def _record_with(core: Core, run: RunState, record: AnyRecord, other: Part) -> None:
     """Append a sender's receipt and its receiver's group under one ticket."""
-    core.append_together([other, (run, [record], 0)])
+    # The receiver's group comes last, as `finish_cancel` expects, also if a run cancels itself.
+    core.append_together([(run, [record], 0), other])
     note_recorded(core, run, record)
 
 
