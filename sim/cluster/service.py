@@ -42,16 +42,22 @@ class GroupLedger(Ledger):
             super().on_deleted(run)
 
     def on_input(
-        self, key: str, attempt: int, given: Mapping[str, Any], *, is_deposed: bool = False
+        self,
+        key: str,
+        attempt: int,
+        given: Mapping[str, Any],
+        *,
+        is_deposed: bool = False,
+        operation: str = "",
     ) -> None:
         """A step with effects was called: by whom?"""
         process = self.caller
         assert process is not None, "a replica is calling"
         if process.world.is_alone:
-            super().on_input(key, attempt, given)
+            super().on_input(key, attempt, given, operation=operation)
             return
         commit_log, now_us = process.engine.runtime.backend.node, process.world.now_us
-        if wrong := self.reigns.calls(key, attempt, commit_log.reign):
+        if wrong := self.reigns.calls(operation or key, attempt, commit_log.reign):
             self.blame(wrong)
         deposed_us = self.reigns.deposed_us(commit_log.reign)
         if deposed_us is not None:
@@ -62,7 +68,9 @@ class GroupLedger(Ledger):
                     f"step {key} was called by the primary of view {commit_log.reign},"
                     f" {late_us} us after another one led (GN-4)"
                 )
-        super().on_input(key, attempt, given, is_deposed=deposed_us is not None)
+        super().on_input(
+            key, attempt, given, is_deposed=deposed_us is not None, operation=operation
+        )
 
 
 class GroupService(LoggingService):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from fusee.executor.attempt import Attempt
 from fusee.sdk.current import current_step
 from fusee.testing.checkers.replay_inputs import changed_inputs
 from fusee.testing.world.device import PowerLost
@@ -11,9 +12,16 @@ from fusee.testing.world.device import PowerLost
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.sdk.current import StepContext
     from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.process import Process
     from fusee.testing.world.world import World
+
+
+def operation_of(step: StepContext) -> str:
+    """Return "id/ordinal/position" of a step in its own run. Its key may name an earlier run."""
+    assert isinstance(step, Attempt), "must be called inside a step function"
+    return f"{step.task.workflow_id}/{step.task.ordinal}/{step.task.position}"
 
 
 class LoggingService:
@@ -32,12 +40,13 @@ class LoggingService:
         process = self._caller()
         process.point("before-call")
         step = current_step()
+        operation = operation_of(step)
         self.calls += 1
         if step.attempt > 1 and step.deadline is not None:
             # Only its timeout lets a step that has one fail.
             self.world.marks.hit("step:timed-out")
         if not is_read_only:
-            self._ledger.on_input(step.key, step.attempt, given)
+            self._ledger.on_input(step.key, step.attempt, given, operation=operation)
             for text in changed_inputs(step):
                 self._ledger.blame(text)
         self.world.trace.add(self.world.now_us, "call", step.key, step.attempt)
@@ -46,7 +55,7 @@ class LoggingService:
             self.world.marks.hit("fault:close")
             process.close()
         if ends and not is_read_only:
-            self.ended.append((step.key, step.attempt))
+            self.ended.append((operation, step.attempt))
         process.point("after-call")
         return f"{step.key}#{self.calls}"
 

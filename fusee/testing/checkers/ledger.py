@@ -34,6 +34,8 @@ class Ledger:
         """The records that are durable now."""
         self.violations: list[str] = []
         self.inputs: dict[str, Mapping[str, Any]] = {}
+        self.operations: set[str] = set()
+        """The operations whose functions were called."""
         self.started: dict[tuple[str, str], int] = {}
         """(workflow id, request id) -> ordinal."""
         self.signals: dict[tuple[str, str], bytes] = {}
@@ -53,26 +55,35 @@ class Ledger:
     # ---------------------------------------------------------------- outputs
 
     def on_input(
-        self, key: str, attempt: int, given: Mapping[str, Any], *, is_deposed: bool = False
+        self,
+        key: str,
+        attempt: int,
+        given: Mapping[str, Any],
+        *,
+        is_deposed: bool = False,
+        operation: str = "",
     ) -> None:
         """Check the call of a step with side effects.
 
         `is_deposed` means that the caller is a primary that has lost its quorum and does not know
         it yet. Its call may overlap the next primary's, with the same key and input.
+        `operation` names the step in the journal of its run. It differs from `key` if the run has
+        kept the keys of an earlier run, after a reset or a retry.
         """
-        facts = self.facts
-        scheduled = facts.scheduled.get(key)
+        facts, operation = self.facts, operation or key
+        scheduled = facts.scheduled.get(operation)
         if scheduled is None:
             self.blame(f"step {key} ran before its scheduled record was durable")
         elif json.loads(scheduled.input or b"{}") != given:
             self.blame(f"step {key} ran with {given}, recorded was {scheduled.input!r}")
         if self.inputs.setdefault(key, given) != given:
             self.blame(f"key {key} saw {self.inputs[key]} and then {given}")
+        self.operations.add(operation)
         if is_deposed:
             return
-        if key in facts.completed:
+        if operation in facts.completed:
             self.blame(f"step {key} ran again though its result was durable")
-        failed = facts.attempts_failed.get(key, 0)
+        failed = facts.attempts_failed.get(operation, 0)
         if attempt != failed + 1:
             self.blame(f"step {key} ran as attempt {attempt} after {failed} durable failures")
 
@@ -155,7 +166,7 @@ class Ledger:
                 self.blame(f"result of {run}, which a caller has seen, is lost")
             elif not _says(closed, outcome):
                 self.blame(f"result of {run} was {outcome!r}, is now {closed!r}")
-        for key in self.inputs:
+        for key in sorted(self.operations):
             if key not in facts.scheduled:
                 self.blame(f"step {key} ran and the log does not know of it")
         self._check_kept(facts)

@@ -19,6 +19,9 @@ def torn_messages(facts: Facts) -> Iterator[str]:
         scheduled = facts.scheduled.get(key)
         if scheduled is None or scheduled.op != OpKind.MESSAGE:
             continue
+        run = key.rpartition("/")[0]
+        if run in facts.resets and scheduled.position < facts.resets[run].position:
+            continue  # The record is a copy. The run that it was copied from sent the message.
         if completed.outcome == Outcome.VALUE and key not in received:
             yield f"message {key} was sent but never received"
     for run, signal_id in facts.signals:
