@@ -20,6 +20,8 @@ LEFT_OUT: Final = frozenset({"damage", "garbage"})
 FAMILIES: Final = (*(name for name in full.FAMILIES if name not in LEFT_OUT), *workload.FAMILIES)
 MARKS: Final = ()
 WORK: Final = {"workflows": 10, "steps": 30, "recoveries": 2}
+PATIENCE_S: Final = 50_000.0
+"""How long the last runs may record nothing. Each restart may take an hour."""
 LONG_MS: Final = 40_000
 """The longest duration in a program. It exceeds the grace periods of 30 s."""
 
@@ -50,7 +52,9 @@ class Seed(full.Seed):
 
     def make_clients(self) -> list[Any]:
         """Return the clients whose replies the model checks."""
-        return self.workload.clients(self.world, self.world.wall_us, self.options.clients_max)
+        return self.workload.clients(
+            self.world, self.world.wall_us, self.options.clients_max, PATIENCE_S
+        )
 
     def check_workload(self) -> None:
         """Compare the seed with the model."""

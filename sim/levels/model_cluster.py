@@ -28,6 +28,8 @@ LEFT_OUT: Final = frozenset(
 FAMILIES: Final = (*(name for name in cluster.FAMILIES if name not in LEFT_OUT), *workload.FAMILIES)
 MARKS: Final = ()
 WORK: Final = {"workflows": 6, "steps": 20, "reigns": 2}
+PATIENCE_S: Final = 25.0
+"""How long the last runs may record nothing. A run that keeps crashing is delayed by 10 s."""
 LONG_MS: Final = 400
 """The longest duration in a program. Waiting is not free here, because heartbeats go on."""
 
@@ -55,7 +57,9 @@ class Seed(cluster.Seed):
 
     def make_clients(self) -> list[Any]:
         """Return the clients whose replies the model checks."""
-        return self.workload.clients(self.callers, self.world.wall_us, self.options.clients_max)
+        return self.workload.clients(
+            self.callers, self.world.wall_us, self.options.clients_max, PATIENCE_S
+        )
 
     def check_workload(self) -> None:
         """Compare the seed with the model."""

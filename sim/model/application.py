@@ -6,7 +6,8 @@ import asyncio
 from typing import TYPE_CHECKING, Any
 
 import fusee
-from fusee import Completion, Context, Retry
+from fusee import Completion, Context, Limit, RateLimit, Retry
+from sim.full.service import operation_of
 from sim.model.interpreter import Interpreter
 from sim.model.semantics.events import StepCall
 
@@ -37,13 +38,13 @@ class Application:
             value = self._begin(label, plan, digest)
             if plan["time_us"]:
                 await _take_time(plan, value)
-            return _end(plan, value)
+            return self._end(plan, value)
 
         def work_sync(label: int, plan: dict[str, Any], digest: int) -> str:
-            return _end(plan, self._begin(label, plan, digest))
+            return self._end(plan, self._begin(label, plan, digest))
 
         async def hand_out(completion: Completion[str]) -> None:
-            key = fusee.current_step().key
+            key = operation_of(fusee.current_step())
             service.call(is_read_only=True)  # The ledger cannot compare this function's input.
             if key not in ledger.facts.scheduled:
                 ledger.blame(f"the token of {key} was handed out before it was durable")
@@ -73,8 +74,24 @@ class Application:
         )
         is_deposed = getattr(ledger, "overlaps", 0) > overlaps
         self.step_calls.append(
-            StepCall(step.key, label, step.attempt, index, is_deposed, value, step.details)
+            StepCall(
+                operation_of(step),
+                step.key,
+                label,
+                step.attempt,
+                index,
+                is_deposed,
+                value,
+                step.details,
+            )
         )
+        return value
+
+    def _end(self, plan: dict[str, Any], value: str) -> str:
+        """Fail as planned. The second release fixes the steps that would fail every time."""
+        is_fixed = self.is_deployed and plan["failures"] >= plan["attempts"]
+        if fusee.current_step().attempt <= plan["failures"] and not is_fixed:
+            raise Declined(value)
         return value
 
 
@@ -90,10 +107,12 @@ async def _take_time(plan: dict[str, Any], value: str) -> None:
         await asyncio.sleep(plan["time_us"] / 1e6)
 
 
-def _end(plan: dict[str, Any], value: str) -> str:
-    if fusee.current_step().attempt <= plan["failures"]:
-        raise Declined(value)
-    return value
+def _limit(name: str, label: int) -> Any:
+    """Return the limits of a step. Every simulated process checks their permits."""
+    two, rate = Limit("two", 2), RateLimit("rate", 200, per="1s", burst=2)
+    keyed = Limit("keyed", 1).key(str(label % 2))
+    limits = {"one": Limit("one", 1), "two": two, "keyed": keyed, "rate": rate, "both": [two, rate]}
+    return limits.get(name)
 
 
 class EngineHost:
@@ -113,6 +132,7 @@ class EngineHost:
             read_only=plan["kind"] == "read",
             heartbeat=plan["heartbeat_us"] / 1e6 or None,
             on_cancel=plan["on_cancel"],
+            limit=_limit(plan["limit"], label),
         )
         function = application.work_sync if plan["kind"] == "sync" else application.work
         return ctx.step(function, label, plan, digest)

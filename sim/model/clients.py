@@ -8,13 +8,15 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from fusee.base.errors import FuseeError
-from fusee.record.kinds import Action, Controlled, OpKind
+from fusee.record.kinds import Action, Controlled, OpKind, Resumed, Scheduled, Status
+from fusee.testing.world.outcome import Stuck
 from sim.model.application import Declined
 from sim.model.programs import POLICIES, SIGNALS
 from sim.model.semantics.events import Request, Result
+from sim.model.semantics.replies import CRASHES_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -28,10 +30,12 @@ if TYPE_CHECKING:
 
     Call = Callable[[Engine], Awaitable[Any]]
 
+T = TypeVar("T")
+
 ACTIONS: Final = {
     "start": 7, "signal": 4, "query": 3, "describe": 1, "repeat": 1, "aim": 5, "cancel": 2,
     "terminate": 0.7, "pause": 1.5, "deploy": 0.5, "update": 5, "with_start": 2,
-    "complete": 3,
+    "complete": 3, "reset": 2, "retry": 1, "resize": 0.3,
 }  # fmt: skip
 START_OPTIONS: Final = {"delay": 0.15, "time-limit": 0.25, "grace": 0.7}
 """How often a start has each option."""
@@ -59,7 +63,10 @@ class Clients:
         ids: list[str],
         count: int,
         without: frozenset[str],
+        patience_s: float,
     ) -> None:
+        """A seed is stuck if its last runs record nothing for `patience_s`."""
+        self._patience_s = patience_s
         self.requests: list[Request] = []
         self._gateway = gateway
         self._now_us = now_us
@@ -83,17 +90,28 @@ class Clients:
     async def work(self, calls: int) -> None:
         """Make about so many calls, wait until all runs have ended, and query each of them."""
         await self._join([self._client(calls // self._count) for _ in range(self._count)])
-        pause_s = 0.05
+        await self._finish_runs()
+        while self._tasks:
+            await self._tasks.pop()
+        for key in self._runs():
+            await self._query(*_address(key))
+
+    async def _finish_runs(self) -> None:
+        """Wait until all runs and calls have ended. Resume and retry runs, as an operator would."""
+        pause_s, idle_s, count = 0.05, 0.0, 0
         while self._open_runs() or not all(task.done() for task in self._tasks):
             for key in self._open_runs():
                 if self._is_paused(key):
                     await self._control("resume", *_address(key))
+                elif self._has_crashed_often(key):
+                    await self._retry(*_address(key), is_exact=True)
             await self._gateway.sleep(pause_s)
-            pause_s = min(pause_s * 1.5, 30.0)
-        while self._tasks:
-            await self._tasks.pop()
-        for key in list(self._ledger.facts.started):
-            await self._query(*_address(key))
+            before, count = count, self._ledger.facts.record_count
+            idle_s = idle_s + pause_s if count == before else 0.0
+            pause_s = min(pause_s * 1.5, self._patience_s / 30)
+            if idle_s > self._patience_s:
+                waiting = [request for request in self.requests if request.reply is None][-3:]
+                raise Stuck(f"no progress; open runs: {self._open_runs()}, last calls: {waiting}")
 
     async def _join(self, coroutines: list[Any]) -> None:
         # Not `gather`, whose number of iterations depends on the version of Python.
@@ -111,23 +129,32 @@ class Clients:
         if action not in self._without:
             await getattr(self, f"_{action}")(workflow_id, ordinal)
 
+    def _runs(self) -> list[str]:
+        """Return the runs of the application. The engine keeps runs of its own."""
+        started, name = self._ledger.facts.started, self._application.workflow.name
+        return [key for key, record in started.items() if record.workflow == name]
+
     def _open_runs(self) -> list[str]:
         facts = self._ledger.facts
-        return [key for key in facts.started if key not in facts.closed]
+        return [key for key in self._runs() if key not in facts.closed]
+
+    def _records_of(self, key: str, kind: type[T]) -> list[T]:
+        records = (pair for batch in self._ledger.facts.batches for pair in batch)
+        return [record for run, record in records if run == key and isinstance(record, kind)]
+
+    def _has_crashed_often(self, key: str) -> bool:
+        return any(
+            record.crashes >= CRASHES_MAX - 1 for record in self._records_of(key, Resumed)[-1:]
+        )
 
     def _is_paused(self, key: str) -> bool:
-        actions = [
-            record.action
-            for records in self._ledger.facts.batches
-            for run, record in records
-            if run == key and isinstance(record, Controlled)
-        ]
+        actions = [record.action for record in self._records_of(key, Controlled)]
         return actions.count(Action.PAUSE) > actions.count(Action.RESUME)
 
     def _target(self) -> tuple[str, int | None]:
         """Choose a run, most often an open one. Half of the calls go to the ID's newest run."""
         random = self._random
-        keys = self._open_runs() if random.random() < 0.8 else list(self._ledger.facts.started)
+        keys = self._open_runs() if random.random() < 0.8 else self._runs()
         if not keys or random.random() < 0.05:
             return random.choice(self._ids), None
         workflow_id, ordinal = _address(random.choice(keys))
@@ -280,6 +307,41 @@ class Clients:
         await self._control("pause", workflow_id, ordinal)
         time_s = self._random.choice([0, 0.002, 0.03, 0.5])
         self._tasks.append(asyncio.ensure_future(resume_later(time_s)))
+
+    async def _reset(self, workflow_id: str, ordinal: int | None) -> None:
+        random, ordinal = self._random, self._ledger.facts.newest.get(workflow_id, 1)
+        count = len(self._records_of(f"{workflow_id}/{ordinal}", Scheduled))
+        options = {
+            "to": random.randint(1, count + 1),
+            "reapply": random.choice(["all", "all", "signals", "none"]),
+            "repeat_effects": random.random() < 0.85,
+        }
+        request = self._request("reset", workflow_id, ordinal, **options)
+
+        async def call(engine: Engine) -> int | None:
+            return (await self._handle(engine, request).reset(**options)).ordinal
+
+        await self._send(request, call, retries=False)
+
+    async def _retry(
+        self, workflow_id: str, ordinal: int | None, *, is_exact: bool = False
+    ) -> None:
+        """Retry the run that failed last, if there is one."""
+        closed = self._ledger.facts.closed
+        failed = [key for key, end in closed.items() if end.status == Status.FAILED]
+        if failed and not is_exact:
+            workflow_id, ordinal = _address(failed[-1])
+        request = self._request("retry", workflow_id, ordinal)
+
+        async def call(engine: Engine) -> int | None:
+            return (await self._handle(engine, request).retry()).ordinal
+
+        await self._send(request, call, retries=False)
+
+    async def _resize(self, workflow_id: str, ordinal: int | None) -> None:
+        """Change a limit. That only changes timing, so the model does not hear of it."""
+        size = self._random.randint(1, 3)
+        await self._gateway.attempt(lambda engine: engine.limits.set("two", size), lambda *_: None)
 
     async def _deploy(self, workflow_id: str, ordinal: int | None) -> None:
         self._application.is_deployed = True

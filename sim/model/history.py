@@ -16,8 +16,10 @@ if TYPE_CHECKING:
 
     from fusee.testing.checkers.facts import Facts
 
-Head = tuple[str, int, range, int]
+Head = tuple[str, int, range, int, bool]
 """The fields that all events have."""
+WORKFLOW = "perform"
+_COPIED_ACTIONS = (kinds.Action.CANCEL, kinds.Action.TIME_OUT)
 
 
 def events_of(facts: Facts) -> list[events.Event]:
@@ -29,7 +31,8 @@ def events_of(facts: Facts) -> list[events.Event]:
         batch = range(count, count + len(records) + 1)
         for run, record in records:
             count += 1
-            found += translator.translate((run, count, batch, record.at_us), record)
+            if facts.started[run].workflow == WORKFLOW:  # The engine keeps runs of its own.
+                found += translator.translate(run, count, batch, record)
     return found
 
 
@@ -50,10 +53,38 @@ def _token_use(record: kinds.Completed) -> str:
 
 class _Translator:
     def __init__(self) -> None:
+        self._reset_us: dict[str, int] = {}
         self._updates: dict[str, str] = {}
         self._signals: dict[tuple[str, int], Result] = {}
 
-    def translate(self, head: Head, record: kinds.AnyRecord) -> Iterator[events.Event]:
+        self._uncopied: dict[str, int] = {}
+        """How many records the copy of a reset still lacks, by run."""
+        self._in_first_group: set[str] = set()
+
+    def translate(
+        self, run: str, index: int, batch: range, record: kinds.AnyRecord
+    ) -> Iterator[events.Event]:
+        is_pause = isinstance(record, kinds.Controlled) and record.action == kinds.Action.PAUSE
+        is_option = isinstance(record, kinds.Configured | kinds.UpdatesKnown)
+        if not (is_option or (is_pause and record.at_us == self._reset_us.get(run))):
+            self._in_first_group.discard(run)
+        is_from_outside = isinstance(record, kinds.Closed | kinds.Resumed) or (
+            isinstance(record, kinds.Controlled) and record.action not in _COPIED_ACTIONS
+        )
+        is_inherited = run in self._in_first_group
+        is_counted = bool(self._uncopied.get(run)) and not (is_inherited or is_from_outside)
+        head = run, index, batch, record.at_us, is_inherited or is_counted
+        yield from self._events(head, record)
+        if isinstance(record, kinds.Reset):
+            self._uncopied[run], self._reset_us[run] = sum(record.groups), record.at_us
+            self._in_first_group.add(run)
+        elif is_counted:
+            self._uncopied[run] -= 1
+        if self._uncopied.get(run) == 0:
+            del self._uncopied[run]
+            yield events.CopyEnded(*head)
+
+    def _events(self, head: Head, record: kinds.AnyRecord) -> Iterator[events.Event]:
         run = head[0]
         match record:
             case kinds.Started():
@@ -91,13 +122,17 @@ class _Translator:
                 yield events.ChildLinked(*head, record.position, record.ordinal, record.is_new)
             case kinds.ChildrenInherited() | kinds.ChildEnded() | kinds.WaiterAdded():
                 pass
+            case kinds.Reset():
+                yield events.Reset(*head, record.position, record.is_retry, record.reapply)
+            case kinds.Resumed():
+                yield events.Crashed(*head, record.crashes)
             case kinds.Patched():
                 yield events.Patched(*head, record.patch_id)
             case kinds.Delivered():
                 yield events.Delivered(*head, record.position)
             case kinds.SignalReceived():
                 signal = self._signals[run, record.number] = _value(record.payload)
-                yield events.Signalled(*head, record.name, signal.value)
+                yield events.Signalled(*head, record.signal_id, record.name, signal.value)
             case kinds.Closed():
                 yield self._closed(head, record)
             case kinds.Parked() | kinds.Continues() | kinds.UpdatesKnown():
@@ -147,4 +182,6 @@ class _Translator:
         elif status is Status.FAILED:
             result = _error(record.payload)
         reason = "replaced" if record.reason == "replaced by a newer start" else record.reason
+        if reason.startswith(("reset as run", "retried as run")):
+            reason = "reset"
         return events.Closed(*head, status.name.lower(), result, reason)

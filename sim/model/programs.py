@@ -24,7 +24,7 @@ LEAVES: Final = {
     "patch": 2, "condition": 3, "child": 4, "stop": 0.5, "completion": 3,
 }  # fmt: skip
 BRANCHES: Final = {"group": 3, "timeout": 3, "first": 2, "try": 5}
-FEATURES: Final = (*LEAVES, *BRANCHES, "continue", "heartbeat")
+FEATURES: Final = (*LEAVES, *BRANCHES, "continue", "heartbeat", "limit")
 """The parts of programs that a seed can leave out."""
 DEPTH_MAX: Final = 2
 GENERATIONS_MAX: Final = 3
@@ -114,6 +114,8 @@ class ProgramGenerator:
         )
         # The function beats at its start and halfway, so half of its time is the critical value.
         plan["heartbeat_us"] = time_us // random.choice([1, 2, 3]) if has_heartbeat else 0
+        limit = random.choice(["", "", "", "", "one", "two", "keyed", "rate", "both"])
+        plan["limit"] = limit if "limit" in self._features - self._without else ""
         return plan
 
     def _step(self, depth: int) -> Instruction:

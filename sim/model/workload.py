@@ -46,7 +46,9 @@ class ModelWorkload:
         self._application = Application(service, ledger)
         return [self._application.workflow]
 
-    def clients(self, gateway: Any, now_us: Callable[[], int], clients_max: int) -> list[Any]:
+    def clients(
+        self, gateway: Any, now_us: Callable[[], int], clients_max: int, patience_s: float
+    ) -> list[Any]:
         """Create the clients, as a list of objects with the method `work`."""
         random = stream(self._seed, "clients")
         ids = [f"order-{number}" for number in range(random.choice([2, 4, 8]))]
@@ -61,6 +63,7 @@ class ModelWorkload:
             ids=ids,
             count=min(random.randint(1, 4), clients_max),
             without=self._without,
+            patience_s=patience_s,
         )
         return [self._clients]
 

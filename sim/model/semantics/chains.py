@@ -36,7 +36,7 @@ def newest_at(runs: list[RunModel], index: int) -> RunModel | None:
 
 def result_at(run: RunModel | None, index: int) -> Result | None:
     """Return what a caller that waits for a run gets at an index, or None if it has to wait."""
-    if run is None or run.closed is None or run.status_at(index) in OPEN:
+    if run is None or run.closed is None or run.is_open_at(index):
         return None
     status = run.closed.status
     return Result(error=ERRORS[status]) if status in ERRORS else run.closed.result
@@ -46,7 +46,7 @@ def message_refusal(run: RunModel | None, index: int) -> str:
     """Return the error of a message to a run at an index, or ""."""
     if run is None:
         return "RunNotFound"
-    return "" if run.status_at(index) in OPEN else "WorkflowFinished"
+    return "" if run.is_open_at(index) else "WorkflowFinished"
 
 
 def start_refusal(before: str | None, options: dict[str, Any]) -> str:

@@ -49,7 +49,7 @@ class Operation(Future):
             details["plan"]["kind"] != "read" if kind == "step" else kind not in TIMERS
         )
         self.is_in_handler = host.loop.current.is_in_handler
-        self.is_copied = False
+        self.is_copy = False
         self.is_cancel_requested = False
         self.cancelled_index: int | None = None
         """The index of the turn in which the operation was cancelled."""

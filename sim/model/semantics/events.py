@@ -51,6 +51,8 @@ class Event:
     batch: range = field(repr=False)
     """The indexes from just before the event's batch to its end."""
     at_us: int
+    is_copy: bool = field(repr=False)
+    """Whether a reset or a retry has copied the event from the previous run."""
 
 
 @dataclass
@@ -63,6 +65,27 @@ class Started(Event):
     def name(self) -> str:
         """The name of the start. No two programs begin with the same label."""
         return f"start {self.program[0]['n']}"
+
+
+@dataclass
+class Reset(Event):
+    """The run begins with a copy of the previous run's calls before `position`."""
+
+    position: int
+    is_retry: bool
+    reapply: str
+
+
+@dataclass
+class CopyEnded(Event):
+    """The copy of a reset is complete."""
+
+
+@dataclass
+class Crashed(Event):
+    """So many processes in a row have crashed while the run had work in progress."""
+
+    count: int
 
 
 @dataclass
@@ -147,8 +170,9 @@ class Delivered(Event):
 
 @dataclass
 class Signalled(Event):
-    """The run accepted a signal. All signals of a seed have different values."""
+    """The run accepted a signal. Its value names the request or the instruction that sent it."""
 
+    signal_id: str
     name: str
     value: str
 
@@ -189,6 +213,8 @@ class Closed(Event):
 class StepCall:
     """One call of a step's function, as the outside world saw it."""
 
+    operation: str
+    """The run and the position of the step, as "id/ordinal/position"."""
     key: str
     label: int
     attempt: int

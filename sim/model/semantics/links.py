@@ -39,7 +39,7 @@ class Links:
             for runs in by_id.values()
             for run in runs
             for op in run.operations.values()
-            if op.kind in ("message", "cancel", "child") and not op.is_copied
+            if op.kind in ("message", "cancel", "child")
         ]
 
     def _of_kind(self, kind: str) -> Iterator[tuple[RunModel, Operation]]:
@@ -72,8 +72,7 @@ class Links:
         for parent, op in self._of_kind("child"):
             is_owned = op.link and op.link.is_new and op.details["close_policy"] == policy
             if is_owned and self._child_of(op) in chain_of(run):
-                end = parent.end_of_link(op)
-                return end is not None and end.index <= event.batch[-1]
+                return any(end.index <= event.batch[-1] for end in parent.ends_of_link(op))
         return False
 
     # ------------------------------------------------------------ the effects of operations
@@ -81,13 +80,13 @@ class Links:
     def check(self, received: list[tuple[RunModel, Signalled]]) -> None:
         """Check every operation. `received` are the signals that runs have got from other runs."""
         for run, op in self._operations:
-            if op.end is not None:
+            if op.end is not None and not op.end.is_copy:
                 with about(op.end):
                     if op.kind == "child":
                         self._check_child_outcome(run, op, op.end)
                     else:
                         self._check_message(op, op.end, received)
-            if op.link is not None:
+            if op.link is not None and not op.link.is_copy:
                 with about(op.link):
                     self._check_link(run, op)
         require(not received, f"no run has sent {[signal for _, signal in received]}")
@@ -150,11 +149,13 @@ class Links:
             require("existing" in self._refusals(parent, op, link), "the call should start a run")
             return
         require(child.started.program == op.details["program"], "the child has another input")
-        end, policy = parent.end_of_link(op), op.details["close_policy"]
-        if end is None or policy == "abandon":
+        end, policy = parent.ends_of_link(op)[-1], op.details["close_policy"]
+        if policy == "abandon":
             return
         late: set[int] = set()
         for run in chain_of(child):
+            if run.reset and run.started.index > end.batch[0]:
+                break  # A client has revived the child.
             turns = (e for e in run.events if isinstance(e, Delivered) and e.index > end.batch[-1])
             cancel = run.control.cancellation() if policy == "cancel" else None
             late |= {e.batch[0] for e in turns if cancel is None or e.index < cancel.index}

@@ -32,7 +32,6 @@ def check_step(op: Operation, event: Finished, calls: list[StepCall]) -> None:
     if not error:
         values = [call.value for call in calls if call.attempt == attempt]
         require(event.result.value in values, f"attempt {attempt} returned only {values}")
-        require(attempt > plan["failures"], f"attempt {attempt} must fail")
         return
     causes = _causes_of_failure(op, attempt)
     allowed = causes | {"StepCancelled"} if op.is_cancel_requested else set()
@@ -46,7 +45,8 @@ def check_step(op: Operation, event: Finished, calls: list[StepCall]) -> None:
 def check_details(op: Operation, call: StepCall, calls: list[StepCall]) -> None:
     """A function sees the heartbeat details that were durable when it started, or newer ones."""
     durable = [beat.details for beat in op.heartbeats if beat.index <= call.index]
-    sent = [None, *(earlier.value for earlier in calls[: calls.index(call)])]
+    copied = [beat.details for beat in op.heartbeats if beat.is_copy]
+    sent = [None, *copied, *(earlier.value for earlier in calls[: calls.index(call)])]
     allowed = sent[sent.index(durable[-1]) :] if durable and durable[-1] in sent else sent
     require(call.details in allowed, f"{call} should see one of the details {allowed}")
 

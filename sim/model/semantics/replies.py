@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from sim.model.interpreter import is_valid
-from sim.model.semantics.chains import OPEN, chain_of, newest_at, result_at, start_refusal
+from sim.model.semantics.chains import chain_of, newest_at, result_at, start_refusal
 from sim.model.semantics.events import Finished, Result, require
 
 if TYPE_CHECKING:
@@ -14,6 +14,14 @@ if TYPE_CHECKING:
     from sim.model.semantics.events import Request
     from sim.model.semantics.run import RunModel
     from sim.model.semantics.system import SystemModel
+
+CRASHES_MAX = 5
+
+
+def _may_be_held(run: RunModel, index: int) -> bool:
+    """Return whether a run has crashed so often that it may be held as a crash loop."""
+    counts = [crashed.count for crashed in run.crashes if crashed.index <= index]
+    return bool(counts) and counts[-1] >= CRASHES_MAX - 1
 
 
 class ReplyChecker:
@@ -44,20 +52,29 @@ class ReplyChecker:
     def _replies_at(self, request: Request, index: int) -> Iterator[Result]:
         run = self._addressed(request, index)
         effect = self._system.effects.get(request.name)
-        if (start := request.options.get("start")) and not (effect and effect.index <= index):
-            yield from (reply for reply in self._replies_at(start, index) if reply.error)
-        if effect is not None and effect.index <= index and request.kind == "update":
-            yield from self._accepted_update(request, self._system.runs[effect.run], index)
-        elif effect is not None and effect.index <= index:
+        if effect is not None and effect.index <= index:
             # A request that has taken effect gets the same reply however often it is repeated.
-            ordinal = self._system.runs[effect.run].ordinal
-            yield Result([ordinal, True] if request.kind == "start" else None)
-        elif request.kind == "start":
+            yield from self._repeated(request, self._system.runs[effect.run], index)
+            is_message = request.kind in ("signal", "update")
+            if not (is_message and self._system.is_reset_after(effect, index)):
+                return
+        if start := request.options.get("start"):
+            yield from (reply for reply in self._replies_at(start, index) if reply.error)
+        if request.kind == "start":
             yield from self._start(request, run, index)
         elif run is None:
             yield Result(error="RunNotFound")
         else:
             yield from getattr(self, f"_{request.kind}")(request, run, index)
+
+    def _repeated(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        if request.kind == "update":
+            for one in chain_of(run):
+                yield from self._accepted_update(request, one, index)
+        elif request.kind == "start":
+            yield Result([run.ordinal, True])
+        else:
+            yield Result(run.ordinal if request.kind in ("reset", "retry") else None)
 
     def _addressed(self, request: Request, index: int) -> RunModel | None:
         """Return the newest run of the ID, or of the chain that the request names."""
@@ -73,12 +90,12 @@ class ReplyChecker:
             yield Result([run.ordinal, False]) if refusal == "existing" else Result(error=refusal)
 
     def _signal(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
-        if run.status_at(index) not in OPEN:
+        if not run.is_open_at(index):
             yield Result(error="WorkflowFinished")
 
     def _update(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
         """Yield the refusals of an update that was not accepted."""
-        if run.status_at(index) not in OPEN:
+        if not run.is_open_at(index):
             yield Result(error="WorkflowFinished")
         is_finishing = run.finishing_index is not None and run.finishing_index <= index
         states = [state for since, state in run.states if since <= index]
@@ -89,6 +106,8 @@ class ReplyChecker:
 
     def _accepted_update(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
         """Every caller of an accepted update gets the one recorded outcome of its handler."""
+        if not any(u.name == request.name and u.index <= index for u in run.updates.values()):
+            return
         end = run.update_ends.get(request.name)
         if isinstance(end, Finished) and end.index <= index:
             yield Result(error="UpdateFailed") if end.result.error else end.result
@@ -97,6 +116,10 @@ class ReplyChecker:
 
     def _query(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
         states = [state for since, state in run.states if since <= index]
+        if run.reset and (run.control.is_paused(index) or run.status_at(index) != "running"):
+            yield Result(error="QueryFailed")  # The copy may end in the middle of a turn.
+        if _may_be_held(run, index):
+            yield Result(error="RunHeld")
         if states:
             yield Result(states[-1])
         elif run.status_at(index) != "running":
@@ -106,12 +129,32 @@ class ReplyChecker:
             yield Result(error="QueryFailed")  # The code has not begun, and must not begin yet.
 
     def _control(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
-        if run.status_at(index) not in OPEN:
+        if not run.is_open_at(index):
             yield Result(error="WorkflowFinished")
         elif not run.control.would_change(request.kind, index):
             yield Result()
 
     _cancel = _terminate = _pause = _resume = _control
+
+    def _reset(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
+        """Yield the replies to a reset or a retry that has started no run."""
+        newest = newest_at(self._system.by_id[run.workflow_id], index)
+        assert newest is not None
+        status, is_retry = run.status_at(index), request.kind == "retry"
+        is_copying = run.reset and not (run.copy_end and run.copy_end.index <= index)
+        if is_retry:
+            is_refused = newest is not run or status not in ("running", "failed")
+        else:
+            calls = [*run.operations, *run.updates]
+            is_refused = newest.ordinal != request.ordinal or request.options["to"] > len(calls) + 1
+        if is_refused or is_copying or run.control.deadline_us:
+            yield Result(error="ResetRefused")
+        if is_retry and status == "running":
+            yield Result(run.ordinal)
+        if not is_retry and not request.options["repeat_effects"]:
+            yield Result(error="ResetNotConfirmed")
+
+    _retry = _reset
 
     def _describe(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
         status, control = run.status_at(index), run.control

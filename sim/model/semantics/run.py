@@ -15,11 +15,14 @@ from sim.model.semantics.events import (
     Closed,
     Configured,
     Controlled,
+    CopyEnded,
+    Crashed,
     Delivered,
     Event,
     Finished,
     Heartbeat,
     Patched,
+    Reset,
     Result,
     Signalled,
     Started,
@@ -29,6 +32,7 @@ from sim.model.semantics.events import (
     require,
 )
 from sim.model.semantics.outcomes import check_completion, check_failed_attempt, check_step
+from sim.model.semantics.resets import check_copied, check_copy
 
 if TYPE_CHECKING:
     from sim.model.semantics.events import StepCall
@@ -48,10 +52,15 @@ class RunModel:
         self.started = started
         self.closed: Closed | None = None
         self.previous: RunModel | None = None
-        """The run that this one continues."""
+        """The run that this one continues, or that it was reset from."""
+        self.reset: Reset | None = None
+        self.copy_end: CopyEnded | None = None
+        self.crashes: list[Crashed] = []
+        self.known: set[str] = set()
+        """The IDs of the signals and the names of the updates in the chain's earlier runs."""
         self.next: RunModel | None = None
         self.signals: dict[str, Signalled] = {}
-        """All signals that the run accepted, by value."""
+        """All signals that the run accepted, by ID."""
         self.new_signals: list[Signalled] = []
         """The signals that the run did not inherit."""
         self.unread: list[Signalled] = []
@@ -78,7 +87,18 @@ class RunModel:
     def apply(self, event: Event) -> None:
         """Check an event and update the run."""
         require(self.closed is None, "the run has already ended")
+        if event.is_copy:
+            assert self.previous is not None
+            assert self.reset is not None
+            check_copied(self.previous, self.reset, event)
         match event:
+            case CopyEnded():
+                assert self.previous is not None
+                assert self.reset is not None
+                check_copy(self.previous, self, self.reset)
+                self.copy_end = event
+            case Crashed():
+                self.crashes.append(event)
             case Called():
                 self._on_called(event)
             case AttemptFailed():
@@ -123,13 +143,45 @@ class RunModel:
         require(self.started.program == previous.host.ending[1].value, "the run has another input")
         previous.next, self.previous = self, previous
         self.inherited = list(previous.unread)
+        read = set(previous.signals) - {signal.signal_id for signal in previous.unread}
+        self.known = previous.known | read | {update.name for update in previous.updates.values()}
 
-    def end_of_link(self, op: Operation) -> Closed | None:
-        """Return the end that applies the close policy to the child of an operation."""
-        run = self
-        while run.next is not None:
-            run = run.next
-        return run.closed
+    def reset_from(self, previous: RunModel, reset: Reset) -> None:
+        """Make this run the successor of one that was reset or retried."""
+        require(self.started.program == previous.started.program, "the run has another input")
+        previous.next, self.previous = self, previous
+        self.reset, self.known = reset, previous.known
+
+    def key_of(self, position: int) -> str:
+        """Return the idempotency key of a step. Only a reset gives new keys to old positions."""
+        if self.previous and self.reset and (self.reset.is_retry or position < self.reset.position):
+            return self.previous.key_of(position)
+        return f"{self.key}/{position}"
+
+    def is_open_at(self, index: int) -> bool:
+        """Return whether the chain is open as far as this run goes. A successor leaves no gap."""
+        closed = self.closed
+        if closed is None or closed.index > index:
+            return True
+        return closed.status == "continued" or closed.reason == "reset"
+
+    def ends_of_link(self, op: Operation) -> list[Closed]:
+        """Return the ends at which the child of an operation gets its close policy.
+
+        There are several if a closed run is reset, and the new run takes the child over.
+        """
+        ends: list[Closed] = []
+        run: RunModel | None = self
+        has_call = True
+        while run is not None and run.closed is not None:
+            reset = run.next and run.next.reset
+            is_kept = run.next is not None and (run.next.copy_end is not None or not reset)
+            is_kept &= not (reset and has_call and op.position >= reset.position)
+            if not (is_kept and run.is_open_at(run.closed.index)):
+                ends.append(run.closed)
+            has_call &= bool(reset)
+            run = run.next if is_kept else None
+        return ends
 
     def status_at(self, index: int) -> str:
         """Return the status of the run when so many records were durable."""
@@ -145,8 +197,10 @@ class RunModel:
 
     def _on_code_event(self, event: Event) -> None:
         """Check an event that only a turn records. The first such event ends the first turn."""
-        require(not self.inherited, "the code runs before the run has inherited its signals")
-        self.control.require_may_advance(event.at_us)
+        if not event.is_copy:
+            is_ready = not self.inherited and (self.copy_end or not self.reset)
+            require(is_ready, "the code runs before the run has all that it inherits")
+            self.control.require_may_advance(event.at_us)
         if not self.states:
             self._turn(event)
 
@@ -186,6 +240,7 @@ class RunModel:
         unrecorded.remove(found[0])
         op = self.operations[event.position] = found[0]
         op.position, op.called_us, op.due_us = event.position, event.at_us, event.due_us
+        op.is_copy = event.is_copy
 
     def _on_patched(self, event: Patched) -> None:
         self._on_code_event(event)
@@ -194,7 +249,8 @@ class RunModel:
 
     def _on_attempt_failed(self, event: AttemptFailed) -> None:
         op = self.operations[event.position]
-        check_failed_attempt(op, event)
+        if not event.is_copy:
+            check_failed_attempt(op, event)
         op.failed_attempts = event.attempt
 
     def calls_of(self, op: Operation) -> list[StepCall]:
@@ -203,18 +259,20 @@ class RunModel:
         A crash may undo a read-only step, and another step then takes its position and its key.
         """
         key, label = f"{self.key}/{op.position}", op.details["label"]
-        return [call for call in self._step_calls if (call.key, call.label) == (key, label)]
+        return [call for call in self._step_calls if (call.operation, call.label) == (key, label)]
 
     def _on_finished(self, event: Finished) -> None:
         op = self.operations[event.position]
         require(op.end is None, f"{op.name} has a second outcome")
         op.end = event
-        if op.kind == "step":
+        if op.kind == "wait" and not event.result.error:
+            self._read_signal(op, event.result.value)
+        elif event.is_copy:
+            return
+        elif op.kind == "step":
             check_step(op, event, self.calls_of(op))
         elif op.kind == "completion":
             check_completion(op, event)
-        elif op.kind == "wait" and not event.result.error:
-            self._read_signal(op, event.result.value)
         elif op.kind in TIMERS:
             self._check_timer(op, event)
 
@@ -264,13 +322,14 @@ class RunModel:
     # ------------------------------------------------------------ signals
 
     def _on_signalled(self, event: Signalled) -> None:
-        require(event.value not in self.signals, "the run has this signal already")
+        is_known = event.signal_id in self.signals or event.signal_id in self.known
+        require(not is_known, "the chain has this signal already")
         if self.inherited:
             expected = self.inherited.pop(0).value
             require(event.value == expected, f"the run should inherit {expected!r} next")
-        else:
+        elif not event.is_copy:
             self.new_signals.append(event)
-        self.signals[event.value] = event
+        self.signals[event.signal_id] = event
         self.unread.append(event)
 
     def _waits_for(self, signal: str) -> list[Operation]:
@@ -301,6 +360,8 @@ class RunModel:
         host = self.host
         require(not (host.is_finishing or host.is_continuing), "a finishing run accepts an update")
         require(is_valid(event.update, host.interpreter.state), "the validator rejects the update")
+        accepted = self.known | {update.name for update in self.updates.values()}
+        require(event.name not in accepted, "an accepted update runs a second time")
         require(event.name not in self.update_ends, "the update was refused before")
         if event.name in self.requested:
             self.requested.remove(event.name)

@@ -6,9 +6,10 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from sim.model.semantics.chains import chain_of, start_refusal
-from sim.model.semantics.events import Controlled, Event, Signalled, Started, about, require
+from sim.model.semantics.events import Controlled, Event, Reset, Signalled, Started, about, require
 from sim.model.semantics.links import Links
 from sim.model.semantics.outcomes import check_details
+from sim.model.semantics.resets import check_request, is_cause
 from sim.model.semantics.run import RunModel
 
 if TYPE_CHECKING:
@@ -43,6 +44,9 @@ class SystemModel:
             with about(event):
                 if isinstance(event, Started):
                     self._on_started(event)
+                elif isinstance(event, Reset):
+                    run = self.runs[event.run]
+                    run.reset_from(self.by_id[run.workflow_id][-2], event)
                 else:
                     self.runs[event.run].apply(event)
         self._links = Links(self.by_id)
@@ -83,17 +87,24 @@ class SystemModel:
             else:
                 self._cause("signal", signal.value, run, signal)
         for update in run.updates.values():
-            self._cause("update", update.name, run, update)
+            if not update.is_copy:
+                self._cause("update", update.name, run, update)
         for event in run.control.events:
-            self._check_control(run, event)
+            if not event.is_copy:
+                self._check_control(run, event)
         for op in run.operations.values():
-            if op.kind == "completion" and op.end and op.end.token_use:
+            if op.kind == "completion" and op.end and op.end.token_use and not op.end.is_copy:
                 request = self._cause("complete", op.end.token_use, run, op.end)
                 is_own = request.options["key"] == f"{run.key}/{op.position}"
                 require(is_own, f"{run.key}: {op.name} got the outcome of another token")
         if run.closed and run.closed.status == "terminated":
             with about(run.closed):
                 self._check_termination(run, run.closed)
+
+    def is_reset_after(self, event: Event, index: int) -> bool:
+        """Return whether the chain of an event's run was reset after it, up to an index."""
+        chain = chain_of(self.runs[event.run])
+        return any(run.reset and event.index < run.started.index <= index for run in chain)
 
     def _find_request(self, kind: str, name: str, run: RunModel) -> Request | None:
         """Return the request of this kind and name, if it is addressed to the run."""
@@ -108,9 +119,13 @@ class SystemModel:
         request = self._find_request(kind, name, run)
         with about(event):
             require(request, f"no client sent this {kind} to this run")
-            require(name not in self.effects, f"the {kind} ran before: {self.effects.get(name)}")
+            # A reset applies messages again, or forgets them. `RunModel` counts them from there.
+            earlier = self.effects.setdefault(name, event)
+            is_after_reset = kind in ("signal", "update") and self.is_reset_after(
+                earlier, event.index
+            )
+            require(earlier is event or is_after_reset, f"the {kind} ran before: {earlier}")
         assert request is not None
-        self.effects[name] = event
         return request
 
     def _check_start(self, run: RunModel) -> None:
@@ -143,14 +158,23 @@ class SystemModel:
             require((times.start_us, times.deadline_us) == expected, f"the options are {times}")
 
     def _check_successor(self, run: RunModel, previous: RunModel) -> None:
-        """Continue-as-new passes on the time limit and a cancellation that is still pending."""
+        """A successor keeps the time limit. Continue-as-new passes on a pending cancellation."""
         before = previous.control
         require(run.control.deadline_us == before.deadline_us, "the time limit has changed")
+        if run.reset is not None:
+            unused = (request for request in self.requests if request.name not in self.effects)
+            causes = [request for request in unused if is_cause(request, run, run.reset)]
+            require(causes, "no client asked for the reset")
+            # A later retry of the open run has the same reply, and an unanswered one may be lost.
+            request = min(causes, key=lambda one: (one.reply is None, one.last_index))
+            check_request(previous, run.reset, request)
+            self.effects[request.name] = run.started
+            return
         is_pending = before.cancellation() and not before.is_cancel_delivered
         require(run.control.cancellation() or not is_pending, "the cancellation is lost")
 
     def _check_control(self, run: RunModel, event: Controlled) -> None:
-        before = run.previous.control if run.previous else None
+        before = run.previous.control if run.previous and not run.reset else None
         inherited = before.cancellation() if before and not before.is_cancel_delivered else None
         if event.action == "time_out" or (inherited and inherited.reason == event.reason):
             return
@@ -165,7 +189,7 @@ class SystemModel:
             self._cause(event.action, event.reason, run, event)
 
     def _check_termination(self, run: RunModel, event: Closed) -> None:
-        if event.reason == "replaced":
+        if event.reason in ("replaced", "reset"):
             following = self.runs.get(f"{run.workflow_id}/{run.ordinal + 1}")
             require(following and following.started.index in event.batch, "no run replaces it")
         elif not run.control.first("terminate"):
@@ -178,6 +202,8 @@ class SystemModel:
         """No step with effects starts once its cancellation, a pause or the end is durable."""
         calls = run.calls_of(op)
         for call in calls:
+            key = run.key_of(op.position)
+            require(call.key == key, f"step {call.operation} has the key {call.key}, not {key}")
             if call.is_deposed or not op.has_effects:
                 continue  # Neither of them waits for the durable state.
             check_details(op, call, calls)

@@ -1,0 +1,70 @@
+"""The rules for the part of a journal that a reset or a retry copies into the next run."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from sim.model.semantics.events import Called, Finished, require
+
+if TYPE_CHECKING:
+    from sim.model.semantics.events import Event, Request, Reset
+    from sim.model.semantics.run import RunModel
+
+
+def check_copied(source: RunModel, reset: Reset, event: Event) -> None:
+    """A copied call or outcome equals the original. A copied timer keeps its due time."""
+    if isinstance(event, Called | Finished) and event.position in source.operations:
+        op = source.operations[event.position]
+        require(event.position < reset.position, "the copy goes beyond the position of the reset")
+        if isinstance(event, Called):
+            require(
+                (event.name, event.due_us) == (op.name, op.due_us), "the source has another call"
+            )
+        else:
+            require(op.end and op.end.result == event.result, "the source has another outcome")
+
+
+def check_copy(source: RunModel, run: RunModel, reset: Reset) -> None:
+    """A complete copy has the earlier calls, the results of their steps, and the messages."""
+    for position, op in source.operations.items():
+        copy = run.operations.get(position)
+        if position >= reset.position:
+            require(not reset.is_retry, f"the retry drops {op.name}, whose key may have been used")
+            continue
+        require(copy and copy.is_copy, f"the copy lacks {op.name}")
+        if op.kind in ("step", "completion", "child") and op.end and not op.end.result.error:
+            require(copy and copy.end and copy.end.is_copy, f"the result of {op.name} is lost")
+    copied = [signal.signal_id for signal in run.signals.values() if signal.is_copy]
+    if reset.reapply != "none":
+        expected = [*source.signals, *(signal.signal_id for signal in source.inherited)]
+        require(copied == expected, f"the copy has the signals {copied}, and not {expected}")
+    if reset.reapply == "all":
+        names = {getattr(event, "name", "") for event in run.events if event.is_copy}
+        lost = [update.name for update in source.updates.values() if update.name not in names]
+        require(not lost, f"the updates {lost} are not applied again")
+
+
+def check_request(source: RunModel, reset: Reset, request: Request) -> None:
+    """A retry needs a failed run. A reset that may repeat effects needs a confirmation."""
+    assert source.closed is not None
+    if reset.is_retry:
+        require(source.closed.status == "failed", "the retried run has not failed")
+    elif not request.options["repeat_effects"]:
+        repeated = [
+            op.name
+            for position, op in source.operations.items()
+            if op.has_effects and (position >= reset.position or (op.kind == "step" and not op.end))
+        ]
+        require(not repeated, f"the reset may repeat {repeated} without a confirmation")
+
+
+def is_cause(request: Request, run: RunModel, reset: Reset) -> bool:
+    """Return whether a request may have started this run. The log does not name the request."""
+    if request.workflow_id != run.workflow_id or request.first_index >= reset.index:
+        return False
+    if request.reply is not None and request.reply.value != run.ordinal:
+        return False
+    if reset.is_retry:
+        return request.kind == "retry"
+    asked = request.options.get("to"), request.options.get("reapply")
+    return request.kind == "reset" and asked == (reset.position, reset.reapply)
