@@ -100,6 +100,7 @@ nav:
       - docs/web-access.md
   - Operate:
       - docs/troubleshooting.md
+      - docs/fixing-runs.md
       - docs/backup.md
       - docs/monitoring.md
       - docs/tracing.md
@@ -127,6 +128,7 @@ nav:
       - docs/internals/steps.md
       - docs/internals/updates.md
       - docs/internals/control.md
+      - docs/internals/resets.md
       - docs/internals/children.md
       - docs/internals/log.md
       - docs/internals/store.md

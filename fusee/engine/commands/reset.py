@@ -291,7 +291,7 @@ def _start_successor(
     reapply: Reapply,
     version: str | None,
 ) -> tuple[ResetResult, Ticket]:
-    """End the source if it is open, and start the next run. A position of None means a retry."""
+    """End the source if it is open, and start the next run (RE-1). No position means a retry."""
     parts: list[Part] = []
     open_source = source if isinstance(source, RunState) and source.is_open else None
     if open_source is not None:
