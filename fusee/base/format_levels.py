@@ -65,6 +65,8 @@ class FormatLevel(IntEnum):
     """The primary reports on its archive, and a restored group is paused until it is resumed."""
     ENCRYPTION = 4
     """Payloads may be encrypted."""
+    SERVER_MODE = 4
+    """A server leases shards to workers, and records the leases."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

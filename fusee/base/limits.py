@@ -207,6 +207,24 @@ CALLS_PER_ITERATION_MAX = 64
 CALL_BYTES_PER_ITERATION_MAX = 1 * MIB
 """After handling this many forwarded calls or bytes, the application's loop runs other work."""
 
+# Between a server and its workers
+LEASE_S = 5.0
+"""The default lease period."""
+SESSIONS_MAX = 4_000
+"""The most workers and clients that a server admits."""
+WORKER_HELLO_BYTES_MAX = 256 * KIB
+WORKER_WORKFLOWS_MAX = 4_000
+"""The most workflow versions that one worker may declare."""
+PACKET_MESSAGES_MAX = 1_024
+WORKER_PACKET_BYTES_MAX = 128 * MIB
+"""The largest packet from a worker. That of a client is `WIRE_FRAME_BYTES_MAX`."""
+ROUTED_ANSWER_BYTES_MAX = WORKER_PACKET_BYTES_MAX - 4 * KIB
+"""The largest reply that a worker may send to a routed call."""
+SERVER_PACKET_BYTES_MAX = 4096 * MIB
+"""The largest packet from a server. It may hold a whole journal."""
+SESSION_CALLS_MAX = FORWARDED_CALLS_MAX + WAITING_CALLS_MAX
+"""The most unanswered calls of one session. The server ends a session that makes more."""
+
 WEB_BODY_BYTES_MAX = PAYLOAD_BYTES_MAX + 128 * KIB
 """The largest body of a request to the web UI or the HTTP API: a payload, a memo and names."""
 WEB_BODY_S_MAX = 30.0

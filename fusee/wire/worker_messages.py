@@ -1,0 +1,382 @@
+"""The messages between a server and its workers and clients.
+
+    worker --WorkerHello--> server --WorkerWelcome or SessionEnd--> worker
+
+One connection is one session. After the handshake both sides send packets, which are lists of
+messages (`fusee.wire.packets`). A client is a worker that takes no shards: it sends only
+`Heartbeat`, `Call` and `Forget`. docs/worker-protocol.md is the specification.
+
+Messages are msgpack arrays that begin with a tag. Tags are never reused, and fields are only
+appended, with a default.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from fusee.base.limits import ORDINAL_MAX, SHARD_COUNT, WORKER_WORKFLOWS_MAX
+from fusee.wire.calls import Id, Name, Number, Ordinal
+from fusee.wire.hello import Identity, Text
+
+WORKER_FORMAT = 1
+"""The version of this protocol. A server refuses a worker that speaks another one."""
+SERVER_SOCKET_FILE = "server.sock"
+"""The name of a server's Unix socket in its data directory."""
+
+Shard = Annotated[int, Meta(ge=0, lt=SHARD_COUNT)]
+Shards = Annotated[list[Shard], Meta(max_length=SHARD_COUNT)]
+Count = Annotated[int, Meta(ge=0, le=2**63 - 1)]
+Leases = dict[Shard, Number]
+"""Lease numbers by shard."""
+Code = tuple[Name, Name]
+"""The name and the version of a workflow."""
+DueRun = tuple[Count, Count, str, Count]
+"""The due time, shard, workflow ID and ordinal of a parked run. Runs are woken in this order."""
+
+
+class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Base class of the messages."""
+
+
+class EndReason(StrEnum):
+    """Why a server refuses a connection or ends a session."""
+
+    OTHER_FORMAT = "other_format"
+    """The worker's release cannot work with this server. Trying again does not help."""
+    CERTIFICATE = "certificate"
+    """The certificate is not one of this cluster's workers. Trying again does not help."""
+    OTHER_USER = "other_user"
+    """The user may not use the Unix socket. Trying again does not help."""
+    UPGRADE_REQUIRED = "upgrade_required"
+    """The group has not committed the format level of server mode."""
+    NOT_PRIMARY = "not_primary"
+    CLOSING = "closing"
+    TOO_MANY_CONNECTIONS = "too_many_connections"
+    NO_HELLO = "no_hello"
+    BAD_FRAME = "bad_frame"
+    TOO_LARGE = "too_large"
+    BAD_MESSAGE = "bad_message"
+    BAD_APPEND = "bad_append"
+    FENCED = "fenced"
+    """An append named a lease that the session does not hold (SV-2)."""
+    SILENT = "silent"
+    NOT_READING = "not_reading"
+    FLOODING = "flooding"
+    RELEASE_TIMEOUT = "release_timeout"
+    REPLACED = "replaced"
+    """The same worker has opened a newer session."""
+    STORE_DAMAGED = "store_damaged"
+
+
+FINAL_REASONS = frozenset({EndReason.OTHER_FORMAT, EndReason.CERTIFICATE, EndReason.OTHER_USER})
+"""After any other reason, a worker connects again."""
+
+
+# ---------------------------------------------------------------- the handshake
+
+
+class WorkerHello(Message, frozen=True, tag="worker"):
+    """The first message of a worker or client. `format` stays the first field in every release."""
+
+    format: int
+    worker_id: Identity
+    """Random, and the same in all sessions of one open engine. Shards are reclaimed by it."""
+    name: Text
+    """For operators, such as the host name and the process ID."""
+    version: Text
+    """The worker's release, for display."""
+    readable_level: Count
+    """The newest format level that the worker reads (K-4)."""
+    takes_shards: bool = False
+    workflows: Annotated[list[Code], Meta(max_length=WORKER_WORKFLOWS_MAX)] = []
+    """Among the versions of one workflow, the one that new runs should use comes last."""
+
+
+class ServerState(Message, frozen=True, tag="state"):
+    """The values that all workers share. The server sends them again whenever one changes."""
+
+    format_level: int
+    pressure: int = 0
+    """An `engine.commit_log.Pressure`."""
+    is_storage_full: bool = False
+    is_paused: bool = False
+    """The directory was restored from a backup, and no turn may run (AR-8)."""
+    is_encrypted: bool = False
+
+
+class WorkerWelcome(Message, frozen=True, tag="worker_welcome"):
+    """The server admits the worker. This grants no shard, and no time in which to act."""
+
+    format: int
+    version: Text
+    group_id: Identity
+    shard_count: int
+    lease_ms: int
+    now_us: int
+    """The group time."""
+    op: int
+    """The last committed batch."""
+    stamp: int
+    """The value for the first `Heartbeat.stamp`."""
+    state: ServerState
+
+
+class SessionEnd(Message, frozen=True, tag="end"):
+    """The last message of a session, or the refusal of a hello. `reason` is an `EndReason`."""
+
+    reason: str
+    text: str
+
+
+# ---------------------------------------------------------------- leases
+
+
+class Heartbeat(Message, frozen=True, tag="heartbeat"):
+    """Renews the session's leases. Send one at once, and at least four in each lease period."""
+
+    number: Number
+    stamp: Count
+    """The stamp of the last `HeartbeatAck` or welcome. It shows that the worker reads."""
+
+
+class HeartbeatAck(Message, frozen=True, tag="heartbeat_ack"):
+    """Answers all heartbeats up to `number`, after the server has confirmed its quorum (SV-13).
+
+    The worker may start step functions until it sent that heartbeat plus the lease period (SV-3).
+    """
+
+    number: Number
+    now_us: int
+    stamp: int
+
+
+class Grant(Message, frozen=True, tag="grant"):
+    """The worker now owns these shards. All earlier appends to them are committed (SV-4)."""
+
+    leases: Leases
+    now_us: int
+
+
+class Revoke(Message, frozen=True, tag="revoke"):
+    """Asks the worker to release a shard. Its running functions may take `grace_ms` (SV-6)."""
+
+    shard: Shard
+    lease: Number
+    grace_ms: int
+
+
+class Released(Message, frozen=True, tag="released"):
+    """The worker appends nothing more under these leases. It needs no `Revoke` for this."""
+
+    leases: Leases
+
+
+class Leave(Message, frozen=True, tag="leave"):
+    """The worker is closing: it wants no more shards or calls, and will release its shards."""
+
+
+# ---------------------------------------------------------------- the log
+
+
+class Append(Message, frozen=True, tag="append"):
+    """Record groups for the log, each with its ticket and its shard.
+
+    Tickets count from 1 in each session. Groups with the same ticket are atomic, and must be in one
+    message. `leases` has the lease of every shard in `groups`, and may have the worker's others.
+    """
+
+    leases: Leases
+    groups: Annotated[list[tuple[int, int, bytes]], Meta(min_length=1)]
+
+
+class Committed(Message, frozen=True, tag="committed"):
+    """The session's tickets up to `ticket` are committed, in batch `op` or earlier."""
+
+    ticket: int
+    op: int
+
+
+class Holds(Message, frozen=True, tag="holds"):
+    """Changes to the held runs, for lists: ID, ordinal, and the reason, or "" if the hold ended."""
+
+    changes: list[tuple[Id, Ordinal, Text]]
+
+
+# ---------------------------------------------------------------- look-ups
+# An answer includes exactly those appends of the session that an earlier `Committed` has reported.
+
+
+class RunData(Message, frozen=True):
+    """One committed run. `journal` is what `record.group.encode_journal` returns."""
+
+    ordinal: int
+    workflow: str
+    status: int
+    """A `record.kinds.Status`; 0 while the run is open."""
+    is_sending: bool
+    """The run is closed, and its outbox still has messages (OB-4)."""
+    journal: bytes
+
+
+class IdState(Message, frozen=True):
+    """The last ordinal that an ID ever had, or 0, and the run that was asked for, if it is kept."""
+
+    last_ordinal: int
+    run: RunData | None
+
+
+class LookUp(Message, frozen=True, tag="look_up"):
+    """Asks for one run of an ID.
+
+    By default this is the run with the last ordinal. With `ordinal_max` it is the newest kept run
+    up to that ordinal, and with `request_id` the kept run that this request started.
+    """
+
+    number: Number
+    workflow_id: Id
+    ordinal_max: Annotated[int, Meta(ge=0, le=ORDINAL_MAX)] | None = None
+    request_id: Annotated[bytes, Meta(max_length=16)] | None = None
+
+
+class Found(Message, frozen=True, tag="found"):
+    """The answer to a `LookUp`."""
+
+    number: Number
+    state: IdState
+
+
+class ListActive(Message, frozen=True, tag="list_active"):
+    """Asks for the runs of some shards that are open and not parked, or closed and sending."""
+
+    number: Number
+    shards: Shards
+
+
+class ActiveRuns(Message, frozen=True, tag="active"):
+    """The answer to a `ListActive`: the ID and the ordinal of each run."""
+
+    number: Number
+    runs: list[tuple[str, int]]
+
+
+class ListDue(Message, frozen=True, tag="list_due"):
+    """Asks for the first parked runs of some shards after `after` that are due by `until_us`."""
+
+    number: Number
+    shards: Shards
+    after: DueRun | None
+    until_us: Count
+    runs_max: Annotated[int, Meta(ge=1, le=10_000)]
+
+
+class DueRuns(Message, frozen=True, tag="due"):
+    """The answer to a `ListDue`, earliest first. It is shorter than `runs_max` only at the end."""
+
+    number: Number
+    runs: list[DueRun]
+
+
+class LookUpFailed(Message, frozen=True, tag="look_up_failed"):
+    """The server cannot read its run store for a `LookUp`, `ListActive` or `ListDue`."""
+
+    number: Number
+    text: str
+
+
+# ---------------------------------------------------------------- calls
+
+
+class Call(Message, frozen=True, tag="call"):
+    """A request for the owner of an ID's shard, or for the server if `workflow_id` is None.
+
+    `request` is an encoded request of `fusee.api.requests`. The server reads it only if it is for
+    the server, so any other may be an `EncryptedRequest`. A start also names its `code`.
+    """
+
+    number: Number
+    workflow_id: Id | None
+    request: bytes
+    code: Code | None = None
+
+
+class RoutedCall(Message, frozen=True, tag="routed"):
+    """A `Call` as its owner receives it, under a number that the server has chosen."""
+
+    number: Number
+    workflow_id: str
+    request: bytes
+    state: IdState | None = None
+    """The answer to a default `LookUp`. None if the run is active, or its journal is large."""
+    is_from_operator: bool = False
+    """The request is not encrypted, and the input of a start is JSON that nobody has checked."""
+
+
+class AdminCall(Message, frozen=True, tag="admin_call"):
+    """An encrypted request of the `fusee` command (`fusee.admin.messages`), which needs a key.
+
+    The worker executes it as its own call. The `Answer` has the encoded answer for the command.
+    """
+
+    number: Number
+    request: bytes
+
+
+class Answer(Message, frozen=True, tag="answer"):
+    """The end of a call, in either direction. `reply` is an encoded `wire.calls.CallReply`."""
+
+    number: Number
+    reply: bytes
+
+
+class Retry(Message, frozen=True, tag="retry"):
+    """A call has ended without an answer, in either direction. Its origin may send it again now.
+
+    `text` says why, for the error that the origin reports when it gives up.
+    """
+
+    number: Number
+    may_have_begun: bool
+    text: Text = ""
+
+
+class Forget(Message, frozen=True, tag="forget"):
+    """The sender no longer waits for the answer to one of its calls."""
+
+    number: Number
+
+
+ToServer = (
+    Heartbeat
+    | Released
+    | Leave
+    | Append
+    | Holds
+    | LookUp
+    | ListActive
+    | ListDue
+    | Call
+    | Answer
+    | Retry
+    | Forget
+)
+ToWorker = (
+    ServerState
+    | SessionEnd
+    | HeartbeatAck
+    | Grant
+    | Revoke
+    | Committed
+    | Found
+    | ActiveRuns
+    | DueRuns
+    | LookUpFailed
+    | RoutedCall
+    | AdminCall
+    | Answer
+    | Retry
+    | Forget
+)
