@@ -16,7 +16,15 @@ from opentelemetry import context, metrics, propagate, trace
 
 from fusee.base.logging import logger
 from fusee.base.version import __version__
-from fusee.record.kinds import AttemptFailed, Closed, Completed, Outcome, Started, Status
+from fusee.record.kinds import (
+    AttemptFailed,
+    Closed,
+    Completed,
+    CompletionStarted,
+    Outcome,
+    Started,
+    Status,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -103,11 +111,13 @@ class RunTelemetry:
 
     def _report_of(self, run: RunState, record: AnyRecord) -> Callable[[], None] | None:
         match record:
-            case Completed() | AttemptFailed():
+            case Completed() | AttemptFailed() | CompletionStarted():
                 opened = self._take_attempt(run.key, record.position)
                 if opened is None:
                     return None  # A sleep or a wait, or a step that ran on an earlier primary.
-                is_value = isinstance(record, Completed) and record.outcome == Outcome.VALUE
+                is_value = isinstance(record, CompletionStarted) or (
+                    isinstance(record, Completed) and record.outcome == Outcome.VALUE
+                )
                 workflow = run.facts().workflow
                 return partial(self._end_attempt, workflow, opened, is_value, time.time_ns())
             case Started():

@@ -196,3 +196,17 @@ async def test_the_setting_turns_it_off(spans):
         await engine.start(order, "a")
 
     assert names(spans) == []
+
+
+@in_loop
+async def test_the_span_of_a_start_function_ends_with_the_function_and_not_with_its_wait(spans):
+    @workflow
+    async def waits(ctx: Context) -> int:
+        return await ctx.await_completion("answer", int, lambda completion: None)
+
+    async with Engine.open(":memory:", workflows=[waits]) as engine:
+        run = await engine.start(waits, "a")
+
+        await until(lambda: any(span.name == "step answer" for span in spans()))
+
+        assert (await run.describe()).pending[0].kind == "completion"
