@@ -72,15 +72,20 @@ def answer_suspended(core: Core, run: RunState, program: Program) -> None:
     if program.machine.out or core.log.recent_us < control.state.start_us:
         # The code has run further than its journal goes, and that state must not be revealed.
         text = f"run {run.key} has not begun: its start is delayed, or it was paused before it"
-        waiting, run.queries = run.queries, []
-        for _, _, reply in waiting:
-            core.gate.when(run.last_ticket, reply, QueryFailed(text))
+        fail_queries(core, run, text)
     else:
         answer_queries(core, run)
     if run.program is not None:  # Otherwise a handler has misbehaved, and the run is unloaded.
         unload(core, run)
         run.control = control
         stay_suspended(core, run)
+
+
+def fail_queries(core: Core, run: RunState, text: str) -> None:
+    """Answer the waiting queries with `QueryFailed`."""
+    waiting, run.queries = run.queries, []
+    for _, _, reply in waiting:
+        core.gate.when(run.last_ticket, reply, QueryFailed(text))
 
 
 def answer_queries(core: Core, run: RunState) -> None:
