@@ -71,18 +71,22 @@ def record_inbox(core: Core, run: RunState) -> None:
 
 
 def _drop_late_timers(run: RunState) -> None:
-    """Drop the fired timers that wait behind a message or a cancellation. They fire again later.
+    """Drop the fired timers that come after a message or a cancellation. They fire again later.
 
     A loaded run receives its recorded outcomes first. If these timers were recorded, they would
-    overtake a signal that came before they were due (SG-4).
+    overtake a signal that came before they were due (SG-4), or the run's deadline, which a draining
+    engine does not notice.
     """
+    deadline_us = 0 if run.control is None else run.control.state.options.deadline_us
     is_behind = False
     for item in list(run.inbox):
         if isinstance(item, str) or item.position == CANCEL_POSITION:
             is_behind = True
-        elif is_behind and not item.recorded and run.program is not None:
+        elif not item.recorded and run.program is not None:
             op = run.program.pending.get(item.position)
-            if op is not None and op.kind in (OpKind.SLEEP, OpKind.WAIT):
+            if op is None or op.kind not in (OpKind.SLEEP, OpKind.WAIT):
+                continue
+            if is_behind or 0 < deadline_us < op.due_us:
                 run.inbox.remove(item)
 
 
