@@ -116,7 +116,7 @@ class Facts:
             record, SignalReceived | Controlled | Resumed
         ):
             # These can arrive during a replay, so the run's next turn may have an earlier time.
-            self._passes(run, record.at_us)
+            self._passes(run, record.at_us, is_parking=isinstance(record, Parked))
         match record:
             case Started():
                 self._once(self.started, run, record)
@@ -173,11 +173,12 @@ class Facts:
             data = b""
         return replace(record, input=data, flags=record.flags & ~SCHEDULED_INPUT_DELTA)
 
-    def _passes(self, run: str, at_us: int) -> None:
+    def _passes(self, run: str, at_us: int, *, is_parking: bool) -> None:
         """Record a time that a run's code has seen, and check that time has not gone back."""
         reset = self.resets.get(run)
-        if reset is not None and self._at_us[run] == reset.at_us >= at_us:
-            return  # A copied record, or the last copied turn going on.
+        is_copying = reset is not None and self._at_us[run] == reset.at_us
+        if is_copying and (at_us <= self._at_us[run] or is_parking):
+            return  # A copied record, or the last copied turn going on, perhaps after a pause.
         back_us = self._at_us.get(run, 0) - at_us
         if back_us > 0:
             self.contradictions.append(f"{run}: time goes back by {back_us} us")

@@ -115,7 +115,7 @@ class ModelHost:
         self.pending: list[Operation] = []
         self.unrecorded: list[Operation] = []
         """The calls that the journal must show next."""
-        self.is_continuing = self._is_cancelled = self._has_outbox = False
+        self.is_continuing = self._has_outbox = False
         self.patches: list[str] = []
         """The markers that the journal must show next."""
         self.ending: tuple[str, Result] | None = None
@@ -162,14 +162,16 @@ class ModelHost:
 
     def cancel(self) -> None:
         """Deliver the run's cancellation: cancel its main task and its update handlers."""
-        self._is_cancelled = True
+        self.loop.is_run_cancelled = True
         self._main.cancel()
         self._cancel_handlers()
 
     def _ending(self) -> tuple[str, Result]:
         value, error = self._main.value, self._main.error
         if isinstance(error, CancelledError):
-            return ("cancelled", Result()) if self._is_cancelled else ("failed", _OWN_CANCEL)
+            return (
+                ("cancelled", Result()) if self.loop.is_run_cancelled else ("failed", _OWN_CANCEL)
+            )
         if error is not None:
             return "failed", Result(error=type(error).__name__)
         if isinstance(value, Continuation):

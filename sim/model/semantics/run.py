@@ -296,7 +296,9 @@ class RunModel:
             if other.kind in TIMERS and other.end is None:
                 require(not is_earlier, f"{op.name} overtakes {other.name}, which is due earlier")
         for signal in self._deliverable():
-            require(signal.at_us >= op.due_us, f"{op.name} overtakes the signal {signal.value!r}")
+            waited_us = min(wait.called_us for wait in self._waits_for(signal.name))
+            is_later = max(signal.at_us, waited_us) >= op.due_us
+            require(is_later, f"{op.name} overtakes the signal {signal.value!r}")
         control = self.control
         if (cancel := self._deliverable_cancellation()) is not None:
             require(cancel.at_us >= op.due_us, f"{op.name} overtakes the cancellation")

@@ -21,7 +21,7 @@ class Loop:
         self.ready: deque[Callable[[], object]] = deque()
         self.tasks: list[Task] = []
         self.current: Task
-        self.is_closed = False
+        self.is_closed = self.is_run_cancelled = False
 
     def run(self) -> None:
         """Run until no callback is ready."""
@@ -139,6 +139,8 @@ class TaskGroup:
         self._loop = loop
         self._parent = loop.current
         self._tasks: list[Task] = []
+        self._earlier_requests = self._parent.cancelling if loop.is_run_cancelled else 0
+        """A group in the cleanup code of a cancelled run must not repeat that cancellation."""
         self._errors: list[Exception] = []
         self._all_done = Future(loop)
         self._is_aborting = self._has_cancelled_parent = False
@@ -182,7 +184,8 @@ class TaskGroup:
         if self._has_cancelled_parent:
             self._parent.uncancel()
         if self._errors:
-            if self._parent.cancelling:  # The errors must not hide a cancellation from outside.
+            # The errors must not hide a cancellation from outside.
+            if self._parent.cancelling > self._earlier_requests:
                 self._parent.uncancel()
                 self._parent.cancel()
             raise ExceptionGroup("errors of a task group", self._errors)
