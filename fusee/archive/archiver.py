@@ -191,7 +191,8 @@ class Archiver:
             return is_behind or self._buffer.first() is not None
         return view.leads and (
             view.committed_op != self.head.end.op
-            or bool(self._errors.keys() & {"log", "base"})
+            or bool(self._errors)
+            or self.head.bases[-1].begun_us < self._wanted_base[0]
             or self.upload is not None
         )
 

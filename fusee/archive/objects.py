@@ -20,7 +20,7 @@ from fusee.archive.errors import ArchiveError, ArchiveNotFound, ArchiveUnavailab
 from fusee.base.checksum import hash128
 from fusee.base.errors import ConfigError
 from fusee.io.disk.directory import make_directory
-from fusee.io.disk.durable_files import create_file
+from fusee.io.disk.durable_files import UNFINISHED, begin_file, fill_file, rename_file
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterator, Mapping, Sequence
@@ -248,6 +248,12 @@ def _write_durably(path: Path, data: bytes) -> None:
     make_directory(path.parent)
     folder_fd = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        create_file(folder_fd, path.name, [data])
+        fd = begin_file(folder_fd, path.name)
+        if os.geteuid() == 0:  # A verification by root must leave the head readable for the engine.
+            owner = os.fstat(folder_fd)
+            with suppress(OSError):
+                os.fchown(fd, owner.st_uid, owner.st_gid)
+        fill_file(folder_fd, fd, path.name, [data])
+        rename_file(folder_fd, path.name + UNFINISHED, path.name)
     finally:
         os.close(folder_fd)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -124,6 +125,15 @@ def test_one_of_several_writers_replaces_a_local_file(tmp_path):
 
             assert won.count(True) == 1
             assert data == contents[won.index(True)]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a file away")
+def test_a_file_that_root_writes_belongs_to_the_owner_of_its_folder(tmp_path):
+    os.chown(tmp_path, 12345, 12345)
+
+    open_objects(StoreAddress(str(tmp_path))).put("head", b"")
+
+    assert (tmp_path / "head").stat().st_uid == 12345
 
 
 @pytest.mark.parametrize("text", ["", "secret_access_key = hunter2"])

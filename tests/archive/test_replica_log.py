@@ -3,13 +3,26 @@
 from __future__ import annotations
 
 import asyncio
+import itertools
+from functools import partial
 
 import pytest
 
-from fusee import BackupConfig, Cluster, Engine
-from fusee.base.limits import CACHED_BATCHES_MAX, STORAGE_RESERVE_BYTES
+from fusee import BackupConfig, Cluster, Engine, EngineConfig
+from fusee.base.limits import CACHED_BATCHES_MAX, KIB, MIB, STORAGE_RESERVE_BYTES
+from fusee.io.disk.file_device import FileDevice
+from fusee.io.disk.write_methods import candidate_methods
+from fusee.io.host.environment import Environment
+from fusee.io.wal.files import read_superblock
+from fusee.log.archive_hold import ArchiveHold
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import Checkpoint
+from fusee.node.log_owner import ReplicaLogOwner
+from fusee.node.node_thread import NodeThread
+from fusee.runtime.backends import replicated
+from fusee.runtime.backends.replica_store import ReplicaStore
+from fusee.sdk.registry import Registry
+from fusee.store.stores import StoreFiles
 from fusee.vr.ready import Keep
 from tests.archive.helpers import archived, document, outage, report_when
 from tests.archive.shop import WORKFLOWS, order
@@ -17,6 +30,7 @@ from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, Replicas, found
 from tests.support.logs import SMALL
 from tests.support.members import MemberLog, member_device
+from tests.support.timings import PATIENT
 
 SEGMENT_BYTES = SMALL.next_bytes
 BATCHES_PER_SEGMENT = 4
@@ -80,8 +94,78 @@ async def test_a_new_primary_uploads_what_its_predecessor_could_not(url, tmp_pat
             await report_when(engine, lambda report: report.error and report.lag_s)
 
         assert await archived(engine) > before + CACHED_BATCHES_MAX
+        backend = engine.runtime.backend
+        assert backend.thread._log.storage.archive_hold is backend.archive_hold
     finally:
         await asyncio.gather(*map(group.close, list(group.engines)))
 
     assert document("backup", "verify", "--url", url)["runs"] == count
     assert len(document("backup", "status", "--url", url)["ranges"]) == 1
+
+
+class ShortLogReplicas(Replicas):
+    """Replicas with small segments, which make a checkpoint after every few orders."""
+
+    backlog_bytes = 0
+    sizes = SegmentSizes(256 * KIB, 256 * KIB, kept_bytes=512 * KIB)
+
+    async def open(self, name):
+        path, cluster = self._directories / name, Cluster(name, self.addresses)
+        environment, hold = Environment(timing=PATIENT), ArchiveHold(self.backlog_bytes)
+
+        async def open_backend(clock, wake):
+            device, space = FileDevice(path, candidate_methods()[-1], 0), replicated.DiskSpace(wake)
+            superblock = read_superblock(device)
+            me = replicated.check_identity(superblock, cluster)
+            options = {"on_space": space.report, "sizes": self.sizes, "archive_hold": hold}
+            open_log = partial(ReplicaLogOwner, device, environment, **options)
+            store = ReplicaStore(StoreFiles(path), superblock, wake)
+            thread = NodeThread(me, open_log, environment, wake, checkpoints=store.shelf)
+            await replicated.open_node(thread, store, me, cluster)
+            backend = replicated.create_backend(thread, space, clock, store, name, 128 * KIB)
+            backend.archive_hold = hold
+            return backend
+
+        url = self._directories / "backup"
+        backup = BackupConfig(url=url, interval=0.02, backlog_bytes=self.backlog_bytes)
+        config = EngineConfig(dir=path, drain=0.2, backup=backup)
+        engine = Engine(open_backend, Registry(WORKFLOWS), config, environment=environment)
+        self.engines[name] = await engine.__aenter__()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("backlog_bytes", "has_gap"), [(64 * MIB, False), (256 * KIB, True)])
+@in_loop
+async def test_a_group_keeps_its_log_in_an_outage_up_to_the_bound(
+    url, tmp_path, backlog_bytes, has_gap
+):
+    group = ShortLogReplicas(tmp_path, WORKFLOWS, found(tmp_path))
+    group.backlog_bytes = backlog_bytes
+    numbers = itertools.count()
+
+    async def run_orders(engine, until):
+        while not until():
+            await engine.run(order, f"order-{next(numbers)}", 1, "x" * 50 * KIB)
+            await engine.count()  # This makes the store catch up, so that checkpoints follow.
+
+    def log_begin_ops():
+        return [one.runtime.backend.archive_hold.begin_op() for one in group.engines.values()]
+
+    try:
+        await asyncio.gather(*map(group.open, NAMES))
+        first = await group.primary()
+        engine = group.engines[first]
+        archived_op = await archived(engine)
+        with outage(url):
+            await run_orders(engine, lambda: engine.runtime.core.log.committed_op > 150)
+            await run_orders(engine, lambda: not has_gap or min(log_begin_ops()) > archived_op)
+            assert (max(log_begin_ops()) > archived_op) is has_gap
+            await group.close(first)
+        engine = group.engines[await group.primary()]
+        await archived(engine)
+        await run_orders(engine, lambda: engine.runtime.backend.archive_hold.begin_op() > 100)
+    finally:
+        await asyncio.gather(*map(group.close, list(group.engines)))
+
+    assert document("backup", "verify", "--url", url)["runs"] == next(numbers)
+    assert len(document("backup", "status", "--url", url)["ranges"]) == 1 + has_gap
