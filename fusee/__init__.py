@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from fusee.base.errors import ResetNotConfirmed, ResetRefused
 from fusee.base.version import __version__ as __version__
 
 if TYPE_CHECKING:
@@ -50,6 +49,8 @@ if TYPE_CHECKING:
         QueryFailed,
         ReadOnlyViolation,
         Reject,
+        ResetNotConfirmed,
+        ResetRefused,
         RetriesExhausted,
         RetryAfter,
         RunHeld,
