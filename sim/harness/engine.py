@@ -85,6 +85,7 @@ class EngineHarness(WorldWatcher):
         sizes: SegmentSizes = SMALL,
         park_after_s: float = 5.0,
         memory_bytes: int = MEMORY_BYTES,
+        keys: tuple[bytes, ...] = (),
     ) -> None:
         """Set the application. A slow disk lets more happen between append and commit."""
         self._app = app
@@ -95,6 +96,7 @@ class EngineHarness(WorldWatcher):
             restart_us_max=1_000_000,
             park_after_s=park_after_s,
             memory_bytes=memory_bytes,
+            keys=keys,
         )
         self.world = World(1, lambda: registry, settings=settings, watcher=self)
 

@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import traceback
 from collections import Counter
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.errors import NoQuorum, OutcomeUnknown, Overloaded
@@ -91,6 +91,7 @@ class Options:
     events_max: int = EVENTS_MAX
     clients_max: int = 4
     workload: str = "programs"
+    keys: tuple[bytes, ...] = ()
 
 
 class Callers:
@@ -150,7 +151,7 @@ class Seed:
         weather.chances.update(file_chances(seed, options.without, is_on_files=is_on_files))
         group = self.group = SimCluster(
             seed,
-            weather.settings,
+            tuple(replace(one, keys=options.keys) for one in weather.settings),
             delay_us=weather.delay_us,
             stall=weather.stall,
             events_max=options.events_max,

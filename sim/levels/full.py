@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import traceback
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.sdk.registry import Registry
@@ -70,6 +70,7 @@ class Options:
     events_max: int = EVENTS_MAX
     workload: str = "programs"
     clients_max: int = 4
+    keys: tuple[bytes, ...] = ()
 
 
 class Seed:
@@ -100,7 +101,7 @@ class Seed:
                 self.weather.flush_fail,
                 deaths_max=random.choice([4, 4, 6, 6, 10, 24]),
             ),
-            settings=self.weather.settings,
+            settings=replace(self.weather.settings, keys=options.keys),
             watcher=self.witness,
             events_max=options.events_max,
             is_on_files=is_on_files,

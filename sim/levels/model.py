@@ -43,7 +43,13 @@ class Seed(full.Seed):
         self.workload = workload.ModelWorkload(seed, options.without, long_ms)
         without = options.without | LEFT_OUT
         super().__init__(
-            seed, full.Options(without, options.events_max, clients_max=options.clients_max)
+            seed,
+            full.Options(
+                without,
+                options.events_max,
+                clients_max=options.clients_max,
+                keys=self.workload.keys,
+            ),
         )
 
     def make_workflows(self) -> list[Workflow[Any, Any]]:

@@ -49,7 +49,12 @@ class Seed(cluster.Seed):
     def __init__(self, seed: int, options: Options) -> None:
         self.workload = workload.ModelWorkload(seed, options.without, LONG_MS)
         without = options.without | LEFT_OUT
-        super().__init__(seed, cluster.Options(without, options.events_max, options.clients_max))
+        super().__init__(
+            seed,
+            cluster.Options(
+                without, options.events_max, options.clients_max, keys=self.workload.keys
+            ),
+        )
 
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """Return the workflow that executes generated programs."""

@@ -6,6 +6,7 @@ from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
+from fusee.testing.checkers.facts import TEST_KEY
 from fusee.testing.world.seeds import stream
 from sim.model.application import Application
 from sim.model.clients import ACTIONS, START_OPTIONS, Clients
@@ -23,7 +24,9 @@ if TYPE_CHECKING:
     from fusee.testing.world.outcome import SeedOutcome
     from sim.workloads.interpreter import Service
 
-FAMILIES: Final = tuple(sorted({*FEATURES, *ACTIONS, *START_OPTIONS} - {"start"}))
+ENCRYPTION: Final = "encryption"
+"""Every fourth seed encrypts its payloads."""
+FAMILIES: Final = tuple(sorted({*FEATURES, *ACTIONS, *START_OPTIONS, ENCRYPTION} - {"start"}))
 """The instructions and client actions that `--without` can turn off."""
 
 
@@ -33,6 +36,7 @@ class ModelWorkload:
     def __init__(self, seed: int, without: frozenset[str], long_ms: int) -> None:
         self.counts: Counter[str] = Counter()
         """How often the seed reached each coverage mark."""
+        self.keys = (TEST_KEY,) if seed % 4 == 3 and ENCRYPTION not in without else ()
         self._seed = seed
         self._without = without
         self._long_ms = long_ms

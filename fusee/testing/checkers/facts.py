@@ -8,10 +8,13 @@ from __future__ import annotations
 
 from bisect import insort
 from collections import defaultdict
-from typing import TYPE_CHECKING, Any
+from functools import cache
+from typing import TYPE_CHECKING, Any, cast
 
 from msgspec.structs import replace
 
+from fusee.engine.run_table import ENCRYPTION_MARKER
+from fusee.io.encryption.keys import cipher_of
 from fusee.io.wal.files import read_superblock
 from fusee.journal.history import DamagedJournal
 from fusee.journal.inputs import InputCache
@@ -19,7 +22,8 @@ from fusee.log.batch import decode_batch, sections
 from fusee.log.frame import BadFrame, FrameKind, decode_envelope, join_body, split_units
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import DATA_START, segment_number
-from fusee.record.group import DELETES, decode_records, decode_section
+from fusee.record.encryption.turns import TurnCodec, encrypted_in, has_data
+from fusee.record.group import DELETES, decode_records, decode_section, group_head
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
     AttemptFailed,
@@ -46,7 +50,16 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.log.device import Device
     from fusee.record.attributes import Attribute
+    from fusee.record.group import Group
     from fusee.record.kinds import AnyRecord
+
+TEST_KEY = bytes(range(32))
+"""The key of a simulated engine whose log the checkers read."""
+
+
+@cache
+def _test_codec() -> TurnCodec:
+    return TurnCodec(cipher_of([TEST_KEY]))
 
 
 class Facts:
@@ -81,6 +94,7 @@ class Facts:
         self._names: dict[tuple[str, int], str] = {}
         self._at_us: dict[str, int] = {}
         """The latest time that each run's code has seen."""
+        self.is_encrypted = False
         self.batch_count = 0
         self.record_count = 0
         self.batches: list[list[tuple[str, AnyRecord]]] = []
@@ -92,15 +106,30 @@ class Facts:
         self.batches.append([])
         for _, section in sections(batch):
             for group in decode_section(section):
+                if group.workflow_id == ENCRYPTION_MARKER:
+                    self.is_encrypted = True
+                    continue
                 run = f"{group.workflow_id}/{group.ordinal}"
                 if group.marks & DELETES:
                     self._deletes(run)
-                for record in decode_records(bytes(group.records)):
+                for record in self._decode(run, group):
                     self.record_count += 1
                     self.batches[-1].append((run, record))
                     if type(record) is Started:
                         self._begins(group.workflow_id, group.ordinal)
                     self.learn(run, record)
+
+    def _decode(self, run: str, group: Group) -> list[AnyRecord]:
+        """Decrypt a group, and check that ciphertext begins exactly at the marker (EN-4)."""
+        turn = bytes(group.records)
+        records = decode_records(turn)
+        if encrypted_in(records) is None:
+            if self.is_encrypted and has_data(records):
+                self.contradictions.append(f"{run}: plaintext after encryption was turned on")
+            return cast("list[AnyRecord]", records)
+        if not self.is_encrypted:
+            self.contradictions.append(f"{run}: ciphertext before encryption was turned on")
+        return _test_codec().decode(group_head(group.workflow_id, group.ordinal), turn, strict=True)
 
     def on_write(self, file: str, offset: int, data: bytes) -> None:
         """Add what a durable write holds, if it is a batch."""

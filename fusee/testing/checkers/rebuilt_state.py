@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.run_state import FinishedRun, RunState, records_of
+from fusee.engine.run_table import ENCRYPTION_MARKER
 from fusee.testing.checkers.comparison import Comparison
 
 if TYPE_CHECKING:
@@ -45,9 +46,11 @@ def compare(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comp
 
 
 def compare_runs(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comparison:
-    """Compare each run of a table with its counterpart rebuilt from the log. Changes nothing."""
+    """Compare each run of a table with its counterpart rebuilt from the log. Changes no run."""
+    other.codec.cipher = table.codec.cipher
     rebuilt = {_key(run): run for run in other.all()}
-    live = {_key(run): run for run in table.all()}
+    # An engine that has just opened may have appended the marker, which is then not durable yet.
+    live = {_key(run): run for run in table.all() if run.workflow_id != ENCRYPTION_MARKER}
     compared = Comparison(len(live.keys() & rebuilt.keys()))
     for key in sorted(set(live) | set(rebuilt)):
         if key in live or key not in over:
