@@ -57,6 +57,6 @@ def test_a_record_of_a_later_release_is_not_skipped_where_its_run_is_not_read_ye
     dues.begin([recovery.table.open_run("a", 1)])
 
     with pytest.raises(DirectoryRefused, match="batch 2 holds what only a later release can read"):
-        recovery.apply(batch(2, turn(0, (12, 1))))
+        recovery.apply(batch(2, turn(0, (120, 1))))
 
     assert recovery.op == 1

@@ -45,6 +45,7 @@ def test_the_next_primary_completes_a_long_outbox(nth: int, surviving: int) -> N
     assert play.depose(nth, surviving=surviving, seed=1, comes_back=bool(surviving))
 
 
+@pytest.mark.stays("how many batches a run needs")
 def test_a_start_and_a_result_share_the_batch_of_their_cause() -> None:
     @fusee.workflow
     async def child(ctx: Context) -> int:
@@ -79,7 +80,7 @@ def test_the_largest_payload_goes_to_a_child_and_back() -> None:
     asyncio.run(main())
 
 
-@pytest.mark.stays("a hold of the engine between two turns")
+@pytest.mark.stays("which turns have run when the engine drains")
 @pytest.mark.parametrize("is_deleted", [False, True])
 def test_an_outbox_that_only_the_run_store_knows_is_completed(
     tmp_path: Path, is_deleted: bool

@@ -166,13 +166,26 @@ def test_a_cancelled_parent_cancels_an_awaited_child_and_waits_for_its_cleanup()
         await run.cancel("why")
         await sim.advance("50m")
         assert [await status_of(sim.engine, name) for name in "pc"] == ["running", "running"]
-        assert (await run.describe()).code is None, "it has parked"
         with pytest.raises(fusee.WorkflowCancelled):
             await run.result()
         with pytest.raises(fusee.WorkflowCancelled, match="why"):
             await sim.engine.get(waiter, "c").result()
 
     check(scenario)
+
+
+def test_a_parent_parks_while_it_waits_for_a_result_and_for_a_cleanup() -> None:
+    async def scenario(sim: Simulator) -> None:
+        run = await sim.engine.start(awaiter, "p", "c")
+        await sim.advance("1s")
+        assert (await run.describe()).code is not None
+        for _ in range(2):
+            await sim.advance("50m")
+            info = await run.describe()
+            assert (info.status, info.code) == ("running", None)
+            await run.cancel()
+
+    check(scenario, seeds=0)
 
 
 @pytest.mark.parametrize(
