@@ -56,6 +56,7 @@ if TYPE_CHECKING:
         RunHeld,
         RunNotFound,
         RunStoreDamaged,
+        ScheduleNotFound,
         StartError,
         StepCancelled,
         StepError,
@@ -78,6 +79,7 @@ if TYPE_CHECKING:
     )
     from fusee.embed.engine import Engine
     from fusee.embed.run_handle import Run
+    from fusee.embed.schedules import Schedules, SyncSchedules
     from fusee.embed.sync import SyncEngine, SyncRun
     from fusee.engine.describe import JournalEntry, RunInfo, RunStatus
     from fusee.engine.permits import LimitInfo
@@ -96,6 +98,9 @@ if TYPE_CHECKING:
     from fusee.sdk.ops.search import SearchKey
     from fusee.sdk.ops.updates import UpdateHandler
     from fusee.sdk.retry import Retry
+    from fusee.sdk.schedules.calendar import At, Cron, Every
+    from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
+    from fusee.sdk.schedules.scheduled_start import ScheduledStart
     from fusee.sdk.step import step
     from fusee.sdk.workflow import Workflow, workflow
 
@@ -103,6 +108,7 @@ __all__ = [
     "AcknowledgedDataLost",
     "AlreadyFinished",
     "AlreadyRunning",
+    "At",
     "Backlogged",
     "BackupConfig",
     "BadQuery",
@@ -117,6 +123,7 @@ __all__ = [
     "CompletionNotFound",
     "ConfigError",
     "Context",
+    "Cron",
     "DecodeError",
     "DirectoryLocked",
     "DirectoryRefused",
@@ -125,6 +132,7 @@ __all__ = [
     "EngineConfig",
     "EngineError",
     "EngineStopped",
+    "Every",
     "ForkedEngine",
     "FuseeError",
     "HeartbeatTimeout",
@@ -162,6 +170,11 @@ __all__ = [
     "RunNotFound",
     "RunStatus",
     "RunStoreDamaged",
+    "ScheduleInfo",
+    "ScheduleListRow",
+    "ScheduleNotFound",
+    "ScheduledStart",
+    "Schedules",
     "SearchKey",
     "Signal",
     "Snapshot",
@@ -175,6 +188,7 @@ __all__ = [
     "StorageFull",
     "SyncEngine",
     "SyncRun",
+    "SyncSchedules",
     "UnknownHandler",
     "UnknownLimit",
     "UnknownWorkflow",
@@ -219,6 +233,10 @@ _HOMES = {
     "fusee.sdk.ops.completion": ("Completion",),
     "fusee.sdk.retry": ("Retry",),
     "fusee.sdk.ops.search": ("SearchKey",),
+    "fusee.embed.schedules": ("Schedules", "SyncSchedules"),
+    "fusee.sdk.schedules.calendar": ("At", "Cron", "Every"),
+    "fusee.sdk.schedules.messages": ("ScheduleInfo", "ScheduleListRow"),
+    "fusee.sdk.schedules.scheduled_start": ("ScheduledStart",),
     "fusee.sdk.step": ("step",),
     "fusee.sdk.workflow": ("Workflow", "workflow"),
 }

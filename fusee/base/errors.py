@@ -213,6 +213,10 @@ class RunNotFound(WorkflowError):
         self.gone = gone
 
 
+class ScheduleNotFound(RunNotFound):
+    """No schedule has this name. It was never created, or it was deleted."""
+
+
 class StillRunning(WorkflowError):
     """The run cannot be deleted, because it is open or an open run needs it."""
 

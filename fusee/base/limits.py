@@ -82,6 +82,16 @@ UPDATES_KNOWN_MAX = 10_000
 """How many IDs of updates a continued run inherits for deduplication."""
 SIGNALS_KNOWN_MAX = 10_000
 """How many IDs of consumed signals a continued run inherits for deduplication."""
+SCHEDULE_RULES_MAX = 100
+"""How many calendars one schedule may have, including those that it skips."""
+SCHEDULE_TIMES_MAX = 1_000
+"""How many times one `At`, one backfill or one call of `next` may have."""
+SCHEDULE_INPUT_BYTES_MAX = 256 * KIB
+CRON_CHARS_MAX = 1_000
+LATE_STARTS_MAX = 100
+"""How many of the times that passed during an outage a schedule catches up (SC-4)."""
+SKIPPED_TIMES_MAX = 2_000
+"""How many skipped or dropped times a schedule examines in one search."""
 PATCHES_MAX = 1_000
 """How many distinct patch IDs the code of one run may use."""
 REPEATED_LISTED_MAX = 1_000

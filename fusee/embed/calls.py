@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
     from fusee.embed.options import StartOptions
+    from fusee.embed.schedules import Schedules
     from fusee.engine.commands.start import OnConflict, Reuse
     from fusee.engine.list_types import RunCount
     from fusee.engine.tree import RunTree
@@ -84,6 +85,13 @@ class EngineCalls(CompletionCalls):
         """
         options = self._options.updated(on_conflict, reuse, version, request_id, search)
         return self._with_options(options.with_run_options(delay, timeout, timeout_grace, memo))
+
+    @property
+    def schedules(self) -> Schedules:
+        """The schedules, which start runs at the times of a calendar."""
+        from fusee.embed.schedules import Schedules  # Most applications have none.
+
+        return Schedules(self)
 
     def _with_options(self, options: StartOptions) -> Self:
         view = object.__new__(type(self))

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from fusee.embed.loop_bridge import LoopBridge
     from fusee.embed.run_handle import Run
     from fusee.embed.run_list import RunList
+    from fusee.embed.schedules import SyncSchedules
     from fusee.engine.commands.start import OnConflict, Reuse
     from fusee.engine.describe import JournalEntry, RunInfo, RunListRow
     from fusee.engine.list_types import RunCount
@@ -98,6 +99,13 @@ class SyncEngine(SyncCompletionCalls):
     def limits(self) -> SyncLimits:
         """Lists and changes limits; see `Engine.limits`."""
         return SyncLimits(self._engine.limits, self._bridge)
+
+    @property
+    def schedules(self) -> SyncSchedules:
+        """The schedules; see `Engine.schedules`."""
+        from fusee.embed.schedules import SyncSchedules  # Most applications have none.
+
+        return SyncSchedules(self._engine.schedules, self._bridge)
 
     def start(
         self, workflow: Workflow[P, R], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs

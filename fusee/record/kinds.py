@@ -41,6 +41,10 @@ class OpKind(IntEnum):
     CANCEL = 13
     UPDATE = 14
     COMPLETION = 16
+    SCHEDULE_PLAN = 20
+    """A result that a schedule has computed, such as its next time."""
+    SCHEDULE_EVENT = 21
+    """A schedule has started or missed runs."""
 
 
 class OpTraits(NamedTuple):
@@ -69,6 +73,8 @@ OP_TRAITS: dict[int, OpTraits] = {
     OpKind.CANCEL: OpTraits("cancel", completes_at_call=False, has_effects=True),
     OpKind.UPDATE: OpTraits("update", completes_at_call=False, has_effects=False),
     OpKind.COMPLETION: OpTraits("completion", completes_at_call=False, has_effects=True),
+    OpKind.SCHEDULE_PLAN: OpTraits("schedule plan", completes_at_call=True, has_effects=False),
+    OpKind.SCHEDULE_EVENT: OpTraits("schedule event", completes_at_call=True, has_effects=False),
 }
 
 
@@ -220,6 +226,8 @@ class Drawn(Record, frozen=True, tag=7):
         match OpKind(self.op):
             case OpKind.NOW:
                 return f'"{instant(int.from_bytes(data, "big")).isoformat()}"'
+            case OpKind.SCHEDULE_PLAN | OpKind.SCHEDULE_EVENT if data.isascii():
+                return data.decode()
             case OpKind.RANDOM if len(data) == 8:
                 return repr((int.from_bytes(data, "big") >> 11) * 2.0**-53)
             case OpKind.UUID if len(data) == 16:
@@ -479,6 +487,8 @@ class MessageScheduled(Scheduled, frozen=True, tag=19):
     signal: str = ""
     child: int = 0
     reason: str = ""
+    terminates: bool = False
+    """For a `CANCEL`: close the run at once, without running its code."""
 
 
 class ChildStarted(Record, frozen=True, tag=20):

@@ -226,6 +226,11 @@ class Activation:
         """What the run's operations need from the engine."""
         return self._services
 
+    @property
+    def run_state(self) -> RunState:
+        """The engine's state of this run."""
+        return self._run
+
     def _keep(self, part: Part) -> Part:
         """Register a helper to be closed on eviction. Close it now if the run is evicted."""
         if self.loop.host is DETACHED_HOST:

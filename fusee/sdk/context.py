@@ -43,6 +43,7 @@ from fusee.sdk.ops.search import SearchChange, collect
 from fusee.sdk.ops.status_text import record_status_text
 from fusee.sdk.ops.updates import UpdateDecorator
 from fusee.sdk.retry import Duration, Retry
+from fusee.sdk.schedules.scheduled_start import ScheduledStart, scheduled_start_of
 from fusee.sdk.step import NO_OPTIONS, SPEC, StepOptions, make_options, spec_of
 
 if TYPE_CHECKING:
@@ -628,6 +629,11 @@ class Context:
             check_name(version, what="workflow version")
         following: Any = self._activation.call_continue(args, kwargs, version)
         return following  # type: ignore[no-any-return]
+
+    @property
+    def schedule(self) -> ScheduledStart | None:
+        """The schedule that started this run, with its time and last result; otherwise None."""
+        return scheduled_start_of(self._activation.run_state)
 
     @property
     def log(self) -> RunLog:

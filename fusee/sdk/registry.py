@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from typing import Any
 
 from fusee.base.errors import UnknownWorkflow
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.limits import LimitOption, rules_of, uses_of
 from fusee.sdk.step import limits_in_modules
 from fusee.sdk.workflow import Workflow
@@ -24,6 +25,8 @@ class Registry:
                     "workflows=[...] takes functions decorated with @fusee.workflow, not "
                     f"{workflow!r}"
                 )
+            if workflow.name == SCHEDULE_WORKFLOW:
+                raise ValueError(f"the name {workflow.name!r} is reserved; choose another name=")
             _ = workflow.signature  # Resolves names that were undefined at `@workflow`.
             versions = self._by_name.setdefault(workflow.name, {})
             other = versions.get(workflow.version)
@@ -42,11 +45,19 @@ class Registry:
 
     def find(self, name: str, version: str) -> Workflow[Any, Any] | None:
         """Return the workflow with this name and version, or None if it is not registered."""
-        return self._by_name.get(name, {}).get(version)
+        return (self._by_name.get(name) or self._built_in(name)).get(version)
+
+    def _built_in(self, name: str) -> dict[str, Workflow[Any, Any]]:
+        """Return the versions of a workflow of Fusee itself. An engine without code runs none."""
+        if name != SCHEDULE_WORKFLOW or self.is_empty:
+            return {}
+        from fusee.sdk.schedules import workflow_v1  # Most engines have no schedules.
+
+        return {workflow_v1.schedule.version: workflow_v1.schedule}
 
     def newest(self, name: str) -> Workflow[Any, Any]:
         """Return the highest version of a name. Raises `UnknownWorkflow`."""
-        versions = self._by_name.get(name)
+        versions = self._by_name.get(name) or self._built_in(name)
         if not versions:
             known = ", ".join(sorted(self._by_name)) or "none"
             raise UnknownWorkflow(
@@ -62,8 +73,13 @@ class Registry:
 
     @property
     def code(self) -> list[tuple[str, str]]:
-        """The names and versions for which `find` has a workflow."""
+        """The names and versions of the user's workflows."""
         return [(name, version) for name, versions in self._by_name.items() for version in versions]
+
+    @property
+    def runnable(self) -> list[tuple[str, str]]:
+        """The names and versions for which `find` has a workflow, including the built-in ones."""
+        return self.code if self.is_empty else [*self.code, (SCHEDULE_WORKFLOW, "1")]
 
     def versions(self, name: str) -> list[str]:
         """Return the registered versions of a name."""

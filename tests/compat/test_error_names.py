@@ -28,7 +28,7 @@ BASE_ERRORS = """
     StorageFull UnknownHandler UnknownWorkflow UpdateFailed UpdateRejected UpgradeRequired
     WorkflowCancelled WorkflowError WorkflowFailed WorkflowFinished WorkflowTerminated
     WorkflowTimedOut
-    CompletionFailed CompletionNotFound UnknownLimit
+    ScheduleNotFound CompletionFailed CompletionNotFound UnknownLimit
 """
 PINNED = {
     **{f"fusee.base.errors:{name}": getattr(fusee, name) for name in BASE_ERRORS.split()},

@@ -22,6 +22,8 @@ HANDLERS: dict[OpKind, OpHandler] = {
     OpKind.UUID: ImmediateHandler(),
     OpKind.MESSAGE: ImmediateHandler(),
     OpKind.SEARCH: ImmediateHandler(),
+    OpKind.SCHEDULE_PLAN: ImmediateHandler(),
+    OpKind.SCHEDULE_EVENT: ImmediateHandler(),
     OpKind.CHILD: ChildHandler(),
     OpKind.SEND: QueuedMessageHandler(),
     OpKind.CANCEL: QueuedMessageHandler(),

@@ -26,6 +26,7 @@ from fusee.base.limits import CHILD_ID_BYTES_MAX, MIB, WAITERS_MAX
 from fusee.base.version import __version__
 from fusee.engine.commands.cancel import begin_cancel, finish_cancel
 from fusee.engine.commands.start import StartPolicy, start
+from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.core import WARNING
 from fusee.engine.encryption import check_readable
 from fusee.engine.lookup import CommandRefusal, find_open, not_found
@@ -290,6 +291,10 @@ def _stop_waiting(core: Core, run: RunState, message: MessageScheduled, done: Co
 def _cancel(
     core: Core, run: RunState, message: MessageScheduled, receiver: RunState, done: Completed
 ) -> None:
+    if message.terminates:
+        _record_with(core, run, done, begin_termination(core, receiver, message.reason))
+        finish_termination(core, receiver)
+        return
     part = begin_cancel(core, receiver, message.reason or f"requested by run {run.key}")
     if part is None:
         record_in(core, run, done)

@@ -119,7 +119,13 @@ class StoreFeeder:
             scrub=no_pause if stored.is_in_memory else _scrubber(stored, environment, wake).step,
         )
         self.search = SearchService(
-            core, store, stored, self._feed_all, self._start_short_job, wake, runtime.registry.code
+            core,
+            store,
+            stored,
+            self._feed_all,
+            self._start_short_job,
+            wake,
+            runtime.registry.runnable,
         )
         store.feed(stored.pop_tail())
         self._fed_op = stored.recovery.op

@@ -15,13 +15,20 @@ from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.names import check_id, check_name
 from fusee.record.attributes import Attributes, changed
 from fusee.record.failure.recorded import text_of
-from fusee.record.kinds import ChildScheduled, ClosePolicy, MessageScheduled, OpKind, Scheduled
+from fusee.record.kinds import (
+    RETENTION_S,
+    ChildScheduled,
+    ClosePolicy,
+    MessageScheduled,
+    OpKind,
+    Scheduled,
+)
 from fusee.sdk.messages import SignalSender, signal_of
 from fusee.sdk.op import Op
 from fusee.sdk.ops.search import SearchChange, check_count, collect
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
     from fusee.engine.program import OpResult
     from fusee.engine.step_task import OnCancel
@@ -32,6 +39,7 @@ if TYPE_CHECKING:
 
 R = TypeVar("R")
 T = TypeVar("T")
+C = TypeVar("C", bound="Child[Any]")
 
 ClosePolicyName = Literal["terminate", "cancel", "abandon"]
 OnConflict = Literal["fail", "use_existing", "terminate_existing"]
@@ -237,13 +245,32 @@ def call_child(
         raise TypeError(f"a child is a function decorated with @fusee.workflow, not {workflow!r}")
     check_id(workflow_id)
     _check_level(activation, "a child workflow")
+    encode: Callable[[Workflow[Any, Any] | None], bytes] | None = None
+    if call is not None:
+        encode = lambda registered: (registered or workflow).signature.check(*call)  # noqa: E731
+    return record_child(activation, Child, workflow, workflow_id, encode, options)
+
+
+def record_child(
+    activation: Activation,
+    handle_type: type[C],
+    workflow: Workflow[Any, Any] | str,
+    workflow_id: str,
+    encode: Callable[[Workflow[Any, Any] | None], bytes] | None,
+    options: ChildOptions,
+) -> C:
+    """Record the start of a child, or without `encode` a look-up, and return its handle.
+
+    `encode` gets the registered workflow, if there is one, and returns the child's input.
+    """
     machine, services = activation.machine, activation.services
     recorded = _recorded_call(machine)
     version = options.version if recorded is None else recorded.version
-    registered = services.find_workflow(workflow.name, version)
-    code = registered or workflow
-    data = b"" if call is None else code.signature.check(*call)
-    name = f"{workflow.name} as {workflow_id}"
+    workflow_name = workflow if isinstance(workflow, str) else workflow.name
+    registered = services.find_workflow(workflow_name, version)
+    code = registered or (None if isinstance(workflow, str) else workflow)
+    data = b"" if encode is None else encode(registered)
+    name = f"{workflow_name} as {workflow_id}"
     position = activation.number_call(OpKind.CHILD, name, data, workflow_id)
     if (plain := _new_record(machine, position)) is not None:
         times = options.run.record(plain.at_us)
@@ -256,12 +283,12 @@ def call_child(
                 data,
                 target=workflow_id,
                 origin=machine.facts.ordinal,
-                workflow=workflow.name,
+                workflow=workflow_name,
                 version=(version or "") if registered is None else registered.version,
                 is_registered=registered is not None,
-                is_lookup=call is None,
+                is_lookup=encode is None,
                 python=services.python,
-                retention_s=code.retention_s,
+                retention_s=RETENTION_S if code is None else code.retention_s,
                 close_policy=_POLICIES[options.close_policy],
                 on_conflict=options.on_conflict,
                 reuse=options.reuse,
@@ -272,7 +299,8 @@ def call_child(
                 memo=times.memo,
             )
         )
-    child: Child[R] = Child(activation, OpKind.CHILD, position, name, code.signature.result_codec)
+    codec = None if code is None else code.signature.result_codec
+    child = handle_type(activation, OpKind.CHILD, position, name, codec)
     child.id, child.on_cancel = workflow_id, options.on_cancel
     activation.pending[position] = child
     return child
@@ -306,10 +334,11 @@ def send_message(
     signal: str = "",
     child: int = 0,
     reason: str = "",
+    terminates: bool = False,
 ) -> Op[None]:
     """Record a message for the outbox, and return the handle of its receipt."""
     position = activation.number_call(kind, name, payload, target_id)
-    return _add_message(activation, kind, name, position, signal, child, reason)
+    return _add_message(activation, kind, name, position, signal, child, reason, terminates)
 
 
 def _add_message(
@@ -320,6 +349,7 @@ def _add_message(
     signal: str,
     child: int,
     reason: str,
+    terminates: bool = False,
 ) -> Op[None]:
     machine = activation.machine
     if (plain := _new_record(machine, position)) is not None:
@@ -335,6 +365,7 @@ def _add_message(
                 signal=signal,
                 child=child,
                 reason=reason[:_REASON_CHARACTERS_MAX].encode(errors="replace").decode(),
+                terminates=terminates,
             )
         )
     op: Op[None] = Op(activation, kind, position, name)

@@ -11,6 +11,7 @@ Each answer comes from one snapshot of the store. Use an executor from one threa
 from __future__ import annotations
 
 import sqlite3
+from collections import Counter
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -25,8 +26,9 @@ from fusee.engine.list_types import NO_CODE, RunCount, RunPage
 from fusee.engine.projection.fold import RunRow as StoredRow
 from fusee.engine.run_table import LIMITS_ID
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
+from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
-from fusee.search.expressions import All, IsNull
+from fusee.search.expressions import All, Compare, IsNull, QueryField, narrowed
 from fusee.search.parser import parse
 from fusee.search.resolve import resolve
 from fusee.search.tokenizer import bad
@@ -61,6 +63,7 @@ KEYS_MAX = 1_000
 _COLUMNS = Sql(", ".join(f"runs.{name}" for name in (*StoredRow.__struct_fields__, "checksum")))
 _WORDS = {number: RunStatus(word) for word, number in STATUSES.items()}
 _ID_COLUMN = StoredRow.__struct_fields__.index("id")
+_WORKFLOW = QueryField("workflow")
 _GROUPS = {
     "status": "runs.status",
     "workflow": "runs.workflow",
@@ -75,7 +78,7 @@ class _Keys(Mapping[str, frozenset[AttributeKind]]):
 
     def __init__(self, connection: sqlite3.Connection, declared: Mapping[str, int]) -> None:
         self._execute = connection.execute
-        self._declared = {**declared, PARENT: AttributeKind.TEXT}
+        self._declared = {**declared, PARENT: AttributeKind.TEXT, SCHEDULE: AttributeKind.TEXT}
         self.asked: dict[str, AttributeKind] = {}
         """The attributes that were looked up, each with one of its kinds."""
 
@@ -97,7 +100,8 @@ class _Keys(Mapping[str, frozenset[AttributeKind]]):
             " SELECT name FROM names WHERE name IS NOT NULL LIMIT ?",
             (KEYS_MAX,),
         )
-        return iter(dict.fromkeys((*(name for (name,) in found.fetchall()), *self._declared)))
+        stored = (name for (name,) in found.fetchall() if name != SUMMARY)
+        return iter(dict.fromkeys((*stored, *self._declared)))
 
     def __len__(self) -> int:
         return len(list(iter(self)))
@@ -149,6 +153,8 @@ class SearchExecutor:
             resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
             self._held = _held_runs(held)
             start = self._start(resolved.where)
+            if self._hides_schedules(resolved):
+                resolved = narrowed(resolved, [Compare(_WORKFLOW, "!=", SCHEDULE_WORKFLOW)])
             found: list[tuple[Any, ...]] = []
             for leg in _legs(resolved, start, keys, cursor):
                 left = wanted.limit + 2 - len(found)  # One may be the run of `LIMITS_ID`.
@@ -176,25 +182,16 @@ class SearchExecutor:
             keys = _Keys(self._connection, wanted.keys)
             resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
             self._held = _held_runs(held)
-            start = self._start(resolved.where)
-            runs = Sql("runs") if start is None else _joined_source(start)
-            if start is None and begins_at_number(resolved.where):
-                # Otherwise SQLite would scan all of a smaller index.
-                runs = Sql("runs NOT INDEXED")
-            tests = [] if resolved.where is None else [where(resolved.where)]
-            hidden = sql("SELECT number FROM runs WHERE id = {}", parameter(LIMITS_ID))
-            tests += (sql("+runs.number != {}", parameter(n)) for (n,) in self._execute(hidden))
-            if tests:
-                runs = sql("{} WHERE ({})", runs, joined(") AND (", tests))
-            if search.group is None:
-                ((total,),) = self._execute(sql("SELECT count(*) FROM {}", runs))
-                return RunCount(total)
-            pattern = f"SELECT {_GROUPS[search.group.name]}, count(*) FROM {{}} GROUP BY 1"
-            counts: dict[Any, int] = dict(self._execute(sql(pattern, runs)))
-        total = sum(counts.values())
+            counts = self._counts(resolved)
+            if self._hides_schedules(resolved):
+                # Subtracting them lets the main count use the same index as without schedules.
+                only = narrowed(resolved, [Compare(_WORKFLOW, "=", SCHEDULE_WORKFLOW)])
+                counts -= self._counts(only)
+        if search.group is None:
+            return RunCount(counts.total())
         if search.group.name == "status":
-            counts = {str(_WORDS[status]): count for status, count in counts.items()}
-        return RunCount(total, counts)
+            return RunCount(counts.total(), {str(_WORDS[key]): n for key, n in counts.items()})
+        return RunCount(counts.total(), dict(counts))
 
     def interrupt(self) -> None:
         """Interrupt the running query, which then raises. Any thread may call this."""
@@ -230,6 +227,33 @@ class SearchExecutor:
             code = Sql(CODE, (_encode_json(self._code).decode(),))
             statement = sql(pattern, self._held, code, statement)
         return self._connection.execute(*statement).fetchall()
+
+    def _hides_schedules(self, search: Search) -> bool:
+        """Return whether the store has runs of schedules that the query does not ask for (SC-6)."""
+        tests = search.where.conditions if isinstance(search.where, All) else (search.where,)
+        wanted = _WORKFLOW.name, "=", SCHEDULE_WORKFLOW
+        if any(isinstance(t, Compare) and (t.field.name, t.how, t.value) == wanted for t in tests):
+            return False
+        one = sql("SELECT 1 FROM runs WHERE workflow = {} LIMIT 1", parameter(SCHEDULE_WORKFLOW))
+        return bool(self._execute(one))
+
+    def _counts(self, resolved: Search) -> Counter[Any]:
+        """Count the matching runs by group. Without `GROUP BY`, there is one group."""
+        start = self._start(resolved.where)
+        runs = Sql("runs") if start is None else _joined_source(start)
+        if start is None and begins_at_number(resolved.where):
+            # Otherwise SQLite would scan all of a smaller index.
+            runs = Sql("runs NOT INDEXED")
+        tests = [] if resolved.where is None else [where(resolved.where)]
+        hidden = sql("SELECT number FROM runs WHERE id = {}", parameter(LIMITS_ID))
+        tests += (sql("+runs.number != {}", parameter(n)) for (n,) in self._execute(hidden))
+        if tests:
+            runs = sql("{} WHERE ({})", runs, joined(") AND (", tests))
+        if resolved.group is None:
+            pattern = "SELECT NULL, count(*) FROM {}"
+        else:
+            pattern = f"SELECT {_GROUPS[resolved.group.name]}, count(*) FROM {{}} GROUP BY 1"
+        return Counter(dict(self._execute(sql(pattern, runs))))
 
     def _start(self, condition: Condition | None) -> _Start | None:
         """Choose the indexed condition from which the scan starts."""

@@ -1,0 +1,216 @@
+"""Manage schedules through any transport. This needs no workflow code.
+
+A change is an update of the schedule's run, a description is a query, and a list is a search. They
+are therefore durable, forwarded and retried like any other call.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, TypeVar, get_args
+
+import msgspec
+from msgspec.structs import replace
+
+from fusee.api.requests import ListRunsRequest, QueryRequest, StartRequest, UpdateRequest
+from fusee.base.checksum import hash128
+from fusee.base.durations import instant_us
+from fusee.base.errors import (
+    FuseeError,
+    PayloadMismatch,
+    PayloadTooLarge,
+    RunNotFound,
+    ScheduleNotFound,
+    UnknownWorkflow,
+    UpdateRejected,
+    WorkflowFinished,
+)
+from fusee.base.limits import (
+    ATTRIBUTES_MAX,
+    PAGE_RUNS_MAX,
+    SCHEDULE_INPUT_BYTES_MAX,
+    SCHEDULE_TIMES_MAX,
+)
+from fusee.base.names import check_name, check_reason
+from fusee.client.updates import result_of, send_update
+from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW, SUMMARY
+from fusee.sdk.schedules import messages
+from fusee.sdk.schedules.calendar import US_PER_S, seconds_up
+from fusee.sdk.schedules.messages import ScheduleListRow
+from fusee.sdk.schedules.planner import check_timing
+from fusee.sdk.schedules.state import Overlap
+from fusee.sdk.schedules.workflow_v1 import schedule
+from fusee.wire.calls import StartMessage
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from datetime import datetime
+
+    from fusee.api.requests import Caller
+    from fusee.engine.describe import RunListRow
+    from fusee.sdk.messages import Query, Update
+
+I = TypeVar("I")  # noqa: E741 - input, as in the documentation
+O = TypeVar("O")  # noqa: E741 - output
+
+LIST_QUERY = f"workflow = '{SCHEDULE_WORKFLOW}' AND status = 'running'"
+_PUT_ATTEMPTS = 3
+_ERRORS: dict[str, Callable[[str], Exception]] = {
+    messages.BadValue.__name__: ValueError,
+    messages.ScheduleExists.__name__: ValueError,
+    messages.NoWorkflow.__name__: UnknownWorkflow,
+    messages.BadInput.__name__: PayloadMismatch,
+}
+_decode_row = msgspec.json.Decoder(ScheduleListRow).decode
+
+
+class ScheduleClient:
+    """The calls of `engine.schedules`, on stored values. `new_id` returns a random request ID."""
+
+    def __init__(self, caller: Caller, new_id: Callable[[], str]) -> None:
+        self._caller = caller
+        self._new_id = new_id
+
+    async def put(self, name: str, put: messages.Put) -> bool:
+        """Create or edit a schedule, and return whether it is new."""
+        workflow_id = id_of(name)
+        _check_definition(put)
+        payload = messages.PUT.encode_input(put)
+        for attempts_left in reversed(range(_PUT_ATTEMPTS)):
+            update_id = self._new_id()
+            start = StartRequest(
+                workflow_id,
+                schedule.name,
+                schedule.version,
+                b"",
+                hash128(update_id.encode()),
+                "use_existing",
+                "allow",
+                retention_s=schedule.retention_s,
+                message=StartMessage(True, messages.PUT.name, payload, update_id),
+            )
+            await self._caller.call(start)
+            try:
+                return await self._send(name, messages.PUT, payload, update_id)
+            except ScheduleNotFound:  # The start has found a schedule that was being deleted.
+                if not attempts_left:
+                    raise
+        raise AssertionError("the last attempt returns or raises")
+
+    async def pause(self, name: str, note: str) -> bool:
+        """Pause a schedule, and return whether it was active."""
+        return await self._update(name, messages.PAUSE, check_reason(note))
+
+    async def resume(self, name: str) -> bool:
+        """Resume a schedule, and return whether it was paused."""
+        return await self._update(name, messages.RESUME, None)
+
+    async def trigger(self, name: str, overlap: Overlap | None) -> str | None:
+        """Start a run now, and return its ID unless the overlap policy skips it."""
+        policy = None if overlap is None else check_overlap(overlap)
+        return await self._update(name, messages.TRIGGER, policy)
+
+    async def backfill(
+        self, name: str, start: datetime, end: datetime, overlap: Overlap
+    ) -> messages.BackfillResult:
+        """Start the runs of the times from `start` to `end`, both inclusive."""
+        if instant_us(end) < instant_us(start):
+            raise ValueError("the backfill ends before it starts")
+        period = seconds_up(start), instant_us(end) // US_PER_S
+        backfill = messages.Backfill(*period, check_overlap(overlap))
+        return await self._update(name, messages.BACKFILL, backfill)
+
+    async def delete(self, name: str) -> None:
+        """Delete a schedule."""
+        await self._update(name, messages.DELETE, None)
+
+    async def describe(self, name: str) -> messages.ScheduleInfo:
+        """Describe a schedule."""
+        return await self._query(name, messages.DESCRIBE, None)
+
+    async def next(self, name: str, count: int) -> list[datetime]:
+        """Return the next times of a schedule."""
+        if type(count) is not int or not 1 <= count <= SCHEDULE_TIMES_MAX:
+            raise ValueError(f"count={count!r}: a whole number from 1 to {SCHEDULE_TIMES_MAX:,}")
+        return await self._query(name, messages.NEXT, count)
+
+    async def rows(self) -> list[ScheduleListRow]:
+        """Return all schedules, sorted by name. None of them is loaded for this (SC-6)."""
+        found: dict[str, ScheduleListRow] = {}
+        cursor: str | None = None
+        while True:
+            # Oldest first: a schedule that continues as a new run meanwhile is on a later page.
+            request = ListRunsRequest(f"{LIST_QUERY} ORDER BY started ASC", PAGE_RUNS_MAX, cursor)
+            page = await self._caller.call(request)
+            found |= {row.name: row for run in page.rows if (row := row_of(run)) is not None}
+            cursor = page.cursor
+            if cursor is None:
+                return [found[name] for name in sorted(found)]
+
+    async def _update(self, name: str, update: Update[I, O], value: I) -> O:
+        return await self._send(name, update, update.encode_input(value), self._new_id())
+
+    async def _send(self, name: str, update: Update[Any, O], payload: bytes, update_id: str) -> O:
+        request = UpdateRequest(id_of(name), None, update.name, payload, update_id)
+        try:
+            reply = await send_update(self._caller, request)
+            return update.decode_result(result_of(request.workflow_id, update.name, reply))
+        except (RunNotFound, WorkflowFinished):
+            raise _not_found(name) from None
+        except UpdateRejected as error:
+            if error.type in (messages.NoSchedule.__name__, "Finishing"):
+                raise _not_found(name) from None
+            if error.type in _ERRORS:
+                raise _ERRORS[error.type](str(error)) from None
+            raise
+
+    async def _query(self, name: str, query: Query[I, O | None], value: I) -> O:
+        request = QueryRequest(id_of(name), None, query.name, query.encode(value))
+        try:
+            answer = query.decode(await self._caller.call(request))
+        except RunNotFound:
+            answer = None
+        if answer is None:
+            raise _not_found(name)
+        return answer
+
+
+def id_of(name: str) -> str:
+    """Return the workflow ID of a schedule. Raises `ValueError` for a bad name."""
+    if "@" in check_name(name, what="name of a schedule"):
+        raise ValueError(
+            f"the name {name!r} has an @, which separates the name from the time in the IDs of its"
+            " runs; use another character"
+        )
+    return SCHEDULE_ID_PREFIX + name
+
+
+def row_of(run: RunListRow) -> ScheduleListRow | None:
+    """Return the schedule that a row of `LIST_QUERY` stands for, or None if it has none yet."""
+    summary = run.attributes.get(SUMMARY)
+    return None if summary is None else replace(_decode_row(str(summary.value)), held=run.held)
+
+
+def check_overlap(overlap: Overlap) -> Overlap:
+    """Return an overlap policy. Raises `ValueError` if there is none of this name."""
+    if overlap not in get_args(Overlap):
+        raise ValueError(f"overlap={overlap!r}: one of {', '.join(map(repr, get_args(Overlap)))}")
+    return overlap
+
+
+def _check_definition(put: messages.Put) -> None:
+    definition = put.definition
+    check_timing(definition.timing)
+    if definition.workflow == SCHEDULE_WORKFLOW:
+        raise ValueError("a schedule cannot start schedules; name a workflow of your own")
+    if len(definition.attributes) >= ATTRIBUTES_MAX:
+        raise ValueError(f"a schedule gives its runs at most {ATTRIBUTES_MAX - 1} attributes")
+    if (size := len(definition.input)) > SCHEDULE_INPUT_BYTES_MAX:
+        text = (
+            f"the arguments have {size:,} bytes, and a schedule keeps at most"
+            f" {SCHEDULE_INPUT_BYTES_MAX:,}; store the data elsewhere, and pass a reference"
+        )
+        raise PayloadTooLarge(text, size, SCHEDULE_INPUT_BYTES_MAX)
+
+
+def _not_found(name: str) -> FuseeError:
+    return ScheduleNotFound(f"there is no schedule {name!r}")

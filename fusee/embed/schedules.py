@@ -1,0 +1,310 @@
+"""`engine.schedules`: start runs at the times of a calendar."""
+
+from __future__ import annotations
+
+import builtins
+from typing import TYPE_CHECKING, Any, ParamSpec
+
+from msgspec.structs import replace
+
+from fusee.api.run_options import RunOptions
+from fusee.base.durations import instant_us, to_us
+from fusee.base.names import check_name
+from fusee.client.schedules import ScheduleClient, check_overlap
+from fusee.record.attributes import changed
+from fusee.sdk.ops.search import collect
+from fusee.sdk.schedules.calendar import US_PER_S, rules_of, seconds_up
+from fusee.sdk.schedules.messages import Put
+from fusee.sdk.schedules.state import Definition
+from fusee.sdk.workflow import Workflow
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+    from datetime import datetime
+
+    from fusee.embed.calls import EngineCalls
+    from fusee.embed.loop_bridge import LoopBridge
+    from fusee.sdk.ops.search import SearchChange
+    from fusee.sdk.retry import Duration
+    from fusee.sdk.schedules.calendar import Calendar
+    from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
+    from fusee.sdk.schedules.state import Overlap
+
+P = ParamSpec("P")
+
+_DEFAULTS = Put(Definition())
+
+
+class Schedules:
+    """The schedules of an engine, as `engine.schedules` gives them.
+
+    A call that changes a schedule returns once the change is durable. Every call that takes a name,
+    except `put`, raises `ScheduleNotFound` if there is no such schedule.
+    """
+
+    __slots__ = ("_engine", "_options")
+
+    def __init__(self, engine: EngineCalls, options: Put = _DEFAULTS) -> None:
+        self._engine = engine
+        self._options = options
+
+    def _client(self) -> ScheduleClient:
+        return ScheduleClient(self._engine._client(), self._engine._new_id)
+
+    def options(
+        self,
+        *,
+        overlap: Overlap | None = None,
+        catchup: Duration | None = None,
+        jitter: Duration | None = None,
+        pause_on_failure: bool | None = None,
+        skip: Calendar | Iterable[Calendar] | None = None,
+        starts: datetime | None = None,
+        ends: datetime | None = None,
+        paused: bool | None = None,
+        version: str | None = None,
+        timeout: Duration | None = None,
+        search: Iterable[SearchChange] | None = None,
+    ) -> Schedules:
+        """Return a view whose `put` uses these options. An option that is left out keeps its value.
+
+        Args:
+            overlap: What happens at a time when an earlier run is still open: "skip" (the default),
+                "buffer_one", "buffer_all", "cancel_other", "terminate_other" or "allow_all".
+            catchup: How late a run may still start after an outage. The default is 365 days, and
+                the minimum is 10 s.
+            jitter: Delays each start by up to this long, but never beyond the next time.
+            pause_on_failure: Whether a run that fails or times out pauses the schedule.
+            skip: Calendars whose times are left out, such as `Cron("* * 25 12 *")`.
+            starts: The earliest time at which the schedule fires.
+            ends: The latest time at which the schedule fires.
+            paused: Whether a new schedule begins paused. It does not affect one that exists.
+            version: The version of the workflow. The default is the highest one that is registered
+                when a run starts.
+            timeout: The time limit of each run.
+            search: The initial search attributes of each run.
+
+        Raises:
+            ValueError: An option has an invalid value.
+        """
+        before = self._options.definition
+        timing = _with_given(
+            before.timing,
+            catchup_us=None if catchup is None else to_us(catchup),
+            jitter_us=None if jitter is None else to_us(jitter),
+            skip=None if skip is None else rules_of(skip),
+            starts_s=None if starts is None else seconds_up(starts),
+            ends_s=None if ends is None else instant_us(ends) // US_PER_S,
+        )
+        definition = _with_given(
+            before,
+            timing=timing,
+            overlap=None if overlap is None else check_overlap(overlap),
+            pause_on_failure=None if pause_on_failure is None else bool(pause_on_failure),
+            version=None if version is None else check_name(version, what="version"),
+            timeout_us=RunOptions().updated(timeout=timeout).timeout_us or None,
+            attributes=changed(before.attributes, collect(search or ())),
+        )
+        is_paused = self._options.is_paused if paused is None else bool(paused)
+        return Schedules(self._engine, Put(definition, is_paused))
+
+    async def put(
+        self,
+        name: str,
+        when: Calendar | Iterable[Calendar],
+        workflow: Workflow[P, Any],
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> bool:
+        """Create a schedule, or replace the definition of the one that has this name.
+
+        An existing schedule keeps its history and its open runs, and stays paused if it is. It is
+        safe to call this each time the application starts.
+
+        Args:
+            name: The schedule's name: 1 to 256 bytes, without an `@`.
+            when: A `Cron`, `Every` or `At`, or a list of them. With an empty list, only `trigger`
+                starts runs.
+            workflow: A workflow that was passed to `Engine.open`.
+            *args: The workflow's arguments after `ctx`, up to 256 KiB.
+            **kwargs: The workflow's keyword arguments.
+
+        Returns:
+            True if the schedule is new.
+
+        Raises:
+            ValueError: The name or an option is invalid, or a new schedule would never fire.
+            UnknownWorkflow: The workflow or its version is not registered.
+            PayloadMismatch: The arguments do not match the workflow's signature.
+            UpgradeRequired: The group has not committed format level 4.
+        """
+        if not isinstance(workflow, Workflow):  # pyright: ignore[reportUnnecessaryIsInstance]
+            raise TypeError(
+                f"put takes a function decorated with @fusee.workflow, not {workflow!r}"
+            )
+        options = self._options.definition
+        definition = replace(
+            options,
+            timing=replace(options.timing, rules=rules_of(when)),
+            workflow=workflow.name,
+            input=workflow.signature.check(args, kwargs),
+        )
+        return await self._client().put(name, replace(self._options, definition=definition))
+
+    async def pause(self, name: str, note: str = "") -> bool:
+        """Stop starting runs. Open runs go on, and the times that pass are not caught up later.
+
+        Args:
+            name: The schedule's name.
+            note: The reason, which `describe` shows.
+
+        Returns:
+            False if the schedule was paused already.
+        """
+        return await self._client().pause(name, note)
+
+    async def resume(self, name: str) -> bool:
+        """Let a paused schedule start runs again. Returns False if it was not paused."""
+        return await self._client().resume(name)
+
+    async def trigger(self, name: str, *, overlap: Overlap | None = None) -> str | None:
+        """Start an extra run now, even if the schedule is paused.
+
+        Args:
+            name: The schedule's name.
+            overlap: The overlap policy for this run. The default is that of the schedule.
+
+        Returns:
+            The run's ID, such as `nightly@manual-1`, or None if the policy has skipped the run. If
+            the policy makes the run wait, it does not exist yet.
+        """
+        return await self._client().trigger(name, overlap)
+
+    async def backfill(
+        self, name: str, start: datetime, end: datetime, *, overlap: Overlap = "buffer_all"
+    ) -> int:
+        """Start a run for each past time of the schedule that has not had one.
+
+        Args:
+            name: The schedule's name.
+            start: The beginning of the period, inclusive.
+            end: The end of the period, inclusive. It must not be in the future.
+            overlap: The overlap policy for these runs. By default they run one after another.
+
+        Returns:
+            The number of runs that have started or wait for their start.
+
+        Raises:
+            ValueError: The period is invalid, or more than 1,000 runs would be waiting.
+        """
+        return (await self._client().backfill(name, start, end, overlap)).accepted
+
+    async def delete(self, name: str) -> None:
+        """Delete a schedule with its history. Open runs go on, and waiting runs never start."""
+        await self._client().delete(name)
+
+    async def describe(self, name: str) -> ScheduleInfo:
+        """Return the definition and the state of a schedule."""
+        return await self._client().describe(name)
+
+    async def next(self, name: str, count: int = 10) -> builtins.list[datetime]:
+        """Return the next times of a schedule, up to 1,000, in UTC and without jitter."""
+        return await self._client().next(name, count)
+
+    async def list(self) -> builtins.list[ScheduleListRow]:
+        """Return all schedules, sorted by name."""
+        return await self._client().rows()
+
+
+def _with_given(value: Any, **fields: object) -> Any:
+    """Return a copy of a struct with those fields replaced that are not None."""
+    return replace(value, **{name: new for name, new in fields.items() if new is not None})
+
+
+class SyncSchedules:
+    """The blocking form of `Schedules`, as `engine.sync.schedules` gives it."""
+
+    __slots__ = ("_bridge", "_schedules")
+
+    def __init__(self, schedules: Schedules, bridge: LoopBridge) -> None:
+        self._schedules = schedules
+        self._bridge = bridge
+
+    def options(
+        self,
+        *,
+        overlap: Overlap | None = None,
+        catchup: Duration | None = None,
+        jitter: Duration | None = None,
+        pause_on_failure: bool | None = None,
+        skip: Calendar | Iterable[Calendar] | None = None,
+        starts: datetime | None = None,
+        ends: datetime | None = None,
+        paused: bool | None = None,
+        version: str | None = None,
+        timeout: Duration | None = None,
+        search: Iterable[SearchChange] | None = None,
+    ) -> SyncSchedules:
+        """Return a view whose `put` uses these options; see `Schedules.options`."""
+        view = self._schedules.options(
+            overlap=overlap,
+            catchup=catchup,
+            jitter=jitter,
+            pause_on_failure=pause_on_failure,
+            skip=skip,
+            starts=starts,
+            ends=ends,
+            paused=paused,
+            version=version,
+            timeout=timeout,
+            search=search,
+        )
+        return SyncSchedules(view, self._bridge)
+
+    def put(
+        self,
+        name: str,
+        when: Calendar | Iterable[Calendar],
+        workflow: Workflow[P, Any],
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> bool:
+        """Create or edit a schedule; see `Schedules.put`."""
+        return self._bridge.call(lambda: self._schedules.put(name, when, workflow, *args, **kwargs))
+
+    def pause(self, name: str, note: str = "") -> bool:
+        """Stop starting runs; see `Schedules.pause`."""
+        return self._bridge.call(lambda: self._schedules.pause(name, note))
+
+    def resume(self, name: str) -> bool:
+        """Let a paused schedule start runs again; see `Schedules.resume`."""
+        return self._bridge.call(lambda: self._schedules.resume(name))
+
+    def trigger(self, name: str, *, overlap: Overlap | None = None) -> str | None:
+        """Start an extra run now; see `Schedules.trigger`."""
+        return self._bridge.call(lambda: self._schedules.trigger(name, overlap=overlap))
+
+    def backfill(
+        self, name: str, start: datetime, end: datetime, *, overlap: Overlap = "buffer_all"
+    ) -> int:
+        """Start the runs of past times; see `Schedules.backfill`."""
+        backfill = self._schedules.backfill
+        return self._bridge.call(lambda: backfill(name, start, end, overlap=overlap))
+
+    def delete(self, name: str) -> None:
+        """Delete a schedule; see `Schedules.delete`."""
+        self._bridge.call(lambda: self._schedules.delete(name))
+
+    def describe(self, name: str) -> ScheduleInfo:
+        """Describe a schedule; see `Schedules.describe`."""
+        return self._bridge.call(lambda: self._schedules.describe(name))
+
+    def next(self, name: str, count: int = 10) -> builtins.list[datetime]:
+        """Return the next times of a schedule; see `Schedules.next`."""
+        return self._bridge.call(lambda: self._schedules.next(name, count))
+
+    def list(self) -> builtins.list[ScheduleListRow]:
+        """Return all schedules; see `Schedules.list`."""
+        return self._bridge.call(self._schedules.list)

@@ -1,0 +1,149 @@
+"""The journaled operations of a schedule. It reaches other runs only through its outbox."""
+
+from __future__ import annotations
+
+import inspect
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import msgspec
+
+from fusee.api.run_options import RunOptions
+from fusee.base.errors import (
+    Backlogged,
+    FuseeError,
+    PayloadError,
+    StepFailed,
+    WorkflowCancelled,
+    WorkflowTerminated,
+    WorkflowTimedOut,
+)
+from fusee.loop.evict import Evicted
+from fusee.record.attributes import Attribute, AttributeKind, changed
+from fusee.record.failure.encode import decode_failure
+from fusee.record.failure.recorded import text_of
+from fusee.record.kinds import Drawn, OpKind, Outcome
+from fusee.record.schedules import SCHEDULE
+from fusee.sdk.ops.children import Child, ChildOptions, record_child, send_message
+from fusee.sdk.schedules.messages import BadInput, NoWorkflow
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.engine.program import OpResult
+    from fusee.sdk.activation import Activation
+    from fusee.sdk.op import Op
+    from fusee.sdk.schedules.state import Definition
+
+T = TypeVar("T")
+
+ERROR_CHARS_MAX = 1_000
+STILL_OPEN = "open"
+"""The status of a run that is open, but has too many waiters to take another."""
+_STATUSES: dict[type, str] = {
+    WorkflowCancelled: "cancelled",
+    WorkflowTerminated: "terminated",
+    WorkflowTimedOut: "timed_out",
+    Backlogged: STILL_OPEN,
+}
+
+
+def recorded(activation: Activation, result_type: type[T], compute: Callable[[], T]) -> T:
+    """Call a function and record its result. A replay takes the record and makes no call (SC-2)."""
+    machine = activation.machine
+    history, position = machine.history, machine.next_position
+    is_replayed = history is not None and position in history.scheduled
+    value = b"" if is_replayed else msgspec.json.encode(compute())
+    record = activation.immediate(Drawn(position, OpKind.SCHEDULE_PLAN, machine.now_us, value))
+    if record is None:
+        raise Evicted
+    return msgspec.json.decode(record.value, type=result_type)
+
+
+def record_event(activation: Activation, event: str, count: int) -> None:
+    """Record that runs were started or missed. The metrics count these records (SC-7)."""
+    machine, value = activation.machine, msgspec.json.encode({event: count})
+    activation.immediate(Drawn(machine.next_position, OpKind.SCHEDULE_EVENT, machine.now_us, value))
+
+
+def checked_input(activation: Activation, definition: Definition, *, is_plain_json: bool) -> bytes:
+    """Return the input of a definition as a run records it. Raises `NoWorkflow` or `BadInput`."""
+    name, version, data = definition.workflow, definition.version, definition.input
+    workflow = activation.services.find_workflow(name, version)
+    if workflow is None:
+        raise NoWorkflow(
+            f"no workflow '{name}{f'@{version}' if version else ''}' is registered: pass it to"
+            " Engine.open(workflows=[...])"
+        )
+    try:
+        if not is_plain_json:
+            workflow.signature.decode_call(data)
+            return data
+        parameters = list(inspect.signature(workflow.fn).parameters)[1:]
+        if data and parameters and not data.lstrip().startswith(b"{"):
+            data = msgspec.json.encode({parameters[0]: msgspec.Raw(data)})
+        return workflow.signature.check_json(data)
+    except PayloadError as error:
+        raise BadInput(str(error)) from None
+
+
+class RunEnd(msgspec.Struct, frozen=True):
+    """How a run has ended. The status is "" if it was never started or is gone."""
+
+    status: str
+    result: bytes = b""
+    error: str = ""
+
+
+class ScheduledRun(Child[RunEnd]):
+    """The handle of a run of a schedule. Its result needs none of the user's types."""
+
+    __slots__ = ()
+
+    def _read(self, arrival: OpResult) -> tuple[bool, Any]:
+        if arrival.outcome is not Outcome.FAILURE:
+            return False, RunEnd("completed", arrival.payload)
+        error = decode_failure(arrival.payload)
+        name = error.type if isinstance(error, StepFailed) and error.type else type(error).__name__
+        text = f"{name}: {text_of(error)}"[:ERROR_CHARS_MAX].encode(errors="replace").decode()
+        # The status must not depend on which of the user's exception classes are imported.
+        status = "failed" if arrival.number else _STATUSES.get(type(error), "")
+        return False, RunEnd(status, error=text)
+
+
+def start_run(
+    activation: Activation, name: str, run_id: str, definition: Definition, memo: bytes
+) -> ScheduledRun:
+    """Start a run of the schedule `name`. The run outlives the schedule."""
+    attributes = changed(definition.attributes, {SCHEDULE: Attribute(AttributeKind.TEXT, name)})
+    options = ChildOptions(
+        close_policy="abandon",
+        reuse="reject",
+        version=definition.version,
+        attributes=attributes,
+        run=RunOptions(timeout_us=definition.timeout_us, memo=memo),
+    )
+    workflow, data = definition.workflow, definition.input
+    return record_child(activation, ScheduledRun, workflow, run_id, lambda _: data, options)
+
+
+def watch_run(activation: Activation, workflow: str, run_id: str) -> ScheduledRun:
+    """Wait for the end of a run that an earlier run of the schedule has started."""
+    options = ChildOptions(close_policy="abandon")
+    return record_child(activation, ScheduledRun, workflow, run_id, None, options)
+
+
+def stop_run(activation: Activation, run_id: str, reason: str, *, terminates: bool) -> None:
+    """Cancel or terminate a run. It is no error if the run has ended meanwhile."""
+    receipt = send_message(
+        activation, OpKind.CANCEL, run_id, run_id, reason=reason, terminates=terminates
+    )
+    receipt.add_done_callback(lambda done: done.cancelled() or done.exception())
+
+
+async def refusal_of(started: Op[None]) -> FuseeError | None:
+    """Wait for the receipt of a start, and return the error for which it was refused, if any."""
+    try:
+        await started
+    except FuseeError as error:
+        return error
+    return None

@@ -1,0 +1,89 @@
+"""`ctx.schedule`: what a run knows about the schedule that started it.
+
+The schedule passes these facts in the run's memo, which is encrypted like other user data and
+survives continue-as-new.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import TYPE_CHECKING, Any, TypeVar, overload
+
+import msgspec
+
+from fusee.base.errors import PayloadTooLarge
+from fusee.record.codec.payload import codec_for
+from fusee.record.schedules import SCHEDULE
+
+if TYPE_CHECKING:
+    from fusee.engine.run_state import RunState
+
+T = TypeVar("T")
+
+LAST_RESULT_BYTES_MAX = 16 * 1024
+"""The largest result that is passed to the next run. Replays depend on this value (SC-3)."""
+
+
+class ScheduleMemo(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The memo of a run that a schedule has started. It is stored, as JSON."""
+
+    schedule: str
+    scheduled_at: datetime
+    is_manual: bool = False
+    last_result: bytes | None = None
+    last_result_bytes: int = 0
+    last_failure: str | None = None
+
+
+class ScheduledStart:
+    """The facts about a run that a schedule has started, as `ctx.schedule` gives them.
+
+    Attributes:
+        name: The schedule's name.
+        scheduled_at: The time that the run is for, in UTC and without jitter. For a late run or a
+            backfill it is earlier than `ctx.now()`.
+        is_manual: Whether `trigger` started the run. `scheduled_at` is then the time of that call.
+        last_failure: The error of the schedule's last run that failed or timed out. It is None if
+            there is no such run, or if another run has completed since.
+    """
+
+    __slots__ = ("_memo", "is_manual", "last_failure", "name", "scheduled_at")
+
+    def __init__(self, memo: ScheduleMemo) -> None:
+        self._memo = memo
+        self.name = memo.schedule
+        self.scheduled_at = memo.scheduled_at
+        self.is_manual = memo.is_manual
+        self.last_failure = memo.last_failure
+
+    @overload
+    def last_result(self, result_type: type[T], /) -> T | None: ...
+    @overload
+    def last_result(self, result_type: Any = ..., /) -> Any: ...
+    def last_result(self, result_type: Any = Any, /) -> Any:
+        """Return the result of the schedule's last completed run, or None if there is none.
+
+        Args:
+            result_type: The type of the result, as an annotation. The default is plain JSON values.
+
+        Raises:
+            DecodeError: The result does not have this type.
+            PayloadTooLarge: The result had more than 16 KiB, so the schedule did not keep it.
+        """
+        memo, where = self._memo, f"the last result of schedule {self.name!r}"
+        if size := memo.last_result_bytes:
+            text = (
+                f"{where} had {size:,} bytes, and a schedule keeps at most"
+                f" {LAST_RESULT_BYTES_MAX:,}; store the data elsewhere, and return a reference"
+            )
+            raise PayloadTooLarge(text, size, LAST_RESULT_BYTES_MAX)
+        if not memo.last_result:
+            return None
+        return codec_for(result_type, where=where).decode(memo.last_result)
+
+
+def scheduled_start_of(run: RunState) -> ScheduledStart | None:
+    """Return the facts about a loaded run, or None if no schedule has started it."""
+    if SCHEDULE not in run.facts().attributes or run.control is None:
+        return None
+    return ScheduledStart(msgspec.json.decode(run.control.state.options.memo, type=ScheduleMemo))

@@ -1,0 +1,118 @@
+"""What a schedule remembers: its definition and its progress.
+
+These types are stored in journals, as JSON with field names. A field is never renamed or removed,
+and a new field needs a default. Times that end in `_s` are whole seconds since 1970.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from fusee.record.attributes import Attribute
+
+Overlap = Literal[
+    "skip", "buffer_one", "buffer_all", "cancel_other", "terminate_other", "allow_all"
+]
+Span = tuple[int, int, int]
+"""Evenly spaced times: the first, the last and the step. The step of a single time is 0."""
+
+
+class CronRule(msgspec.Struct, frozen=True, tag="cron"):
+    """The stored form of `Cron`."""
+
+    expression: str
+    tz: str
+    gap: str
+    fold: str
+
+
+class EveryRule(msgspec.Struct, frozen=True, tag="every"):
+    """The stored form of `Every`."""
+
+    period_s: int
+    offset_s: int
+
+
+class AtRule(msgspec.Struct, frozen=True, tag="at"):
+    """The stored form of `At`. The times are in ascending order."""
+
+    times_s: tuple[int, ...]
+
+
+Rule = CronRule | EveryRule | AtRule
+
+
+class Timing(msgspec.Struct, frozen=True):
+    """When a schedule fires. Both `starts_s` and `ends_s` are inclusive."""
+
+    rules: tuple[Rule, ...] = ()
+    skip: tuple[Rule, ...] = ()
+    starts_s: int | None = None
+    ends_s: int | None = None
+    jitter_us: int = 0
+    catchup_us: int = 365 * 86_400 * 1_000_000
+
+
+class Definition(msgspec.Struct, frozen=True):
+    """Everything that `put` sets. Without a `version`, each run gets the highest registered one."""
+
+    timing: Timing = Timing()
+    workflow: str = ""
+    version: str | None = None
+    input: bytes = b""
+    overlap: Overlap = "skip"
+    pause_on_failure: bool = False
+    timeout_us: int = 0
+    attributes: dict[str, Attribute] = {}
+
+
+class Waiting(msgspec.Struct):
+    """A run that the schedule has decided to start, and has not started yet."""
+
+    id: str
+    at_s: int
+    overlap: Overlap
+    is_manual: bool = False
+    is_paused: bool = False
+    """It was waiting when the schedule was paused, and goes on waiting until it is resumed."""
+
+
+class OpenRun(msgspec.Struct):
+    """A run that the schedule has started, and whose end it has not seen yet."""
+
+    workflow: str
+    stop: str = ""
+    """The overlap policy for which the run has been cancelled or terminated, if any."""
+
+
+class State(msgspec.Struct):
+    """The whole state of a schedule, which each of its runs passes to the next."""
+
+    definition: Definition | None = None
+    """None before the first `put` and after `delete`."""
+    generation: int = 1
+    """The ordinal of the schedule's first run. It is above 1 if the name was used before."""
+    is_paused: bool = False
+    note: str = ""
+    cursor_s: int = 0
+    """The schedule has dealt with all of its times up to and including this one."""
+    next_s: int | None = None
+    wake_us: int | None = None
+    started: list[Span] = []
+    """The times for which a run was started (SC-1)."""
+    waiting: list[Waiting] = []
+    open: dict[str, OpenRun] = {}
+    triggers: int = 0
+    counts: dict[str, int] = {}
+    recent: list[str] = []
+    failed_starts: int = 0
+    """How many attempts to start a run have failed in a row."""
+    retry_us: int | None = None
+    start_error: str = ""
+    last_status: str = ""
+    last_result: bytes | None = None
+    last_result_bytes: int = 0
+    """The size of the last result if it was too large to keep, and otherwise 0."""
+    last_failure: str | None = None

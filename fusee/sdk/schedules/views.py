@@ -1,0 +1,77 @@
+"""Describe the state of a schedule for clients. No decision of the workflow depends on this."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import TYPE_CHECKING
+
+from msgspec.structs import asdict
+
+from fusee.base.durations import instant
+from fusee.record.codec.exact import plain_payload
+from fusee.record.schedules import START_FAILED, STARTED
+from fusee.sdk.schedules.calendar import US_PER_S, text_of
+from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
+from fusee.sdk.schedules.planner import upcoming
+
+if TYPE_CHECKING:
+    from datetime import datetime
+
+    from fusee.sdk.schedules.state import Definition, State
+
+_WHEN_CHARS_MAX = 200
+_UPCOMING_TIMES = 10
+
+
+def _moment(at_s: int | None) -> datetime | None:
+    return None if at_s is None else instant(at_s * US_PER_S)
+
+
+def row_of(name: str, definition: Definition, state: State) -> ScheduleListRow:
+    """Return the row of a schedule in a list."""
+    when = "; ".join(map(text_of, definition.timing.rules))
+    return ScheduleListRow(
+        name,
+        definition.workflow,
+        when if len(when) <= _WHEN_CHARS_MAX else f"{when[:_WHEN_CHARS_MAX]}...",
+        definition.overlap,
+        state.is_paused,
+        _moment(state.next_s),
+        len(state.open),
+        len(state.waiting),
+        state.counts.get(STARTED, 0),
+        {key: n for key, n in sorted(state.counts.items()) if key not in (STARTED, START_FAILED)},
+        state.failed_starts,
+        state.last_status,
+    )
+
+
+def next_times(definition: Definition, state: State, now_us: int, count: int) -> list[datetime]:
+    """Return the next times. For a paused schedule, those that it would have if it were resumed."""
+    after_s = now_us // US_PER_S
+    if state.next_s is not None:
+        after_s = min(after_s, state.next_s - 1)  # That time may be waiting for its jitter.
+    return [instant(at_s * US_PER_S) for at_s in upcoming(definition.timing, after_s, count)]
+
+
+def info_of(name: str, definition: Definition, state: State, now_us: int) -> ScheduleInfo:
+    """Return the description of a schedule."""
+    timing = definition.timing
+    return ScheduleInfo(
+        **asdict(row_of(name, definition, state)) | {"when": "; ".join(map(text_of, timing.rules))},
+        version=definition.version,
+        input=plain_payload(definition.input).decode(errors="replace") or "{}",
+        skip="; ".join(map(text_of, timing.skip)),
+        starts=_moment(timing.starts_s),
+        ends=_moment(timing.ends_s),
+        jitter=timedelta(microseconds=timing.jitter_us),
+        catchup=timedelta(microseconds=timing.catchup_us),
+        timeout=timedelta(microseconds=definition.timeout_us) or None,
+        pause_on_failure=definition.pause_on_failure,
+        note=state.note,
+        upcoming=next_times(definition, state, now_us, _UPCOMING_TIMES),
+        running_ids=list(state.open),
+        recent_ids=state.recent,
+        start_error=state.start_error,
+        last_failure=state.last_failure,
+    )

@@ -1,0 +1,472 @@
+"""Version 1 of the built-in workflow that is a schedule.
+
+Journals of this version must replay in every later release (SC-3). A change to the operations that
+it calls, to their order or to the constants below belongs in a new version, which a schedule enters
+through continue-as-new. Validators, queries, log lines and recorded computations may change.
+
+    timer ── plan ──┐
+    trigger ────────┼── overlap policy ──> waiting ── start ──> open ── end of the run
+    backfill ───────┘         │
+                            missed
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+import msgspec
+from msgspec.structs import replace
+
+from fusee.base.durations import instant
+from fusee.base.errors import AlreadyFinished, AlreadyRunning
+from fusee.record.attributes import Attribute, AttributeKind
+from fusee.record.schedules import (
+    SCHEDULE_ID_PREFIX,
+    SCHEDULE_WORKFLOW,
+    START_FAILED,
+    STARTED,
+    SUMMARY,
+)
+from fusee.sdk.context import Context
+from fusee.sdk.schedules import messages, operations, planner, started, views
+from fusee.sdk.schedules.calendar import US_PER_S, time_text
+from fusee.sdk.schedules.messages import Backfill, BackfillResult, BadValue, Put
+from fusee.sdk.schedules.operations import ERROR_CHARS_MAX, STILL_OPEN, recorded
+from fusee.sdk.schedules.scheduled_start import LAST_RESULT_BYTES_MAX, ScheduleMemo
+from fusee.sdk.schedules.state import Definition, OpenRun, Overlap, State, Waiting
+from fusee.sdk.workflow import workflow
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+    from datetime import datetime
+
+    from fusee.record.schedules import MissReason
+    from fusee.sdk.activation import Activation
+    from fusee.sdk.schedules.operations import ScheduledRun
+
+WAITING_MAX = 1_000
+OPEN_MAX = 1_000
+RECENT_RUNS = 10
+OPERATIONS_PER_RUN = 100
+"""A schedule continues as a new run after this many operations, because each time replays it."""
+OPERATIONS_PER_BUSY_RUN = 1_000
+"""The same while it has open or waiting runs, which make the next run more expensive to begin."""
+RETRY_US_MAX = 300 * US_PER_S
+POLL_US = 60 * US_PER_S
+FIRST_PUT_S = 60
+"""How long a schedule without a definition waits for one before it ends."""
+_REPLACING = ("cancel_other", "terminate_other")
+
+
+@workflow(name=SCHEDULE_WORKFLOW, version="1", hold_on=(Exception,), retention="1h")
+async def schedule(ctx: Context, state: State | None = None) -> None:
+    """Start the runs of one schedule. An error, such as a missing time zone, holds it."""
+    scheduler = _Scheduler(ctx, state or State(generation=ctx.info.ordinal))
+    if await scheduler.run():
+        return ctx.continue_as_new(scheduler.state)
+    return None
+
+
+class _Timer:
+    """A durable timer that can be moved."""
+
+    def __init__(self, activation: Activation, name: str) -> None:
+        self._activation = activation
+        self._name = name
+        self._armed: tuple[int, int] | None = None
+        """The due time and the position."""
+        self.has_fired = False
+
+    def set(self, due_us: int | None) -> None:
+        """Arm the timer for a time, or disarm it."""
+        if self._armed is not None:
+            if self._armed[0] == due_us:
+                return
+            self._activation.loop.drop_timer(self._armed[1])
+        self._armed, self.has_fired = None, False
+        if due_us is not None:
+            self._armed = due_us, self._activation.start_timer(due_us, self._fire, self._name)
+
+    def _fire(self) -> None:
+        self._armed, self.has_fired = None, True
+
+
+class _Scheduler:
+    """One run of a schedule. Handlers change `state`, and the main loop acts on it."""
+
+    def __init__(self, ctx: Context, state: State) -> None:
+        self.state = state
+        self._ctx = ctx
+        self._activation = activation = ctx._activation
+        self._name = ctx.info.id.removeprefix(SCHEDULE_ID_PREFIX)
+        self._next_timer = _Timer(activation, "next time")
+        self._retry_timer = _Timer(activation, "retry")
+        self._poll_timer = _Timer(activation, "poll")
+        self._unwatched: list[str] = []
+        """Open runs that could not take another waiter. The schedule asks about them again."""
+        self._is_changed = True
+        """Whether the main loop has something to look at."""
+        self._is_starting = False
+        self._is_deleted = False
+        self._operations_before = 0
+        ctx.on_update(messages.PUT)(self._put).validator(self._check_put)
+        ctx.on_update(messages.PAUSE)(self._pause).validator(self._check_exists)
+        ctx.on_update(messages.RESUME)(self._resume).validator(self._check_exists)
+        ctx.on_update(messages.TRIGGER)(self._trigger).validator(self._check_exists)
+        ctx.on_update(messages.BACKFILL)(self._backfill).validator(self._check_backfill)
+        ctx.on_update(messages.DELETE)(self._delete).validator(self._check_exists)
+        ctx.on_query(messages.DESCRIBE)(self._describe)
+        ctx.on_query(messages.NEXT)(self._next)
+
+    @property
+    def _definition(self) -> Definition:
+        assert self.state.definition is not None, "only a schedule that exists has work"
+        return self.state.definition
+
+    # ------------------------------------------------------------ the main loop
+
+    async def run(self) -> bool:
+        """Work until the schedule is deleted or must continue as a new run; return which."""
+        ctx, state = self._ctx, self.state
+        try:
+            await ctx.condition(self._was_put, timeout=FIRST_PUT_S)
+        except TimeoutError:
+            return False
+        for run_id in state.open:
+            self._watch(run_id)
+        self._operations_before = ctx.journal_size()
+        while state.definition is not None:
+            self._is_changed = False
+            self._handle_timers()
+            self._stop_replaced_runs()
+            if (entry := self._next_to_start()) is not None:
+                self._is_starting = True
+                await self._start(entry)
+                self._is_starting = False
+                if not self._should_continue():
+                    continue
+            if state.definition is None:
+                break
+            self._publish()
+            if self._should_continue():
+                return True
+            self._next_timer.set(state.wake_us)
+            self._retry_timer.set(state.retry_us)
+            await ctx.condition(self._has_work)
+        return False
+
+    def _was_put(self) -> bool:
+        return self.state.definition is not None or self._is_deleted
+
+    def _has_work(self) -> bool:
+        timers = self._next_timer, self._retry_timer, self._poll_timer
+        return self._is_changed or any(t.has_fired for t in timers) or self._should_continue()
+
+    def _should_continue(self) -> bool:
+        ctx, state = self._ctx, self.state
+        limit = OPERATIONS_PER_BUSY_RUN if state.open or state.waiting else OPERATIONS_PER_RUN
+        is_long = ctx.journal_size() - self._operations_before >= limit
+        return (is_long or ctx.should_continue_as_new) and not ctx.running_updates
+
+    def _handle_timers(self) -> None:
+        if self._next_timer.has_fired:
+            self._plan()
+        if self._retry_timer.has_fired:
+            self._retry_timer.set(None)
+            self.state.retry_us = None
+        if self._poll_timer.has_fired:
+            self._poll_timer.set(None)
+            unwatched, self._unwatched = self._unwatched, []
+            for run_id in unwatched:
+                self._watch(run_id)
+
+    def _publish(self) -> None:
+        """Store the schedule's row in a search attribute, so that a list needs no replay (SC-6)."""
+        row = views.row_of(self._name, self._definition, self.state)
+        summary = Attribute(AttributeKind.TEXT, msgspec.json.encode(row).decode())
+        self._activation.search.change({SUMMARY: summary})
+
+    # ------------------------------------------------------------ times and overlap
+
+    def _plan(self) -> None:
+        """Offer the times that are due, and work out when the next one is."""
+        state, timing = self.state, self._definition.timing
+        self._next_timer.has_fired = False
+        if state.is_paused:
+            return
+        now_us = self._activation.services.now_us
+        plan = recorded(
+            self._activation,
+            planner.Plan,
+            lambda: planner.make_plan(self._name, timing, state.cursor_s, now_us()),
+        )
+        state.cursor_s, state.next_s, state.wake_us = plan.cursor_s, plan.next_s, plan.wake_us
+        self._miss("catchup", plan.dropped)
+        self._offer_times(plan.due_s, self._definition.overlap)
+
+    def _offer_times(self, times_s: list[int], overlap: Overlap) -> BackfillResult:
+        """Apply an overlap policy to those times that have no run yet (SC-1)."""
+        state = self.state
+        known = {entry.id for entry in state.waiting} | state.open.keys()
+        entries = [Waiting(f"{self._name}@{time_text(at_s)}", at_s, overlap) for at_s in times_s]
+        new = [e for e in entries if e.id not in known]
+        new = [e for e in new if not started.contains(state.started, e.at_s)]
+        accepted = self._offer(new)
+        return BackfillResult(accepted, len(entries) - len(new), len(new) - accepted)
+
+    def _offer(self, entries: list[Waiting]) -> int:
+        """Let runs wait for their start, as far as their policy allows; return how many (SC-5)."""
+        state = self.state
+        overlapping = overflowing = 0
+        for entry in entries:
+            active = [each for each in state.waiting if not each.is_paused]
+            behind = active if state.open else active[1:]  # The first is about to start.
+            if entry.overlap in _REPLACING:
+                kept = [each for each in state.waiting if each.overlap not in _REPLACING]
+                overlapping += len(state.waiting) - len(kept)
+                state.waiting = [entry, *kept]
+            elif (entry.overlap == "skip" and (state.open or active)) or (
+                entry.overlap == "buffer_one" and any(e.overlap == "buffer_one" for e in behind)
+            ):
+                overlapping += 1
+            elif len(state.waiting) >= WAITING_MAX:
+                overflowing += 1
+            else:
+                state.waiting.append(entry)
+        self._miss("overlap", overlapping)
+        self._miss("buffer_full", overflowing)
+        self._is_changed = True
+        offered = {entry.id for entry in entries}
+        return sum(entry.id in offered for entry in state.waiting)
+
+    def _stop_replaced_runs(self) -> None:
+        """Cancel or terminate the open runs if the first waiting run replaces them."""
+        state = self.state
+        if not state.waiting or (first := state.waiting[0]).is_paused:
+            return
+        if first.overlap not in _REPLACING:
+            return
+        for run_id, run in state.open.items():
+            if run.stop not in (first.overlap, "terminate_other"):
+                run.stop = first.overlap
+                reason, terminates = f"replaced by {first.id}", first.overlap == "terminate_other"
+                operations.stop_run(self._activation, run_id, reason, terminates=terminates)
+
+    def _count(self, event: str, count: int = 1) -> None:
+        self.state.counts[event] = self.state.counts.get(event, 0) + count
+        operations.record_event(self._activation, event, count)
+
+    def _miss(self, reason: MissReason, count: int) -> None:
+        if count:
+            self._count(reason, count)
+            self._ctx.log.warning("has skipped %d of its times (%s)", count, reason)
+
+    # ------------------------------------------------------------ runs
+
+    def _next_to_start(self) -> Waiting | None:
+        state = self.state
+        if state.retry_us is not None or len(state.open) >= OPEN_MAX:
+            return None
+        active = (entry for entry in state.waiting if not entry.is_paused)
+        return next((e for e in active if not state.open or e.overlap == "allow_all"), None)
+
+    async def _start(self, entry: Waiting) -> None:
+        """Start a waiting run. If that fails, the run goes on waiting for the next attempt."""
+        state, definition = self.state, self._definition
+        problem = recorded(self._activation, str, self._start_problem)
+        if problem:
+            self._retry_later(problem)
+            return
+        memo = ScheduleMemo(
+            self._name,
+            instant(entry.at_s * US_PER_S),
+            entry.is_manual,
+            state.last_result,
+            state.last_result_bytes,
+            state.last_failure,
+        )
+        state.waiting.remove(entry)
+        state.open[entry.id] = OpenRun(definition.workflow)
+        run = operations.start_run(
+            self._activation, self._name, entry.id, definition, msgspec.json.encode(memo)
+        )
+        refusal = await operations.refusal_of(run.started())
+        if refusal is None:
+            run.add_done_callback(lambda _: self._note_end(run))
+            state.recent = [*state.recent, entry.id][-RECENT_RUNS:]
+            self._count(STARTED)
+        else:
+            del state.open[entry.id]
+            if not isinstance(refusal, AlreadyRunning | AlreadyFinished):
+                state.waiting.insert(0, entry)
+                self._retry_later(str(refusal))
+                return
+            self._miss("id_in_use", 1)
+        state.failed_starts, state.start_error = 0, ""
+        if not entry.is_manual:
+            started.add(state.started, entry.at_s)
+
+    def _start_problem(self) -> str:
+        """Return why this process cannot run the workflow with its input, or ""."""
+        try:
+            operations.checked_input(self._activation, self._definition, is_plain_json=False)
+        except (messages.NoWorkflow, messages.BadInput) as error:
+            return str(error)[:ERROR_CHARS_MAX]
+        return ""
+
+    def _retry_later(self, problem: str) -> None:
+        state = self.state
+        delay_us = min(US_PER_S << min(state.failed_starts, 20), RETRY_US_MAX)
+        state.failed_starts, state.start_error = state.failed_starts + 1, problem
+        state.retry_us = self._activation.machine.until_us(delay_us)
+        self._count(START_FAILED)
+        self._ctx.log.error(
+            "cannot start a run, and tries again in %d s; `fusee schedule show` has the reason",
+            delay_us // US_PER_S,
+        )
+
+    def _watch(self, run_id: str) -> None:
+        run = operations.watch_run(self._activation, self.state.open[run_id].workflow, run_id)
+        run.add_done_callback(lambda _: self._note_end(run))
+
+    def _note_end(self, run: ScheduledRun) -> None:
+        state, end = self.state, run.result()
+        if end.status == STILL_OPEN:
+            self._unwatched.append(run.id)
+            self._poll_timer.set(self._activation.machine.until_us(POLL_US))
+            return
+        del state.open[run.id]
+        self._is_changed = True
+        state.last_status = end.status or state.last_status
+        if end.status == "completed":
+            is_kept = len(end.result) <= LAST_RESULT_BYTES_MAX
+            state.last_result = end.result if is_kept else None
+            state.last_result_bytes = 0 if is_kept else len(end.result)
+            state.last_failure = None
+        elif end.status in ("failed", "timed_out"):
+            state.last_failure = end.error
+            what = f"run {run.id} has {end.status.replace('_', ' ')}"
+            pauses = state.definition is not None and state.definition.pause_on_failure
+            if pauses and not state.is_paused:
+                self._pause(what)
+            self._ctx.log.warning("%s%s", what, "; the schedule is paused" if pauses else "")
+
+    # ------------------------------------------------------------ validators
+
+    def _check_exists(self, _value: object = None) -> None:
+        if self.state.definition is None:
+            raise messages.NoSchedule
+
+    def _check_put(self, put: Put) -> None:
+        is_new, timing = self.state.definition is None, put.definition.timing
+        if self._is_deleted:
+            raise messages.NoSchedule
+        if put.must_be_new and not is_new:
+            raise messages.ScheduleExists(f"the schedule {self._name!r} exists already")
+        operations.checked_input(self._activation, put.definition, is_plain_json=put.is_plain_json)
+        try:
+            planner.check_timing(timing)
+        except ValueError as error:
+            raise BadValue(str(error)) from None
+        if is_new and planner.never_fires(timing, self._activation.services.now_us() // US_PER_S):
+            raise BadValue(
+                "the schedule would never fire: its times are all in the past, after its end, or"
+                " skipped"
+            )
+
+    def _check_backfill(self, backfill: Backfill) -> None:
+        self._check_exists()
+        if backfill.last_s > self._activation.services.now_us() // US_PER_S:
+            raise BadValue("a backfill must not end in the future; use trigger to start a run now")
+        try:
+            times_s = self._times_of(backfill)
+        except ValueError as error:
+            raise BadValue(str(error)) from None
+        waiting = len(self.state.waiting)
+        if waiting + len(times_s) > WAITING_MAX:
+            raise BadValue(
+                f"{waiting:,} runs are waiting, and {len(times_s):,} more would exceed the limit of"
+                f" {WAITING_MAX:,}; use a shorter period, or try again later"
+            )
+
+    def _times_of(self, backfill: Backfill) -> list[int]:
+        return planner.times_between(self._definition.timing, backfill.first_s, backfill.last_s)
+
+    # ------------------------------------------------------------ updates
+
+    def _now_s(self) -> int:
+        return self._activation.draws.now_us() // US_PER_S
+
+    def _put(self, put: Put) -> bool:
+        state, before, definition = self.state, self.state.definition, put.definition
+        if put.is_plain_json:
+            check: Callable[[], bytes] = partial(
+                operations.checked_input, self._activation, definition, is_plain_json=True
+            )
+            definition = replace(definition, input=recorded(self._activation, bytes, check))
+        if before is None:
+            state.is_paused = put.is_paused
+        is_moved = before is None or before.timing != definition.timing
+        if is_moved:
+            now_s = self._now_s()
+            if state.wake_us is not None and state.wake_us // US_PER_S <= now_s:
+                self._plan()  # The times that have passed belong to the old calendar.
+            if state.next_s is None or state.next_s > now_s:  # No time is waiting for its jitter.
+                state.cursor_s = max(state.cursor_s, now_s)
+        state.definition, state.retry_us, self._is_changed = definition, None, True
+        if is_moved:
+            self._plan()
+        return before is None
+
+    def _pause(self, note: str) -> bool:
+        state = self.state
+        was_active, state.is_paused, state.note = not state.is_paused, True, note
+        state.next_s = state.wake_us = None
+        for entry in state.waiting:
+            entry.is_paused = True
+        self._is_changed = True
+        return was_active
+
+    def _resume(self, _value: None) -> bool:
+        state = self.state
+        if not state.is_paused:
+            return False
+        state.is_paused, state.note = False, ""
+        state.cursor_s = max(state.cursor_s, self._now_s())
+        for entry in state.waiting:
+            entry.is_paused = False
+        self._plan()
+        return True
+
+    async def _trigger(self, overlap: Overlap | None) -> str | None:
+        state = self.state
+        state.triggers += 1
+        # A deleted schedule of the same name may have used the plain numbers.
+        number = f"{state.generation}.{state.triggers}" if state.generation > 1 else state.triggers
+        run_id, policy = f"{self._name}@manual-{number}", overlap or self._definition.overlap
+        if not self._offer([Waiting(run_id, self._now_s(), policy, is_manual=True)]):
+            return None
+        # If the run can start now, it exists by the time the caller has its ID.
+        await self._ctx.condition(self._is_idle)
+        return run_id
+
+    def _is_idle(self) -> bool:
+        return self._is_deleted or not (self._is_changed or self._is_starting)
+
+    def _backfill(self, backfill: Backfill) -> BackfillResult:
+        times_s = recorded(self._activation, list[int], lambda: self._times_of(backfill))
+        return self._offer_times(times_s, backfill.overlap)
+
+    def _delete(self, _value: None) -> None:
+        self.state.definition, self._is_deleted, self._is_changed = None, True, True
+
+    # ------------------------------------------------------------ queries
+
+    def _describe(self) -> messages.ScheduleInfo | None:
+        definition, now_us = self.state.definition, self._activation.services.now_us()
+        return definition and views.info_of(self._name, definition, self.state, now_us)
+
+    def _next(self, count: int) -> list[datetime] | None:
+        definition, now_us = self.state.definition, self._activation.services.now_us()
+        return definition and views.next_times(definition, self.state, now_us, count)
