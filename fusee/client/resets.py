@@ -34,7 +34,9 @@ async def send_reset(
     if version is not None:
         check_name(version, what="workflow version")
     # Fix the ordinal now, so that a repeated request cannot reset the run that it has started.
-    ordinal = ordinal or await client.call(NewestRequest(workflow_id))
+    if ordinal is None:
+        newest: int = await client.call(NewestRequest(workflow_id))
+        ordinal = newest
     confirmed_to = EVERY_POSITION if repeat_effects else 0
     request = ResetRequest(workflow_id, ordinal, None, to, reapply, version, confirmed_to)
     return (await client.call(request)).ordinal

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import redirect_stdout
-from typing import TYPE_CHECKING, TypeVar, get_args
+from typing import TYPE_CHECKING, TypeVar, cast, get_args
 
 import click
 import msgspec
@@ -27,7 +27,7 @@ from fusee.search.expressions import narrowed, text_of
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.api.requests import Request
+    from fusee.api.requests import ClientRequest, Request
 
 R = TypeVar("R")
 Done = list[tuple[str, ResetResult]]
@@ -201,7 +201,8 @@ def _newest(target: Target, workflow_id: str) -> int:
 
 
 def _ask(target: Target, request: Request[R]) -> R:
-    reply = target.ask(SendCall(request), CallResult, lambda: call_files(target.directory, request))
+    message = SendCall(cast("ClientRequest", request))
+    reply = target.ask(message, CallResult, lambda: call_files(target.directory, request))
     return request.result_of(reply.answer)
 
 

@@ -178,8 +178,8 @@ def _read(core: Core, run: RunState | FinishedRun) -> tuple[list[AnyRecord], His
     if history.control is not None and 0 < history.control.options.deadline_us <= core.log.now_us():
         raise _refusal(core, run, "is past its time limit, which a new run would inherit")
     if core.storage_full:
-        error = StorageFull("the disk is nearly full, so no new run can start; free some space")
-        raise CommandRefusal(error, core.gate.committed)
+        full = StorageFull("the disk is nearly full, so no new run can start; free some space")
+        raise CommandRefusal(full, core.gate.committed)
     return records, history
 
 
