@@ -19,7 +19,7 @@ STORED = {
     "update-result", "update-error", "first-update", "first-refusal", "first-signal",
     "child-input", "child-memo", "child-result", "child-signal", "completion", "completion-error",
     "token-heartbeat", "next-input", "result", "run-error", "cancel-reason", "terminate-reason",
-    "pause-reason",
+    "pause-reason", "reset-input", "reapplied-signal", "limited-input",
 }  # fmt: skip
 """The canaries that a directory without encryption holds."""
 SENT = {"query-input", "query-answer", "rejection"}
@@ -134,7 +134,19 @@ async def holding(ctx: Context) -> None:
     raise KeyError(canary("held-error"))
 
 
-WORKFLOWS = [everything, helper, waiter, failing, holding]
+@fusee.step(limit=fusee.Limit("one", 1))
+async def limited(text: str) -> str:
+    return text
+
+
+@workflow
+async def repeated(ctx: Context, text: str) -> str:
+    if ctx.patched("limit"):
+        await ctx.step(limited, canary("limited-input"))
+    return text + await ctx.wait_for(go)
+
+
+WORKFLOWS = [everything, helper, waiter, failing, repeated, holding]
 
 
 async def next_token() -> str:
@@ -190,3 +202,9 @@ async def exercise(engine) -> None:
     await stopped.resume()
     with pytest.raises(fusee.WorkflowCancelled, match="cancel-reason"):
         await stopped.result()
+
+    first = await engine.start(repeated, "repeated", canary("reset-input"))
+    await first.signal(go, canary("reapplied-signal"))
+    result = await first.result()
+    await engine.limits.set("one", 2)
+    assert await (await first.reset(to=2, repeat_effects=True)).result() == result

@@ -26,7 +26,17 @@ from tests.encryption.canaries import (
 from tests.encryption.groups import keyed_replicas
 from tests.support.aio import in_loop
 
-RUNS = ("everything/1", "everything/2", "child", "waiter", "failing", "held", "ended", "stopped")
+RUNS = (
+    "everything/1",
+    "everything/2",
+    "child",
+    "waiter",
+    "failing",
+    "held",
+    "ended",
+    "stopped",
+    "repeated",
+)
 both = pytest.mark.parametrize("key", [KEY, None], ids=["encrypted", "control"])
 
 
@@ -129,4 +139,4 @@ async def test_an_export_replays_with_the_key_or_once_it_is_decrypted(tmp_path, 
         Replayer(workflows, key=key_file).replay_dir(encrypted),
         Replayer(workflows).replay_dir(plain),
     ):
-        assert (replays.same, replays.different) == (7, {})
+        assert (replays.same, replays.different) == (9, {})

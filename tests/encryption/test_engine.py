@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import json
+from contextlib import suppress
 
 import pytest
 
-from fusee import Context, Engine, KeyMissing, RunHeld, workflow
+from fusee import Context, Engine, KeyMissing, RunHeld, WorkflowFailed, workflow
+from fusee.base.limits import SHARD_COUNT
 from fusee.io.encryption.keys import id_of_key
+from fusee.log.superblock import Origin
+from fusee.offline.clone import copy_store
+from fusee.offline.runs import read_runs
 from fusee.testing import Faults, Simulator
 from tests.encryption.canaries import (
     KEY,
@@ -156,6 +161,58 @@ async def test_a_parent_waits_for_a_child_whose_key_is_missing(tmp_path):
 
     async with opened(tmp_path, [OTHER_KEY, KEY]) as engine:
         assert await engine.get(parent, "parent").result() == "a+!"
+
+
+@pytest.mark.parametrize("key", [None, OTHER_KEY], ids=["no key", "another key"])
+@in_loop
+async def test_a_run_whose_key_is_missing_cannot_be_reset(tmp_path, key):
+    async with opened(tmp_path, KEY) as engine:
+        await (await engine.start(echo, "done", "a")).signal(go, "+")
+        await engine.get(echo, "done").result()
+
+    async with opened(tmp_path, key) as engine:
+        with pytest.raises(KeyMissing):
+            await engine.get(echo, "done").reset(to=2, repeat_effects=True)
+        assert engine.stopped is None
+
+
+@pytest.mark.parametrize("key", [None, OTHER_KEY], ids=["no key", "another key"])
+@in_loop
+async def test_a_parent_learns_of_a_child_that_was_terminated_without_its_key(tmp_path, key):
+    async with opened(tmp_path, KEY) as engine:
+        await engine.start(echo, "child", "a")
+        await (await engine.start(parent, "parent")).signal(go, "")
+        while len(await engine.get(parent, "parent").journal()) < 2:
+            await asyncio.sleep(0.001)
+
+    async with opened(tmp_path, key) as engine:
+        await engine.get(echo, "child").terminate()
+        with suppress(KeyMissing):  # The child's result cannot be recorded without any key.
+            await engine.delete("child")
+        assert engine.stopped is None
+
+    async with opened(tmp_path, [KEY, OTHER_KEY]) as engine:
+        with pytest.raises(WorkflowFailed, match="terminated"):
+            await engine.get(parent, "parent").result()
+
+
+@in_loop
+async def test_a_ciphertext_from_another_run_holds_the_run(tmp_path):
+    async with opened(tmp_path / "data", KEY) as engine:
+        await engine.start(echo, "a", "cheap")
+        await engine.start(echo, "b", "dear")
+    found = read_runs(tmp_path / "data")
+    turns = b"".join(found.table.find("b").groups)
+    origin = Origin("copied", 0, found.superblock.group_id)
+    keys = {("a", 1), ("b", 1)}
+    copy_store(tmp_path / "copy", found.store, origin, SHARD_COUNT, keys, turns_of=lambda _: turns)
+
+    async with opened(tmp_path / "copy", KEY) as engine:
+        info = await until_held(engine.get(echo, "a"))
+        await engine.get(echo, "b").signal(go, "+")
+
+        assert info.held == "damaged-journal"
+        assert await engine.get(echo, "b").result() == "dear+!"
 
 
 @in_loop

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import os
 import threading
 
@@ -9,6 +10,7 @@ import pytest
 
 from fusee import Context, KeyMissing, UpgradeRequired, workflow
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
+from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.io.encryption.keys import id_of_key
 from fusee.io.wal.bootstrap import BootstrapPoint, new_member
 from fusee.log.superblock import Member
@@ -144,3 +146,20 @@ async def test_a_deposed_primary_forwards_an_outcome_in_encrypted_form(tmp_path)
         calls[1].set()
 
     assert leaked(group, tmp_path) == set()
+
+
+async def measure(text: str) -> int:
+    return len(text)
+
+
+@workflow
+async def large(ctx: Context, text: str) -> str:
+    await asyncio.gather(ctx.step(measure, text), ctx.step(measure, "y" * len(text)))
+    return text
+
+
+@in_loop
+async def test_payloads_of_the_largest_size_are_forwarded_and_stored(tmp_path):
+    text = "x" * (PAYLOAD_BYTES_MAX - len('{"text":""}'))
+    async with keyed_replicas(tmp_path, [large], [KEY]) as group:
+        assert await group.engines[await group.backup()].run(large, "large", text) == text
