@@ -279,9 +279,10 @@ OVERVIEW = Dashboard(
                 "Replicas by key. Each key should be on every replica that uses encryption.",
                 "short",
                 {
-                    "uses encryption": f"sum(fusee_encryption_enabled{{{GROUP}}})",
+                    # One query, so that a group without keys has data too.
                     "{{key_id}} {{state}}": "count by (key_id, state)"
-                    f" (fusee_encryption_key_info{{{GROUP}}})",
+                    f" (fusee_encryption_key_info{{{GROUP}}}) or label_replace("
+                    f'sum(fusee_encryption_enabled{{{GROUP}}}), "state", "uses encryption", "", "")'
                 },
             ),
         ],

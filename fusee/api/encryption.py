@@ -7,7 +7,7 @@ errors. A new request therefore needs no entry here unless it should work withou
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -66,7 +66,8 @@ def without_key(request: Request[R]) -> Request[R]:
     if needs_key(request):
         raise KeyMissing(KEY_NEEDED)
     if isinstance(request, requests.ShowRequest):
-        return replace(request, hides_data=True)
+        hidden = replace(request, hides_data=True)
+        return cast("Request[R]", hidden)
     return request
 
 

@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from pathlib import Path
 
+    from fusee.engine.projection.fold import RunRow
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.run_table import RunTable
     from fusee.record.encryption.cipher import Cipher
@@ -74,6 +75,10 @@ def export_sample(
                 _decrypted_turns(found, *key)  # A missing key must fail before anything is written.
         if cipher is None:
             keys.add((ENCRYPTION_MARKER, 1))  # An engine without the key must not write there.
+
+        def decrypt(row: RunRow) -> bytes:
+            return _decrypted_turns(found, row.id, row.ordinal)
+
         superblock = found.superblock
         origin = Origin("exported", time.time_ns() // 1000, superblock.group_id)
         copy_store(
@@ -83,7 +88,7 @@ def export_sample(
             superblock.shard_count,
             keys,
             format_level=superblock.format_level,
-            turns_of=cipher and (lambda row: _decrypted_turns(found, row.id, row.ordinal)),
+            turns_of=None if cipher is None else decrypt,
         )
         return chosen, found.store.state.applied_op, key_ids
 

@@ -77,6 +77,7 @@ async def test_a_directory_its_export_its_log_lines_and_commands(
         assert canaries_in(caplog.text) == live == offline == set()
 
 
+@pytest.mark.slow
 @both
 @in_loop
 async def test_a_backup(key, tmp_path, command):
