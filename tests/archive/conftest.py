@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import http.client
 import os
-import shutil
 import subprocess
 import time
 from contextlib import closing, suppress
@@ -53,23 +52,24 @@ def credentials(tmp_path):
 @pytest.fixture(scope="session")
 def s3_endpoint(tmp_path_factory):
     """The URL of MinIO, or else of moto, with a bucket named "backups"."""
+    program = os.environ.get("S3_SERVER")
+    if not program:
+        pytest.skip("`make test-s3` runs it, with minio or moto_server named in S3_SERVER")
     (port,) = free_ports(1)
     home = tmp_path_factory.mktemp("s3")
     variables = {"PATH": os.environ["PATH"], "HOME": str(home)}
-    if minio := shutil.which("minio"):
+    if os.path.basename(program) == "minio":
         (home / "data/backups").mkdir(parents=True)
-        command = [minio, "server", home / "data", "--address", f"127.0.0.1:{port}"]
+        command = [program, "server", home / "data", "--address", f"127.0.0.1:{port}"]
         variables |= {"MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET}
         variables |= dict.fromkeys(
             ("MINIO_UPDATE", "MINIO_BROWSER", "MINIO_CALLHOME_ENABLE"), "off"
         )
         ready = "GET", "/minio/health/cluster"
-    elif moto := shutil.which("moto_server"):
-        command = [moto, "-H", "127.0.0.1", "-p", str(port)]
+    else:
+        command = [program, "-H", "127.0.0.1", "-p", str(port)]
         variables["AWS_EC2_METADATA_DISABLED"] = "true"
         ready = "PUT", "/backups"
-    else:
-        pytest.skip("neither minio nor moto_server is on PATH; `make test-s3` installs one")
     log = home / "server.log"
     with (
         log.open("wb") as out,
