@@ -112,7 +112,7 @@ class Core:
         "watch",
     )
 
-    def __init__(
+    def __init__(  # noqa: PLR0915 - it only lists the fields
         self,
         log: CommitLog,
         *,

@@ -9,7 +9,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from fusee.admin.health.checks import Certificate, Vitals
 from fusee.admin.health.pages import page_of
-from fusee.base.measurements import ArchiveMeasurements, DiskUsage, Measurements
+from fusee.base.measurements import ArchiveMeasurements, DiskUsage, LimitUsage, Measurements
 from tests.node.groups import Group
 from tests.node.status_views import vitals
 
@@ -79,6 +79,10 @@ def knowing_everything() -> Vitals:
     measurements = Measurements(["checkout"])
     measurements.open_runs = measurements.pending_timers = measurements.applied_op = 1
     measurements.held_runs = {("checkout", "no-code"): 1}
+    measurements.limits = {
+        "crawl": LimitUsage(20, None, 20, 3, 50, 1.5),
+        "llm": LimitUsage(None, 10.0, None, 0, 7, 0.0),
+    }
     measurements.calibrated_write_s, measurements.disk = 0.001, DiskUsage(3, 2, 1)
     return replace(
         found,

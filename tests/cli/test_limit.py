@@ -26,8 +26,8 @@ def test_limits_are_listed_changed_and_reset(fusee, tmp_path):
     assert "single\tconcurrency\t1\t\t\t1\tno\t1\t2" in listed.stdout.splitlines()
     (info,) = json.loads(raised.stdout)["limits"]
     assert (info["size"], info["is_changed"], info["in_use"], info["waiting"]) == (2, True, 2, 1)
-    assert slowed.stdout.splitlines()[1].split() == "rate rate 1 3600 5 6 yes 0".split()
-    assert reset.stdout.splitlines()[1].split() == "rate rate 6 60 2 6 no 0".split()
+    assert " ".join(slowed.stdout.splitlines()[1].split()) == "rate rate 1 3600 5 6 yes 0"
+    assert " ".join(reset.stdout.splitlines()[1].split()) == "rate rate 6 60 2 6 no 0"
     assert fusee("limit", "list", *target).exit_code == 4
     assert fusee("runs", "count", *target).stdout.strip() == "3"
 

@@ -97,9 +97,9 @@ def _find(core: Core, token: Token) -> _Completion:
     if run is not None:
         found = _read(run, token.position)
         if found is not None:
-            records = filter(None, (found.scheduled, found.completed, found.heartbeat))
+            records = found.scheduled, found.completed, found.heartbeat
             try:
-                check_readable(run, list(records))
+                check_readable(run, [record for record in records if record is not None])
             except PayloadError as unreadable:
                 raise CommandRefusal(unreadable, ticket_of(core, run)) from None
             if decode_input(found.scheduled.input).accepts(token):

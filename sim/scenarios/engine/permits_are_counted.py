@@ -13,6 +13,8 @@ import fusee
 from fusee import Context, Limit, RateLimit
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from sim.harness.apps import Client, Service
 
 from sim.harness.engine import EngineHarness
@@ -42,7 +44,7 @@ class Crowd:
         async def quick() -> None:
             """Ends without waiting."""
 
-        async def attempt(ctx: Context, function) -> None:
+        async def attempt(ctx: Context, function: Callable[[], object]) -> None:
             with suppress(TimeoutError):
                 await ctx.step(function)
 

@@ -598,7 +598,7 @@ def test_a_retry_calls_the_stub_of_the_start_function_with_another_token_and_key
         assert await run.result() == 2
 
     sim = Simulator([mailed])
-    stub = sim.stub(mail, lambda completion: sent.append(completion))
+    stub = sim.stub(mail, sent.append)
     sim.run(scenario)
 
     assert [call.key for call in stub.calls] == ["a/1/1", "a/2/1"]
