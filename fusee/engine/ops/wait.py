@@ -72,7 +72,10 @@ def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | No
             return None
         number, name = min(found)
         if run.updates is not None and run.updates.precedes(number) and UPDATE_TURN in run.inbox:
-            run.inbox.append(name)  # Messages that have piled up keep their order of arrival.
+            # Messages that have piled up keep their order of arrival. The update moves forward,
+            # because a signal that moved back could end up behind its wait's timeout (SG-4).
+            run.inbox.remove(UPDATE_TURN)
+            run.inbox.extendleft((name, UPDATE_TURN))
             return None
         if program.continued_at is not None:
             if not signals.withheld:
