@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from sim.levels import full
-from sim.model import workload
+from sim.model import coverage, workload
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 NAME: Final = "model"
 LEFT_OUT: Final = frozenset({"damage", "garbage"})
 FAMILIES: Final = (*(name for name in full.FAMILIES if name not in LEFT_OUT), *workload.FAMILIES)
-MARKS: Final = ()
+MARKS: Final = coverage.MARKS
 WORK: Final = {"workflows": 10, "steps": 30, "recoveries": 2}
 PATIENCE_S: Final = 50_000.0
 """How long the last runs may record nothing. Each restart may take an hour."""

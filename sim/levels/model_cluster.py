@@ -13,7 +13,7 @@ from sim.cluster.growth import GROWTH
 from sim.cluster.operator_errors import MISHAPS
 from sim.cluster.starvation import STARVE
 from sim.levels import cluster
-from sim.model import workload
+from sim.model import coverage, workload
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
@@ -26,7 +26,7 @@ LEFT_OUT: Final = frozenset(
     {"corrupt", "garbage", "lose-disk", "retention", "rot", GROWTH, STARVE, *MISHAPS}
 )
 FAMILIES: Final = (*(name for name in cluster.FAMILIES if name not in LEFT_OUT), *workload.FAMILIES)
-MARKS: Final = ()
+MARKS: Final = coverage.MARKS
 WORK: Final = {"workflows": 6, "steps": 20, "reigns": 2}
 PATIENCE_S: Final = 25.0
 """How long the last runs may record nothing. A run that keeps crashing is delayed by 10 s."""

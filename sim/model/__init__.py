@@ -5,7 +5,7 @@
     application    the workflow, its steps, and the outside world that they call
     clients        make random calls, aimed at the moments when timers are due
     history        translates the durable records into the model's events
-    races          counts the races of a seed by their winners
+    coverage       counts the features that a seed used, and its races with their winners
     workload       connects these parts to a level
     semantics/     the model, which imports nothing from Fusee
 

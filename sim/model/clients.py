@@ -277,6 +277,10 @@ class Clients:
             argument = Declined(request.name) if verb == "fail" else request.name
             return getattr(engine, verb)(tokens[key], argument)
 
+        if self._random.random() < 0.25:  # The run's cancellation competes with the token.
+            self._tasks.append(
+                asyncio.ensure_future(self._act("cancel", request.workflow_id, request.ordinal))
+            )
         await self._send_idempotent(request, call)
 
     def _duration_us(self, option: str) -> int:
@@ -403,6 +407,8 @@ class Clients:
             await self._signal(workflow_id, int(number), record.name)
         elif record.op == OpKind.COMPLETION and random.random() < 0.7:
             await self._complete(workflow_id, int(number), key)
+        elif random.random() < 0.5:
+            await self._act(random.choice(["cancel", "terminate"]), workflow_id, int(number))
         else:
             action = random.choice([name for name in self._actions if name != "aim"])
             await self._act(action, workflow_id, int(number))

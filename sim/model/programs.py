@@ -64,6 +64,8 @@ class ProgramGenerator:
             and self._random.random() < 0.3
         ):
             program.append(self._new("continue", program=self.program()))
+        elif self._random.random() < 0.4:
+            program.append(self._sleep(0))  # Clients can then aim at the moment when the run ends.
         self._generation -= 1
         return program
 

@@ -10,6 +10,7 @@ from fusee.testing.checkers.facts import TEST_KEY
 from fusee.testing.world.seeds import stream
 from sim.model.application import Application
 from sim.model.clients import ACTIONS, START_OPTIONS, Clients
+from sim.model.coverage import marks_of
 from sim.model.history import events_of
 from sim.model.programs import FEATURES, ProgramGenerator
 from sim.model.semantics.events import Mismatch
@@ -80,6 +81,8 @@ class ModelWorkload:
             replies = ReplyChecker(system)
             for request in requests:
                 replies.check(request)
+            self.counts.update(marks_of(system))
+            self.counts.update(["used:encryption"] if self.keys else [])
         except Mismatch as mismatch:
             self._ledger.blame(f"model: {mismatch}")
         finally:

@@ -55,6 +55,7 @@ class RunModel:
         """The run that this one continues, or that it was reset from."""
         self.reset: Reset | None = None
         self.copy_end: CopyEnded | None = None
+        self.patches: list[Patched] = []
         self.crashes: list[Crashed] = []
         self.known: set[str] = set()
         """The IDs of the signals and the names of the updates in the chain's earlier runs."""
@@ -244,8 +245,11 @@ class RunModel:
 
     def _on_patched(self, event: Patched) -> None:
         self._on_code_event(event)
+        if any(marker.is_copy and marker.name == event.name for marker in self.patches):
+            return  # A reset to position 1 copies the marker, and the first turn records it again.
         require(event.name in self.host.patches, "the code does not ask for this patch here")
         self.host.patches.remove(event.name)
+        self.patches.append(event)
 
     def _on_attempt_failed(self, event: AttemptFailed) -> None:
         op = self.operations[event.position]
