@@ -6,7 +6,6 @@ iteration of the application's loop, and opens the gate when the log commits.
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.limits import BLOCKED_TURNS_MAX
@@ -14,7 +13,7 @@ from fusee.engine.commands.limits import load_limits
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.deadline import control_timer_fired
 from fusee.engine.encryption import begin_encryption
-from fusee.engine.journal_copy import finish_copy
+from fusee.engine.journal_copy import finish_copies
 from fusee.engine.lifecycle import hold, hold_woken
 from fusee.engine.outbox.dispatch import resume_outbox, send_some
 from fusee.engine.residency.crash_loop import CrashLoopGuard
@@ -162,10 +161,8 @@ class RunScheduler:
         load_limits(self.core)
         self.core.reign_began_us = self.core.log.now_us()
         self.core.crash_guard = CrashLoopGuard(self.core, may_blame=not self.has_injected_crashes)
-        for run in self.core.table.open_runs():
-            finish_copy(self.core, run)
-        if dues is None:  # Only a standalone engine reads its active runs after this point.
-            self.core.table.on_recalled = partial(finish_copy, self.core)
+        # Only a standalone engine reads its active runs from the store after this point.
+        finish_copies(self.core, also_when_recalled=dues is None)
         self.takeover = TakeoverReplay(self.core, self.parking, self._loader, dues)
         self.parking.begin()
         for key in list(self.core.table.sending):
