@@ -1,0 +1,1 @@
+"""`fusee schedule`: the commands that manage schedules."""
