@@ -492,6 +492,30 @@ RUNS = Dashboard(
                 {"{{limit}}": f"max by (limit) (fusee_limit_waiting{{{GROUP}}})"},
             ),
         ],
+        "Schedules (all workflows)": [
+            Panel(
+                "Scheduled starts",
+                "Runs that each schedule has started.",
+                "ops",
+                {"{{schedule}}": rate("fusee_schedule_starts_total", GROUP, "schedule")},
+            ),
+            Panel(
+                "Missed times",
+                "Times that did not get a run. A backfill starts them later.",
+                "ops",
+                {
+                    "{{schedule}} {{reason}}": rate(
+                        "fusee_schedule_missed_total", GROUP, "schedule, reason"
+                    )
+                },
+            ),
+            Panel(
+                "Failed starts",
+                "The workflow is not registered, or its input no longer fits.",
+                "ops",
+                {"{{schedule}}": rate("fusee_schedule_start_failures_total", GROUP, "schedule")},
+            ),
+        ],
         "Engine (all workflows)": [
             latency(
                 "Step gate wait",

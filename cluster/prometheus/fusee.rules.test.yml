@@ -131,6 +131,30 @@ tests:
               summary: '7 runs of order are held in c (no-code)'
               runbook: docs/monitoring.md#fuseerunsheld
 
+  - name: a schedule misses a time, and another cannot start its run
+    interval: 1m
+    input_series:
+      - {series: 'fusee_schedule_missed_total{cluster="c",instance="a",schedule="nightly",reason="catchup"}', values: _x20 1x40}
+      - {series: 'fusee_schedule_missed_total{cluster="c",instance="a",schedule="nightly",reason="overlap"}', values: _x20 0x40}
+      - {series: 'fusee_schedule_start_failures_total{cluster="c",instance="a",schedule="hourly"}', values: 0+1x20}
+    alert_rule_test:
+      - alertname: FuseeScheduleMissed
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, schedule: nightly, reason: catchup}
+            exp_annotations:
+              summary: 'Schedule nightly in c has missed a time (catchup)'
+              runbook: docs/monitoring.md#fuseeschedulemissed
+      - {alertname: FuseeScheduleMissed, eval_time: 45m, exp_alerts: []}
+      - {alertname: FuseeScheduleCannotStart, eval_time: 9m, exp_alerts: []}
+      - alertname: FuseeScheduleCannotStart
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, schedule: hourly}
+            exp_annotations:
+              summary: 'Schedule hourly in c cannot start its run'
+              runbook: docs/monitoring.md#fuseeschedulecannotstart
+
   - name: a disk has become slow
     interval: 1m
     input_series:

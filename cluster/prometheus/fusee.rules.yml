@@ -135,6 +135,23 @@ groups:
         annotations:
           summary: '{{ $value }} runs of {{ $labels.workflow }} are held in {{ $labels.cluster }} ({{ $labels.reason }})'
           runbook: docs/monitoring.md#fuseerunsheld
+      # A schedule's series begin with its first event, which increase() alone would miss.
+      - alert: FuseeScheduleMissed
+        expr: >-
+          sum by (cluster, schedule, reason) (
+          (fusee_schedule_missed_total unless fusee_schedule_missed_total offset 15m)
+          or increase(fusee_schedule_missed_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'Schedule {{ $labels.schedule }} in {{ $labels.cluster }} has missed a time ({{ $labels.reason }})'
+          runbook: docs/monitoring.md#fuseeschedulemissed
+      - alert: FuseeScheduleCannotStart
+        expr: sum by (cluster, schedule) (increase(fusee_schedule_start_failures_total[6m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Schedule {{ $labels.schedule }} in {{ $labels.cluster }} cannot start its run'
+          runbook: docs/monitoring.md#fuseeschedulecannotstart
       - alert: FuseeLogDeviceSlow
         expr: >-
           histogram_quantile(0.99, rate(fusee_log_write_duration_seconds_bucket[5m]))

@@ -25,6 +25,7 @@ SIZES_BYTES = tuple(float(128 * 4**power) for power in range(10))
 WRITE_SAMPLES_MAX = 32
 WORKFLOW_LABELS_MAX = 200
 LIMIT_LABELS_MAX = 200
+SCHEDULE_LABELS_MAX = 200
 OTHER_WORKFLOW = "_other"
 """The label of workflows that are not registered, and of those beyond the first 200 (MX-3)."""
 ARCHIVE_OPERATIONS = ("get", "put", "list", "delete", "other")
@@ -126,6 +127,8 @@ class Measurements:
         self.pending_timers: int | None = None
         self.limits: dict[str, LimitUsage] = {}
         """By name. It is replaced as a whole, never changed."""
+        self.schedules: dict[str, Counter[str]] = {OTHER_WORKFLOW: Counter()}
+        """The events of each schedule. A new name replaces the dict, and never changes it."""
         self.is_encrypted: bool | None = None
         self.key_ids: tuple[str, ...] = ()
         """The IDs of the encryption keys. The first is the active key."""
@@ -151,6 +154,12 @@ class Measurements:
         """Use up one of `write_samples_left` (MX-5)."""
         self.write_samples_left -= 1
         self.write_duration.observe(duration_ns / 1e9)
+
+    def of_schedule(self, name: str) -> Counter[str]:
+        """Return the counters that include the events of a schedule."""
+        if name not in self.schedules and len(self.schedules) <= SCHEDULE_LABELS_MAX:
+            self.schedules = {**self.schedules, name: Counter()}
+        return self.schedules.get(name, self.schedules[OTHER_WORKFLOW])
 
     def label_of(self, workflow: str) -> str:
         """Return the label under which a workflow is counted."""

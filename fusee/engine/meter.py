@@ -13,12 +13,15 @@ from bisect import bisect_right
 from operator import itemgetter
 from typing import TYPE_CHECKING
 
-from fusee.base.measurements import WRITE_SAMPLES_MAX
+import msgspec
+
+from fusee.base.measurements import WRITE_SAMPLES_MAX, WorkflowMeasurements
 from fusee.record.kinds import (
     SCHEDULED_READ_ONLY,
     AttemptFailed,
     Closed,
     Completed,
+    Drawn,
     OpKind,
     Outcome,
     Scheduled,
@@ -26,12 +29,13 @@ from fusee.record.kinds import (
     Started,
     Status,
 )
+from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.base.ids import Ticket
-    from fusee.base.measurements import Histogram, Measurements, WorkflowMeasurements
+    from fusee.base.measurements import Histogram, Measurements
     from fusee.engine.gate import Gate
     from fusee.engine.run_state import RunState
     from fusee.record.kinds import AnyRecord
@@ -40,6 +44,8 @@ if TYPE_CHECKING:
 
 SAMPLES_MAX = 8
 """How many appends, and how many step functions, are timed after each `count_committed`."""
+_UNREPORTED = WorkflowMeasurements()
+"""Takes the counts of the built-in workflow of schedules, which are not the user's work."""
 _OUTCOME_LABELS: dict[int, str] = {status: status.name.lower() for status in Status}
 
 
@@ -123,7 +129,8 @@ class Meter:
         step, value = OpKind.STEP, Outcome.VALUE
         for _, run, records in appended:
             if run is not last_run:
-                counters, last_run = of_workflow((run.started or run.facts()).workflow), run
+                workflow, last_run = (run.started or run.facts()).workflow, run
+                counters = _UNREPORTED if workflow == SCHEDULE_WORKFLOW else of_workflow(workflow)
             for record in records:
                 if type(record) is Completed:
                     if record.outcome is value and run not in not_steps:
@@ -141,6 +148,9 @@ class Meter:
         elif type(record) is Closed:
             counters.runs_finished[_OUTCOME_LABELS[record.status]] += 1
             self._not_steps.pop(run, None)
+        elif type(record) is Drawn and record.op == OpKind.SCHEDULE_EVENT:  # SC-7
+            events = self.measurements.of_schedule(run.workflow_id.removeprefix(SCHEDULE_ID_PREFIX))
+            events.update(msgspec.json.decode(record.value, type=dict[str, int]))
         elif type(record) is AttemptFailed:
             counters.step_retries += 1
         elif type(record) is Scheduled and record.op in (OpKind.MESSAGE, OpKind.UPDATE):

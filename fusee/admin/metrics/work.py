@@ -14,6 +14,7 @@ import msgspec
 from fusee.admin.metrics.replica import Metric, Samples
 from fusee.base.measurements import OTHER_WORKFLOW
 from fusee.engine.list_types import NO_CODE
+from fusee.record.schedules import START_FAILED, STARTED, MissReason
 from fusee.vr.messages import AnyMessage
 
 if TYPE_CHECKING:
@@ -51,6 +52,18 @@ def _of_disk(read: Callable[[DiskUsage], int]) -> Callable[[Vitals], Samples]:
 
 def _by_limit(read: Callable[[LimitUsage], float | None]) -> Callable[[Vitals], Samples]:
     return _measured(lambda it: {(name,): read(usage) for name, usage in it.limits.items()})
+
+
+def _by_schedule(event: str) -> Callable[[Vitals], Samples]:
+    return _measured(lambda it: {(name,): events[event] for name, events in it.schedules.items()})
+
+
+def _schedule_misses(measurements: Measurements) -> Samples:
+    return {
+        (name, reason): events[reason]
+        for name, events in measurements.schedules.items()
+        for reason in get_args(MissReason)
+    }
 
 
 def _peer_names(vitals: Vitals) -> dict[int, str]:
@@ -201,6 +214,24 @@ WORK_METRICS = (
         "Time for which attempts waited before they got a permit. Primary only.",
         _by_limit(lambda usage: usage.waited_s),
         ("limit",),
+    ),
+    Metric(
+        "fusee_schedule_starts_total",
+        "Runs that a schedule has started.",
+        _by_schedule(STARTED),
+        ("schedule",),
+    ),
+    Metric(
+        "fusee_schedule_missed_total",
+        "Times of a schedule that did not get a run.",
+        _measured(_schedule_misses),
+        ("schedule", "reason"),
+    ),
+    Metric(
+        "fusee_schedule_start_failures_total",
+        "Attempts of a schedule to start a run that failed and will be repeated.",
+        _by_schedule(START_FAILED),
+        ("schedule",),
     ),
     Metric(
         "fusee_replayed_events_total",
