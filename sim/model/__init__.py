@@ -3,6 +3,7 @@
     programs       generates the programs
     interpreter    executes a program, both as workflow code and inside the model
     application    the workflow, its steps, and the outside world that they call
+    caller         calls the engine, and records each call with its reply
     clients        make random calls, aimed at the moments when timers are due
     history        translates the durable records into the model's events
     coverage       counts the features that a seed used, and its races with their winners

@@ -85,6 +85,7 @@ class _Translator:
             yield events.CopyEnded(*head)
 
     def _events(self, head: Head, record: kinds.AnyRecord) -> Iterator[events.Event]:
+        """Translate the records of starts, operations and updates here, and the others below."""
         run = head[0]
         match record:
             case kinds.Started():
@@ -109,6 +110,13 @@ class _Translator:
                     yield events.Delivered(*head, record.position)
             case kinds.Delivered(position=kinds.CANCEL_POSITION):
                 yield events.CancelDelivered(*head)
+            case kinds.Delivered():
+                yield events.Delivered(*head, record.position)
+            case _:
+                yield from self._other_events(head, record)
+
+    def _other_events(self, head: Head, record: kinds.AnyRecord) -> Iterator[events.Event]:
+        match record:
             case kinds.Configured():
                 yield events.Configured(*head, record.start_us, record.deadline_us, record.grace_us)
             case kinds.Controlled():
@@ -128,10 +136,8 @@ class _Translator:
                 yield events.Crashed(*head, record.crashes)
             case kinds.Patched():
                 yield events.Patched(*head, record.patch_id)
-            case kinds.Delivered():
-                yield events.Delivered(*head, record.position)
             case kinds.SignalReceived():
-                signal = self._signals[run, record.number] = _value(record.payload)
+                signal = self._signals[head[0], record.number] = _value(record.payload)
                 yield events.Signalled(*head, record.signal_id, record.name, signal.value)
             case kinds.Closed():
                 yield self._closed(head, record)

@@ -47,8 +47,8 @@ class ProgramGenerator:
         They are drawn all the same, so that leaving one out does not change the rest of a seed.
         """
         self._random = random
-        self._ids = ids
-        self._without = without
+        self.ids = ids
+        self.without = without
         self._long_ms = long_ms
         self._label = self._generation = 0
         share = random.choice([0.5, 0.75, 1.0])
@@ -69,10 +69,9 @@ class ProgramGenerator:
         self._generation -= 1
         return program
 
-    def update(self, name: str) -> dict[str, Any]:
-        """Return the input of an update. A run that has had `limit` updates rejects it."""
-        program = self._block(1) if self._random.random() < 0.7 else []
-        return {"name": name, "limit": self._random.choice([0, 1, 9, 9, 9, 9]), "program": program}
+    def handler(self) -> Program:
+        """Return the program of an update's handler."""
+        return self._block(1) if self._random.random() < 0.7 else []
 
     def _block(self, depth: int, length_max: int = 2) -> Program:
         return [self._instruction(depth) for _ in range(self._random.randint(1, length_max))]
@@ -86,7 +85,7 @@ class ProgramGenerator:
 
     def _new(self, name: str, **arguments: Any) -> Instruction:
         self._label += 1
-        if name in self._without:
+        if name in self.without:
             return {"do": "mark", "n": self._label}
         # An instruction that is not strict catches the error of its operation.
         return {"do": name, "n": self._label, "strict": self._label % 7 == 0, **arguments}
@@ -112,12 +111,12 @@ class ProgramGenerator:
             time_us
             and kind == "async"
             and random.random() < 0.25
-            and "heartbeat" not in self._without
+            and "heartbeat" not in self.without
         )
         # The function beats at its start and halfway, so half of its time is the critical value.
         plan["heartbeat_us"] = time_us // random.choice([1, 2, 3]) if has_heartbeat else 0
         limit = random.choice(["", "", "", "", "one", "two", "keyed", "rate", "both"])
-        plan["limit"] = limit if "limit" in self._features - self._without else ""
+        plan["limit"] = limit if "limit" in self._features - self.without else ""
         return plan
 
     def _step(self, depth: int) -> Instruction:
@@ -138,7 +137,7 @@ class ProgramGenerator:
 
     def _tell(self, depth: int) -> Instruction:
         random = self._random
-        return self._new("tell", id=random.choice(self._ids), signal=random.choice(SIGNALS))
+        return self._new("tell", id=random.choice(self.ids), signal=random.choice(SIGNALS))
 
     def _patch(self, depth: int) -> Instruction:
         return self._new("patch", old=[self._step(depth)], new=[self._sleep(depth)])
@@ -153,7 +152,7 @@ class ProgramGenerator:
         program = self.program()
         on_conflict, reuse = random.choice(POLICIES)
         options = {
-            "id": random.choice(self._ids) if random.random() < 0.3 else f"child-{self._label}",
+            "id": random.choice(self.ids) if random.random() < 0.3 else f"child-{self._label}",
             "program": program,
             "message": "",
             "on_conflict": on_conflict,
@@ -177,7 +176,7 @@ class ProgramGenerator:
         return self._new("timeout", us=self.duration_us(), body=[child])
 
     def _stop(self, depth: int) -> Instruction:
-        return self._new("stop", id=self._random.choice(self._ids))
+        return self._new("stop", id=self._random.choice(self.ids))
 
     def _completion(self, depth: int) -> Instruction:
         heartbeat_us = self.duration_us() * (self._random.random() < 0.3)

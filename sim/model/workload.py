@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from fusee.testing.checkers.facts import TEST_KEY
 from fusee.testing.world.seeds import stream
 from sim.model.application import Application
+from sim.model.caller import Caller
 from sim.model.clients import ACTIONS, START_OPTIONS, Clients
 from sim.model.coverage import marks_of
 from sim.model.history import events_of
@@ -43,7 +44,7 @@ class ModelWorkload:
         self._long_ms = long_ms
         self._ledger: Ledger
         self._application: Application
-        self._clients: Clients
+        self.caller: Caller
 
     def workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """Create the application, and return its workflows."""
@@ -57,24 +58,16 @@ class ModelWorkload:
         """Create the clients, as a list of objects with the method `work`."""
         random = stream(self._seed, "clients")
         ids = [f"order-{number}" for number in range(random.choice([2, 4, 8]))]
-        programs = stream(self._seed, "programs")
-        self._clients = Clients(
-            gateway,
-            now_us,
-            self._ledger,
-            self._application,
-            ProgramGenerator(programs, ids, self._without, self._long_ms),
-            random,
-            ids=ids,
-            count=min(random.randint(1, 4), clients_max),
-            without=self._without,
-            patience_s=patience_s,
+        generator = ProgramGenerator(
+            stream(self._seed, "programs"), ids, self._without, self._long_ms
         )
-        return [self._clients]
+        self.caller = Caller(gateway, self._ledger, self._application)
+        count = min(random.randint(1, 4), clients_max)
+        return [Clients(self.caller, generator, random, now_us, count=count, patience_s=patience_s)]
 
     def check(self) -> None:
         """Compare the finished seed with the model. The ledger gets the first difference."""
-        events, requests = events_of(self._ledger.facts), self._clients.requests
+        events, requests = events_of(self._ledger.facts), self.caller.requests
         system = SystemModel(events, requests, self._application.step_calls)
         try:
             system.check()

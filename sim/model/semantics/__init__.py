@@ -7,6 +7,11 @@ the durable log, and checks that each event is allowed at its place and that non
     tasks      futures, tasks, task groups and timeouts
     code       executes the program of one run, and predicts its calls and its result
     run        the rules for the events of one run
-    system     the rules between runs
+    control    the rules for cancellation, pauses, delays and time limits
+    outcomes   the outcomes that a step or a completion may have
+    resets     the rules for what a reset or a retry copies
+    chains     which run a call reaches, and what a start does
+    links      the rules for messages between runs, and for children
+    system     the rule that every event from outside a run has a cause, which acts once
     replies    the rules for the replies that clients receive
 """

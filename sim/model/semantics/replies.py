@@ -60,12 +60,24 @@ class ReplyChecker:
                 return
         if start := request.options.get("start"):
             yield from (reply for reply in self._replies_at(start, index) if reply.error)
+            yield from self._after_start(request, start, index)
         if request.kind == "start":
             yield from self._start(request, run, index)
         elif run is None:
             yield Result(error="RunNotFound")
         else:
             yield from getattr(self, f"_{request.kind}")(request, run, index)
+
+    def _after_start(self, request: Request, start: Request, index: int) -> Iterator[Result]:
+        """The update of a start goes to the run that the start reached, which may have ended."""
+        runs = self._system.by_id[request.workflow_id]
+        reached = [newest_at(runs, at) for at in range(request.first_index, index + 1)]
+        if effect := self._system.effects.get(start.name):
+            reached.append(self._system.runs[effect.run])
+        for run in dict.fromkeys(reached):
+            current = newest_at(chain_of(run), index) if run else None
+            if current is not None and request.kind == "update":
+                yield from self._update(request, current, index)
 
     def _repeated(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
         if request.kind == "update":
@@ -99,7 +111,7 @@ class ReplyChecker:
             yield Result(error="WorkflowFinished")
         is_finishing = run.finishing_index is not None and run.finishing_index <= index
         states = [state for since, state in run.states if since <= index]
-        is_rejected = states and not is_valid(request.options["update"], states[-1])
+        is_rejected = states and not is_valid(request.options["input"], states[-1])
         refusals = (one.update_ends.get(request.name) for one in chain_of(run))
         if is_finishing or is_rejected or any(e and e.index <= index for e in refusals):
             yield Result(error="UpdateRejected")

@@ -24,7 +24,7 @@ def check_copied(source: RunModel, reset: Reset, event: Event) -> None:
             require(op.end and op.end.result == event.result, "the source has another outcome")
 
 
-def check_copy(source: RunModel, run: RunModel, reset: Reset) -> None:
+def check_copy(source: RunModel, reset: Reset, run: RunModel) -> None:
     """A complete copy has the earlier calls, the results of their steps, and the messages."""
     for position, op in source.operations.items():
         copy = run.operations.get(position)

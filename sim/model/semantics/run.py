@@ -89,14 +89,10 @@ class RunModel:
         """Check an event and update the run."""
         require(self.closed is None, "the run has already ended")
         if event.is_copy:
-            assert self.previous is not None
-            assert self.reset is not None
-            check_copied(self.previous, self.reset, event)
+            check_copied(*self._source(), event)
         match event:
             case CopyEnded():
-                assert self.previous is not None
-                assert self.reset is not None
-                check_copy(self.previous, self, self.reset)
+                check_copy(*self._source(), self)
                 self.copy_end = event
             case Crashed():
                 self.crashes.append(event)
@@ -152,6 +148,11 @@ class RunModel:
         require(self.started.program == previous.started.program, "the run has another input")
         previous.next, self.previous = self, previous
         self.reset, self.known = reset, previous.known
+
+    def _source(self) -> tuple[RunModel, Reset]:
+        assert self.previous is not None
+        assert self.reset is not None, "only a reset copies events"
+        return self.previous, self.reset
 
     def key_of(self, position: int) -> str:
         """Return the idempotency key of a step. Only a reset gives new keys to old positions."""

@@ -1,0 +1,116 @@
+"""A harness that checks a scripted story against the model of the workflow semantics.
+
+    async def story() -> None:
+        await play.start("a", play.do("wait", signal="paid", us=50_000))
+        await play.send(play.calls.signal("a", 1, "paid"))
+        await play.restart()
+    play.run(story())
+
+The machine and the checkers are those of the model level, without random faults. `check` lets all
+runs end and queries them, and then compares every record and reply with the model.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from sim.levels import full, model
+from sim.scenarios import ScenarioFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine, Iterator
+
+    from sim.model.caller import Call
+    from sim.model.programs import Instruction, Program
+    from sim.model.semantics.events import Result
+
+STEP_PLAN: Final = {
+    "kind": "async", "time_us": 0, "attempts": 1, "failures": 0, "is_stubborn": False,
+    "on_cancel": "wait", "timeout_us": 0, "heartbeat_us": 0, "limit": "",
+}  # fmt: skip
+CHILD_OPTIONS: Final = {
+    "message": "", "on_conflict": "fail", "reuse": "allow", "close_policy": "terminate",
+    "on_cancel": "wait", "delay_us": 0, "timeout_us": 0,
+}  # fmt: skip
+
+
+class _ScriptedSeed(model.Seed):
+    script: Coroutine[Any, Any, None]
+
+    async def story(self) -> None:
+        await self.script
+        await self.clients[0].work(0)
+
+
+class ModelHarness:
+    """One machine that runs the programs of `sim/model`."""
+
+    def __init__(self) -> None:
+        self._seed = _ScriptedSeed(0, model.Options(frozenset(full.FAMILIES)))
+        self.world = self._seed.world
+        self.world.settings = replace(
+            self.world.settings, restart_us_max=1_000, async_steps=2, park_after_s=5.0
+        )
+        self.calls = self._seed.workload.caller
+        self._label = 0
+        self._violations: tuple[str, ...] = ("the scenario has not run a story",)
+
+    def run(self, story: Coroutine[Any, Any, None]) -> None:
+        """Run a scenario's coroutine in virtual time, and then all remaining work."""
+        self._seed.script = story
+        self._violations = self._seed.run().violations
+        self.world.dismantle()
+
+    def check(self) -> None:
+        """Raise `ScenarioFailed` if the model or another checker has found a violation."""
+        if self._violations:
+            raise ScenarioFailed(self._violations[0])
+
+    # ------------------------------------------------------------ programs
+
+    def do(self, name: str, **arguments: Any) -> Instruction:
+        """Return an instruction. `sim/model/interpreter.py` has their names and arguments."""
+        self._label += 1
+        return {"do": name, "n": self._label, "strict": False, **arguments}
+
+    def step(self, name: str = "step", **plan: Any) -> Instruction:
+        """Return an instruction that calls a step: "step" awaits it, and "background" does not."""
+        return self.do(name, plan=STEP_PLAN | plan)
+
+    def child(self, workflow_id: str, program: Program, then: str, **options: Any) -> Instruction:
+        """Return an instruction that starts a child."""
+        options = CHILD_OPTIONS | {"id": workflow_id, "program": program, **options}
+        return self.do("child", options=options, signal="", then=then)
+
+    # ------------------------------------------------------------ in a story
+
+    async def send(self, call: Call) -> Result | None:
+        """Make a call, and return its reply."""
+        return await self.calls.send(call)
+
+    def send_later(self, call: Call) -> None:
+        """Make a call without waiting for its reply."""
+        asyncio.ensure_future(self.calls.send(call))  # noqa: RUF006 - the world keeps its tasks
+
+    async def start(self, workflow_id: str, *program: Instruction, **options: Any) -> None:
+        """Start a run, and give it a moment for its first turn."""
+        await self.send(self.calls.start(workflow_id, list(program), **options))
+        await self.world.sleep(0.005)
+
+    async def restart(self) -> None:
+        """Crash the process, and wait for the next one."""
+        self.world.crash()
+        await self.world.serving()
+
+    @contextmanager
+    def turns_withheld(self) -> Iterator[None]:
+        """Let calls and timers arrive, but let no run take a turn, as on a busy engine."""
+        assert self.world.process is not None
+        runtime = self.world.process.engine.runtime
+        runtime.core.draining = True
+        yield
+        runtime.core.draining = False
+        runtime.pump.wake()

@@ -1,0 +1,176 @@
+"""Call the engine, and record each call with its reply for the model."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from fusee.base.errors import FuseeError
+from sim.model.application import Declined
+from sim.model.semantics.events import Request, Result
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from fusee.embed.engine import Engine
+    from fusee.embed.run_handle import Run
+    from fusee.testing.checkers.ledger import Ledger
+    from sim.model.application import Application
+    from sim.model.programs import Program
+
+
+class Call(NamedTuple):
+    """A call that is ready to be sent: the model's view of it, and the function that makes it."""
+
+    request: Request
+    make: Callable[[Engine], Awaitable[Any]]
+
+
+def address(key: str) -> tuple[str, int]:
+    """Return the workflow ID and the ordinal of the run "id/ordinal"."""
+    workflow_id, _, ordinal = key.rpartition("/")
+    return workflow_id, int(ordinal)
+
+
+class Caller:
+    """Builds and sends calls. `gateway` is a `World`, or the `Callers` of a group."""
+
+    def __init__(self, gateway: Any, ledger: Ledger, application: Application) -> None:
+        self.requests: list[Request] = []
+        self.gateway = gateway
+        self.ledger = ledger
+        self.application = application
+        self._count = 0
+
+    async def send(self, call: Call, *, retries: bool = True) -> Result | None:
+        """Make a call and return its reply. Each attempt is recorded as a request of its own."""
+        ledger = self.ledger
+        while True:
+            attempt = replace(call.request, first_index=ledger.facts.record_count)
+            self.requests.append(attempt)
+
+            def on_reply(
+                _: object, value: Any, error: BaseException | None, attempt: Request = attempt
+            ) -> None:
+                attempt.last_index = ledger.facts.record_count
+                attempt.reply = Result(value, type(error).__name__ if error else "")
+
+            answer = await self.gateway.attempt(call.make, on_reply)
+            if answer is not None and not isinstance(answer[1], FuseeError | None):
+                raise answer[1]
+            if answer is not None or not retries:
+                return attempt.reply
+
+    def _request(self, kind: str, workflow_id: str, ordinal: int | None, **options: Any) -> Request:
+        self._count += 1
+        return Request(kind, workflow_id, ordinal, f"{kind} {self._count}", options)
+
+    def _to_run(self, request: Request, make: Callable[[Run[Any]], Awaitable[Any]]) -> Call:
+        def with_handle(engine: Engine) -> Awaitable[Any]:
+            run = engine.get(self.application.workflow, request.workflow_id)
+            run.ordinal = request.ordinal
+            return make(run)
+
+        return Call(request, with_handle)
+
+    # ------------------------------------------------------------ starts
+
+    def start(self, workflow_id: str, program: Program, **options: Any) -> Call:
+        """Start a run. The options are the ID policies, `delay_us`, `timeout_us` and `grace_us`."""
+        defaults = {"on_conflict": "fail", "reuse": "allow", "message": "", "program": program}
+        times = {"delay_us": 0, "timeout_us": 0, "grace_us": 0}
+        name = f"start {program[0]['n']}"
+        request = Request("start", workflow_id, None, name, defaults | times | options)
+
+        async def make(engine: Engine) -> Any:
+            starter = _with_options(engine, request)
+            run = await starter.start(self.application.workflow, workflow_id, program)
+            return [run.ordinal, run.started_by_me]
+
+        return Call(request, make)
+
+    def with_start(self, start: Request, message: Request) -> Call:
+        """Send a signal or an update with a start. The model sees a request for each of the two."""
+        start.options["message"], message.options["start"] = message.name, start
+        self.requests.append(start)
+        target = self.application.workflow, start.workflow_id
+        program, options = start.options["program"], message.options
+
+        async def make(engine: Engine) -> Any:
+            starter = _with_options(engine, start)
+            if message.kind == "signal":
+                await starter.signal_with_start(*target, options["signal"], message.name, program)
+                return None
+            _, result = await starter.update_with_start(
+                *target, "update", options["input"], program
+            )
+            return result
+
+        return Call(message, make)
+
+    # ------------------------------------------------------------ calls to a run
+
+    def signal(self, workflow_id: str, ordinal: int | None, signal: str) -> Call:
+        """Send a signal whose value and ID are the name of the request."""
+        request = self._request("signal", workflow_id, ordinal, signal=signal)
+        name = request.name
+        return self._to_run(request, lambda run: run.signal(signal, name, signal_id=name))
+
+    def update(self, workflow_id: str, ordinal: int | None, program: Program, limit: int) -> Call:
+        """Send an update that executes a program. A run that has had `limit` updates rejects it."""
+        request = self._request("update", workflow_id, ordinal)
+        name = request.name
+        update = request.options["input"] = {"name": name, "limit": limit, "program": program}
+        return self._to_run(request, lambda run: run.update("update", update, update_id=name))
+
+    def control(self, verb: str, workflow_id: str, ordinal: int | None) -> Call:
+        """Cancel, terminate, pause or resume a run. The reason identifies the call in the log."""
+        request = self._request(verb, workflow_id, ordinal)
+        return self._to_run(request, lambda run: getattr(run, verb)(request.name))
+
+    def reset(self, verb: str, workflow_id: str, ordinal: int | None, **options: Any) -> Call:
+        """Reset or retry a run. The reply is the ordinal of the run that continues."""
+
+        async def make(run: Run[Any]) -> int | None:
+            return (await getattr(run, verb)(**options)).ordinal
+
+        return self._to_run(self._request(verb, workflow_id, ordinal, **options), make)
+
+    def result(self, workflow_id: str, ordinal: int | None) -> Call:
+        """Wait for the result of a run."""
+        return self._to_run(self._request("result", workflow_id, ordinal), lambda run: run.result())
+
+    def query(self, workflow_id: str, ordinal: int | None) -> Call:
+        """Ask for the state of a run's code."""
+        request = self._request("query", workflow_id, ordinal)
+        return self._to_run(request, lambda run: run.query("state"))
+
+    def describe(self, workflow_id: str, ordinal: int | None) -> Call:
+        """Read the journal and the status of a run."""
+
+        async def make(run: Run[Any]) -> Any:
+            await run.journal()
+            info = await run.describe()
+            return [info.ordinal, str(info.status), info.cancel_requested, info.paused]
+
+        return self._to_run(self._request("describe", workflow_id, ordinal), make)
+
+    def use_token(self, verb: str, operation: str) -> Call:
+        """Call "complete", "fail" or "heartbeat" with the token of an operation."""
+        kind = "heartbeat" if verb == "heartbeat" else "complete"
+        request = self._request(kind, *address(operation.rpartition("/")[0]), key=operation)
+        token = self.application.tokens[operation]
+        argument = Declined(request.name) if verb == "fail" else request.name
+        return Call(request, lambda engine: getattr(engine, verb)(token, argument))
+
+
+def _with_options(engine: Engine, start: Request) -> Engine:
+    options = start.options
+    return engine.options(
+        request_id=start.name,
+        on_conflict=options["on_conflict"],
+        reuse=options["reuse"],
+        delay=options["delay_us"] / 1e6 or None,
+        timeout=options["timeout_us"] / 1e6 or None,
+        timeout_grace=(options["timeout_us"] and options["grace_us"] / 1e6) or None,
+    )
