@@ -87,7 +87,13 @@ if TYPE_CHECKING:
     from fusee.record.failure.encode import is_error
     from fusee.record.failure.snapshot import Snapshot
     from fusee.runtime.cluster import Cluster
-    from fusee.runtime.config import BackupConfig, ClusterConfig, EngineConfig, WebConfig
+    from fusee.runtime.config import (
+        BackupConfig,
+        ClusterConfig,
+        EngineConfig,
+        ServerConfig,
+        WebConfig,
+    )
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
     from fusee.sdk.limits import Limit, RateLimit
@@ -176,6 +182,7 @@ __all__ = [
     "ScheduledStart",
     "Schedules",
     "SearchKey",
+    "ServerConfig",
     "Signal",
     "Snapshot",
     "StartError",
@@ -221,7 +228,13 @@ _HOMES = {
     "fusee.record.failure.encode": ("is_error",),
     "fusee.record.codec.payload": ("register_type",),
     "fusee.record.failure.snapshot": ("Snapshot",),
-    "fusee.runtime.config": ("BackupConfig", "ClusterConfig", "EngineConfig", "WebConfig"),
+    "fusee.runtime.config": (
+        "BackupConfig",
+        "ClusterConfig",
+        "EngineConfig",
+        "ServerConfig",
+        "WebConfig",
+    ),
     "fusee.sdk.context": ("Context",),
     "fusee.sdk.current": ("StepContext", "current_step"),
     "fusee.sdk.messages": ("Query", "Signal", "Update"),

@@ -40,6 +40,7 @@ class KeylessTarget:
 
     cipher: Cipher | None = None
     is_confidential = True
+    is_server = False
 
     def __init__(self, target: AdminTarget) -> None:
         self._target = target

@@ -42,6 +42,11 @@ class AdminTarget(Caller, Protocol):
         """Whether only a command that has the key may send or see user data."""
         ...
 
+    @property
+    def is_server(self) -> bool:
+        """Whether this is a server, which passes encrypted requests on to a worker."""
+        ...
+
     def check_usable(self) -> None:
         """Raise `FuseeError` if the engine does not accept calls."""
         ...
@@ -70,6 +75,9 @@ async def answer_request(target: AdminTarget, request: Request) -> Answer:
 async def _answer_encrypted(target: AdminTarget, call: bytes) -> Answer:
     """Execute an encrypted request. A refusal may quote data, so it is encrypted too."""
     cipher = target.cipher
+    if cipher is None and target.is_server:
+        relayed = messages.encode_message(messages.EncryptedMessage(call))
+        return messages.decode_answer(await target.call(requests.RelayRequest(relayed)))
     body = decrypt_call(cipher, call, "the engine")
     assert cipher is not None, "it has decrypted the request"
     try:

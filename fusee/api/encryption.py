@@ -33,13 +33,14 @@ KEYLESS_REQUESTS: frozenset[type] = frozenset(
         requests.ListLimitsRequest,
         requests.ChangeLimitRequest,
         requests.NewestRequest,
+        requests.RelayRequest,
         requests.ShowRequest,
     }
 )
 """The requests whose results hold no user data, or can be given without it."""
 DATA_FIELDS = frozenset({"ControlRequest.reason"})
 """The fields of those requests that hold user data. A caller needs the key to fill them."""
-CLEAR_FIELDS = frozenset({"ControlRequest.request_id"})
+CLEAR_FIELDS = frozenset({"ControlRequest.request_id", "RelayRequest.message"})
 """Their other `bytes` fields. A test checks that each one is in one of the two sets."""
 
 KEY_NEEDED = (

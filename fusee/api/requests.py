@@ -410,6 +410,18 @@ class EncryptedRequest(Request[bytes], frozen=True, tag="encrypted"):
     call: bytes
 
 
+class RelayRequest(Request[bytes], frozen=True, tag="relay"):
+    """Have a worker answer an encrypted request of the `fusee` command. Only servers take this."""
+
+    message: bytes
+
+    def answer_of(self, result: bytes) -> CallReply:
+        return ValueReply(result)
+
+    def result_of(self, answer: ValueReply) -> bytes:
+        return answer.payload
+
+
 EVERY_POSITION = 2**53
 """A position above that of every operation."""
 
@@ -482,4 +494,4 @@ ClientRequest = (
     | BackupRequest
     | EndRestorePauseRequest
 )
-AnyRequest = ClientRequest | OutcomesRequest | EncryptedRequest
+AnyRequest = ClientRequest | OutcomesRequest | EncryptedRequest | RelayRequest

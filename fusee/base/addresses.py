@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import re
+from ipaddress import ip_address
 
 PORT = 7001
 """The default port of a replica."""
+SERVER_PORT = 7002
+"""The default port at which a server accepts workers."""
 HEALTH_PORT = 7003
 """The default port of the health server."""
 WEB_PORT = 7118
@@ -45,6 +48,14 @@ def split_address(text: str, default_port: int = PORT) -> tuple[str, int]:
     if not (port.isascii() and port.isdigit() and 0 < int(port[:6]) < 65536):
         raise ValueError(f"{text!r}: the port must be a number from 1 to 65535")
     return host, int(port)
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether only this machine can reach a host."""
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
 
 
 def join_address(host: str, port: int) -> str:

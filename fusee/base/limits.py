@@ -219,7 +219,8 @@ CALL_BYTES_PER_ITERATION_MAX = 1 * MIB
 
 # Between a server and its workers
 LEASE_S = 5.0
-"""The default lease period."""
+LEASE_S_MIN = 0.2
+"""The default lease period, and the shortest that can be configured."""
 SESSIONS_MAX = 4_000
 """The most workers and clients that a server admits."""
 WORKER_HELLO_BYTES_MAX = 256 * KIB
@@ -234,6 +235,21 @@ SERVER_PACKET_BYTES_MAX = 4096 * MIB
 """The largest packet from a server. It may hold a whole journal."""
 SESSION_CALLS_MAX = FORWARDED_CALLS_MAX + WAITING_CALLS_MAX
 """The most unanswered calls of one session. The server ends a session that makes more."""
+SESSION_CALL_BYTES_MAX = 64 * MIB
+"""Their total size. A call beyond it is refused."""
+SESSION_BACKLOG_BYTES = 4 * MIB
+"""With more unsent output, a session is neither read nor given calls until it has caught up."""
+ROUTED_CALLS_MAX = 100_000
+"""The most unanswered calls that a server sends to one worker."""
+QUEUED_CALLS_MAX = 100_000
+QUEUED_CALL_BYTES_MAX = 64 * MIB
+"""The most calls that wait in a server for an owner, and their total size."""
+MESSAGES_PER_ITERATION_MAX = 128
+"""After this many messages of one session, a server turns to the others."""
+GATE_WAITERS_MAX = 100_000
+"""With more messages waiting for a commit, a server reads no further appends."""
+WAITING_FOR_HELLO_MAX = 1_024
+"""The most connections to a server that have sent no hello. Beyond it, the oldest is dropped."""
 
 WEB_BODY_BYTES_MAX = PAYLOAD_BYTES_MAX + 128 * KIB
 """The largest body of a request to the web UI or the HTTP API: a payload, a memo and names."""

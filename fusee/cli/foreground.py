@@ -14,10 +14,11 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.embed.engine import Engine
+    from fusee.server import Server
 
 
 async def run_until_stopped(
-    engine: Engine,
+    engine: Engine | Server,
     on_open: Callable[[asyncio.Event], Awaitable[None]],
     stop_fd: int | None = None,
 ) -> bool:
@@ -52,7 +53,7 @@ async def run_until_stopped(
     return False
 
 
-def _count_running_steps(engine: Engine) -> int:
+def _count_running_steps(engine: Engine | Server) -> int:
     try:
         return len(engine.runtime.runner.running)
     except EngineError:

@@ -31,6 +31,7 @@ MODULES = {
     "replay": "fusee.cli.replay",
     "run": "fusee.cli.run",
     "runs": "fusee.cli.runs.commands",
+    "server": "fusee.cli.server",
     "schedule": "fusee.cli.schedule.commands",
 }
 """The module of each subcommand. Only the one that runs is imported.

@@ -74,7 +74,8 @@ class SearchService:
         code: Sequence[tuple[str, str]],
     ) -> None:
         """`feed` passes all committed batches to the store. `code` is for `SearchExecutor`."""
-        self._code = code
+        self.code: Sequence[tuple[str, str]] | None = code
+        """A server replaces this with the code of its workers."""
         self._feed = feed
         self._core = core
         self._store = store
@@ -99,6 +100,10 @@ class SearchService:
             lambda executor, held, now_us: executor.count(request, held, now_us)
         )
 
+    async def open_code(self) -> list[tuple[int, str, str]]:
+        """Return each combination of shard, workflow and version among the open runs."""
+        return await self._answer(lambda executor, held, now_us: executor.open_code())
+
     async def _answer(self, query: Callable[[SearchExecutor, HoldReasons, int], T]) -> T:
         if self._query_count >= SEARCHES_MAX:
             raise Overloaded(f"{SEARCHES_MAX} queries for runs are under way; try again later")
@@ -110,6 +115,7 @@ class SearchService:
                 core = self._core
                 held, now_us = held_of(core.table.in_memory()), core.log.now_us()
                 executor = self._executor = self._executor or self._connect()
+                executor.code = self.code
 
                 def work() -> T:
                     with self._in_use:
@@ -131,7 +137,7 @@ class SearchService:
             connection = stored.place.connect()
         except (sqlite3.Error, OSError) as error:
             raise unreadable(error) from error
-        return SearchExecutor(connection, code=self._code, on_damage=stored.on_damage)
+        return SearchExecutor(connection, on_damage=stored.on_damage)
 
     async def _wait_until_applied(self, op: int) -> None:
         """Wait until the store has a batch, so that a list holds what was acknowledged before."""

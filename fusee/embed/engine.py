@@ -246,7 +246,7 @@ class Engine(EngineCalls):
         )
         environment, opening = Environment(), OpenProgress()
         return Engine(
-            _open_backend(settings, cluster, environment, opening),
+            backend_opener(settings, cluster, environment, opening),
             Registry(workflows, limits),
             settings,
             environment=environment,
@@ -532,9 +532,10 @@ class Engine(EngineCalls):
         return found
 
 
-def _open_backend(
+def backend_opener(
     config: EngineConfig, cluster: Cluster | None, environment: Environment, opening: OpenProgress
 ) -> OpenBackend:
+    """Return the function that opens the configured directory, standalone or as a replica."""
     path = os.fspath(config.dir)
     if cluster is None:
         if path == MEMORY:

@@ -32,6 +32,10 @@ PAGE_RUNS = 200
 """How many stored runs `RunTable.all` reads at a time."""
 LIMITS_ID = "  "
 """The ID of the run that stores the changes of limits. It is blank, so no user can choose it."""
+LEASES_ID = "   "
+"""The ID of the run that stores a server's leases."""
+HIDDEN_IDS = (LIMITS_ID, LEASES_ID)
+"""Each of these has at most one run, which lists, counts and exports leave out."""
 ENCRYPTION_MARKER = "\0encryption"
 """The ID of the deleted run that says that a directory uses encryption. No user can choose it."""
 
@@ -189,7 +193,7 @@ class RunTable:
         low, high, newest = max(ordinal, 1), self.last_ordinal(workflow_id), None
         middle = high
         while low <= high:
-            found = self._newest_of(workflow_id, low, middle)
+            found = self.newest_between(workflow_id, low, middle)
             if found is not None and found.first_ordinal > ordinal:
                 high = found.first_ordinal - 1
             else:
@@ -197,7 +201,9 @@ class RunTable:
             middle = (low + high) // 2
         return newest
 
-    def _newest_of(self, workflow_id: str, first: int, last: int) -> RunState | FinishedRun | None:
+    def newest_between(
+        self, workflow_id: str, first: int, last: int
+    ) -> RunState | FinishedRun | None:
         """Return the newest run between two ordinals that is kept."""
         while last >= first:
             found = self.find(workflow_id, last)
@@ -274,14 +280,14 @@ class RunTable:
 
     def all(self) -> Iterator[RunState | FinishedRun]:
         """Iterate over all users' runs: first copies of the stored ones, then those in memory."""
-        in_memory = [run for run in self.in_memory() if run.workflow_id != LIMITS_ID]
+        in_memory = [run for run in self.in_memory() if run.workflow_id not in HIDDEN_IDS]
         known: set[tuple[str, int]] = {(run.workflow_id, run.ordinal) for run in in_memory}
         number = 0
         while page := self.index.page(number, PAGE_RUNS):
             number = page[-1][0]
             for _, stored in page:
                 key = stored.workflow_id, stored.ordinal
-                if key not in known and key[0] != LIMITS_ID and not self.is_gone(*key):
+                if key not in known and key[0] not in HIDDEN_IDS and not self.is_gone(*key):
                     yield _copy(stored, self)
         yield from in_memory
 

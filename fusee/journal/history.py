@@ -32,6 +32,7 @@ from fusee.record.kinds import (
     Delivered,
     Heartbeat,
     Immediate,
+    LeasesChanged,
     LimitsChanged,
     MessageScheduled,
     OpKind,
@@ -159,7 +160,7 @@ def _add(history: History, record: AnyRecord) -> None:
             history.deliveries.append(msgspec.structs.replace(completed, at_us=record.at_us))
         case AttemptFailed():
             history.attempts[record.position] = record
-        case LimitsChanged():
+        case LimitsChanged() | LeasesChanged():
             pass  # Its run has no code.
         case Heartbeat():
             history.heartbeats[record.position] = record

@@ -564,6 +564,26 @@ class LimitsChanged(Record, frozen=True, tag=30):
     requests: tuple[str, ...]
 
 
+class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The lease of one shard. `worker` is its holder's ID in hexadecimal."""
+
+    shard: int
+    number: int
+    worker: str
+
+
+class LeasesChanged(Record, frozen=True, tag=44):
+    """All leases of a server, and the last number that it has used. From format level 4 on (K-4).
+
+    It belongs to no user's run; see `server.lease_record`.
+    """
+
+    at_us: int
+    last_number: int
+    period_ms: int
+    leases: tuple[LeaseRow, ...]
+
+
 Immediate = Drawn | Described
 """Records that hold a whole operation: the call and its outcome.
 
@@ -591,6 +611,7 @@ AnyRecord = (
     | Heartbeat
     | CompletionStarted
     | LimitsChanged
+    | LeasesChanged
     | Configured
     | Controlled
     | StatusText

@@ -16,6 +16,7 @@ from fusee.base.logging import logger
 from fusee.base.names import check_id
 from fusee.base.version import __version__
 from fusee.engine.encryption import is_confidential
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:
@@ -45,6 +46,11 @@ class OwnerTarget:
         """See `AdminTarget.is_confidential`."""
         return is_confidential(self._runtime.core)
 
+    @property
+    def is_server(self) -> bool:
+        """See `AdminTarget.is_server`."""
+        return self._runtime.worker_code is not None
+
     def check_usable(self) -> None:
         """Raise `EngineStopped` once the engine takes no calls."""
         self._runtime.check_usable()
@@ -53,10 +59,13 @@ class OwnerTarget:
         """Return the owning process, its workflows, and its numbers of open and held runs."""
         runtime = self._runtime
         open_runs = runtime.core.table.open_runs()
+        code = runtime.worker_code or runtime.registry.code
         return OwnerInfo(
             pid=os.getpid(),
             version=__version__,
-            workflows=sorted(f"{w.name}@{w.version}" for w in runtime.registry),
+            workflows=sorted(
+                f"{name}@{version}" for name, version in code if name != SCHEDULE_WORKFLOW
+            ),
             open_runs=runtime.core.table.open_count,
             held_runs=sum(run.held is not None for run in open_runs),
             format_level=self.format_level,
@@ -89,6 +98,8 @@ class OwnerTarget:
     def _checked_start(self, request: StartRequest) -> StartRequest:
         """Choose the version and check the arguments, which the command cannot do without code."""
         check_id(request.workflow_id, what="workflow ID")
+        if self.is_server:
+            return request  # The worker that gets it has the code, and does the rest.
         registry = self._runtime.registry
         newest = registry.newest(request.workflow)
         workflow = registry.find(request.workflow, request.version) if request.version else newest

@@ -5,10 +5,9 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 from datetime import timedelta
-from ipaddress import ip_address
 from pathlib import Path
 
-from fusee.base.addresses import join_address, plain_address, split_address
+from fusee.base.addresses import is_loopback, join_address, plain_address, split_address
 from fusee.base.durations import to_us
 from fusee.base.limits import SILENCE_NS_MAX, SILENCE_NS_MIN
 from fusee.base.names import LABEL
@@ -99,9 +98,9 @@ class Cluster:
         far = [
             f"replica {name} is not on this machine"
             for name, address in replicas.items()
-            if not _is_loopback(split_address(address)[0])
+            if not is_loopback(split_address(address)[0])
         ]
-        if self.listen is not None and not _is_loopback(self.listen[0]):
+        if self.listen is not None and not is_loopback(self.listen[0]):
             far.append(f"listen={join_address(*self.listen)!r} lets other machines in")
         if far:
             raise ValueError(
@@ -141,10 +140,3 @@ def _timeout_ns(name: str, value: str | timedelta | float) -> int:
     if not SILENCE_NS_MIN <= timeout_ns <= SILENCE_NS_MAX:
         raise ValueError(f'{name}={value!r} is out of range: use from "150ms" to "1h"')
     return timeout_ns
-
-
-def _is_loopback(host: str) -> bool:
-    try:
-        return ip_address(host).is_loopback
-    except ValueError:
-        return host == "localhost"

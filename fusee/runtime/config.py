@@ -21,8 +21,11 @@ from fusee.base.limits import (
     BLOCKED_AFTER_S,
     BLOCKED_AFTER_S_MIN,
     CHILD_DEPTH_MAX,
+    HANDOVER_GRACE_S,
     JOURNAL_BYTES_MAX,
     JOURNAL_BYTES_MAX_MIN,
+    LEASE_S,
+    LEASE_S_MIN,
     MEMORY_BYTES,
     OPEN_CHILDREN_MAX,
     OPERATIONS_MAX,
@@ -187,6 +190,39 @@ class BackupConfig:
 
 
 @dataclass(frozen=True, kw_only=True)
+class ServerConfig:
+    """The `[server]` table of a configuration. Only `fusee server` reads it."""
+
+    listen: str | None = _setting(
+        types.ADDRESS,
+        "Also accept workers over TCP at this address; the default port is 7002.",
+        None,
+    )
+    socket: StrPath | None = _setting(
+        types.PATH, "The Unix socket for workers; by default server.sock in the directory.", None
+    )
+    share_socket: bool = _setting(
+        types.BOOLEAN, "Let the socket's group connect, and not only the server's user.", False
+    )
+    cert_file: StrPath | None = _setting(
+        types.PATH, "The certificate for TCP (PEM); by default that of [cluster].", None
+    )
+    key_file: StrPath | None = _setting(types.PATH, "That certificate's private key (PEM).", None)
+    ca_file: StrPath | None = _setting(
+        types.PATH, "The authority of the server's and the workers' certificates (PEM).", None
+    )
+    plain: bool = _setting(types.BOOLEAN, "Accept workers over TCP without TLS.", False)
+    lease: Duration = _setting(
+        types.duration(LEASE_S_MIN), "How long a silent worker keeps its shards.", LEASE_S
+    )
+    grace: Duration = _setting(
+        types.duration(),
+        "How long running step functions may take before their shard moves to another worker.",
+        HANDOVER_GRACE_S,
+    )
+
+
+@dataclass(frozen=True, kw_only=True)
 class EngineConfig:
     """The settings of an engine; docs/configuration.md describes each one.
 
@@ -285,10 +321,17 @@ class EngineConfig:
     """Turns continuous backup on."""
     web: WebConfig = WebConfig()
     """The settings of the web UI and the HTTP API."""
+    server: ServerConfig = ServerConfig()
+    """The settings of `fusee server`."""
 
 
-TABLES: dict[str, type[Any]] = {CLUSTER: ClusterConfig, BACKUP: BackupConfig, "web": WebConfig}
-"""The tables of a file. Each is a field of `EngineConfig` and an argument of `Engine.open`."""
+TABLES: dict[str, type[Any]] = {
+    CLUSTER: ClusterConfig,
+    BACKUP: BackupConfig,
+    "web": WebConfig,
+    "server": ServerConfig,
+}
+"""The tables of a file. Each is a field of `EngineConfig`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -103,6 +103,8 @@ class Runtime:
         self.feeder: StoreFeeder | None = None
         self.services: list[Service] = []
         """The services that have started, in that order."""
+        self.worker_code: list[tuple[str, str]] | None = None
+        """In a server, the workflow versions that its workers have. None in any other engine."""
         self.wants_metrics = False
         self.measurements: Measurements | None = None
         """What the engine has measured; None until it is open and has a health endpoint."""

@@ -62,6 +62,21 @@ SELECT json_group_array(json_array(number, id, ordinal)) FROM (
     SELECT number, id, ordinal FROM runs WHERE awake = 1 AND number > ? ORDER BY number LIMIT ?
 )
 """
+_IN_SHARDS = "shard IN (SELECT value FROM json_each(?))"
+_DUE_IN = f"""
+SELECT json_group_array(json_array(due_us, shard, id, ordinal)) FROM (
+    SELECT due_us, shard, id, ordinal FROM runs
+    WHERE due_us != 0 AND due_us <= ? AND (due_us, shard, id, ordinal) > (?, ?, ?, ?)
+        AND +{_IN_SHARDS}
+    ORDER BY due_us, shard, id, ordinal LIMIT ?
+)
+"""
+_AWAKE_IN = f"""
+SELECT json_group_array(json_array(id, ordinal, status)) FROM (
+    SELECT id, ordinal, status FROM runs WHERE awake = 1 AND {_IN_SHARDS} ORDER BY number
+)
+"""
+_decode_awake_in = msgspec.json.Decoder(list[tuple[str, int, int]]).decode
 _decode_ordinals = msgspec.json.Decoder(list[int]).decode
 _decode_due = msgspec.json.Decoder(list[Due]).decode
 _decode_awake = msgspec.json.Decoder(list[tuple[int, str, int]]).decode
@@ -160,6 +175,17 @@ class Reader:
     def awake(self, after: int, runs_max: int) -> list[tuple[int, str, int]]:
         """Return the active runs whose numbers are above `after`."""
         return self._read(decoded, _decode_awake, self._ask(_AWAKE, (after, runs_max)))
+
+    def due_in(
+        self, shards: Sequence[int], after: Due | None, until_us: int, runs_max: int
+    ) -> list[Due]:
+        """Return what `due` returns, but only for some shards."""
+        values = until_us, *(after or (0, 0, "", 0)), str(list(shards)), runs_max
+        return self._read(decoded, _decode_due, self._ask(_DUE_IN, values))
+
+    def awake_in(self, shards: Sequence[int]) -> list[tuple[str, int, int]]:
+        """Return ID, ordinal and status of all active runs of some shards, in start order."""
+        return self._read(decoded, _decode_awake_in, self._ask(_AWAKE_IN, (str(list(shards)),)))
 
     def page(self, after: int, runs_max: int) -> list[tuple[int, StoredRun]]:
         """Return the runs numbered above `after`, in start order. Large journals shorten a page."""

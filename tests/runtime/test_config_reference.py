@@ -43,7 +43,7 @@ def test_each_setting_is_an_argument_of_the_same_name():
     of_open = set(inspect.signature(Engine.open).parameters) - {"workflows", "limits", "config"}
     of_cluster = inspect.signature(Cluster).parameters
 
-    assert {key.partition(".")[0] for key in SETTINGS} == of_open - {"path"} | {"dir"}
+    assert {key.partition(".")[0] for key in SETTINGS} - {"server"} == of_open - {"path"} | {"dir"}
     assert {key for key in SETTINGS if "cluster." in key} == {f"cluster.{n}" for n in of_cluster}
     for name, parameter in of_cluster.items():
         setting = SETTINGS[f"cluster.{name}"]

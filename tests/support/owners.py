@@ -96,6 +96,7 @@ class ScriptedTarget:
 
     cipher = None
     is_confidential = False
+    is_server = False
 
     def __init__(self, act, check_usable=lambda: None):
         self._act = act

@@ -26,15 +26,17 @@ SOCKET_FILE = "owner.sock"
 _BACKLOG = 128
 
 
-def bind_owner(dir_fd: int, directory: Path) -> socket.socket:
+def bind_owner(
+    dir_fd: int, directory: Path, name: str = SOCKET_FILE, mode: int = 0o600
+) -> socket.socket:
     """Return the listening socket of a directory this process has locked. Raises OSError."""
-    _remove_stale(dir_fd, directory)
+    _remove_stale(dir_fd, directory, name)
     listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
     try:
         listener.setblocking(False)
-        listener.bind(_address(dir_fd, directory))
+        listener.bind(_address(dir_fd, directory, name))
         # No client can connect before `listen`, so the wider default permissions never apply.
-        os.chmod(SOCKET_FILE, 0o600, dir_fd=dir_fd)
+        os.chmod(name, mode, dir_fd=dir_fd)
         listener.listen(_BACKLOG)
     except BaseException:
         listener.close()
@@ -42,38 +44,38 @@ def bind_owner(dir_fd: int, directory: Path) -> socket.socket:
     return listener
 
 
-def unbind_owner(dir_fd: int) -> None:
+def unbind_owner(dir_fd: int, name: str = SOCKET_FILE) -> None:
     """Remove the socket's name, if it is still there."""
     try:
-        os.unlink(SOCKET_FILE, dir_fd=dir_fd)
+        os.unlink(name, dir_fd=dir_fd)
     except OSError:
         # The socket or its directory is already gone.
         return
 
 
 @contextmanager
-def owner_address(directory: Path) -> Generator[str, None, None]:
+def owner_address(directory: Path, name: str = SOCKET_FILE) -> Generator[str, None, None]:
     """Yield the address to connect to. Raises `OSError` if the directory does not exist."""
     dir_fd = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
-        yield _address(dir_fd, directory)
+        yield _address(dir_fd, directory, name)
     finally:
         os.close(dir_fd)
 
 
-def _address(dir_fd: int, directory: Path) -> str:
+def _address(dir_fd: int, directory: Path, name: str) -> str:
     if sys.platform == "linux" and os.path.isdir("/proc/self/fd"):
-        return f"/proc/self/fd/{dir_fd}/{SOCKET_FILE}"
-    return str(directory / SOCKET_FILE)
+        return f"/proc/self/fd/{dir_fd}/{name}"
+    return str(directory / name)
 
 
-def _remove_stale(dir_fd: int, directory: Path) -> None:
+def _remove_stale(dir_fd: int, directory: Path, name: str) -> None:
     try:
-        found = os.stat(SOCKET_FILE, dir_fd=dir_fd, follow_symlinks=False)
+        found = os.stat(name, dir_fd=dir_fd, follow_symlinks=False)
     except FileNotFoundError:
         return
     if not stat.S_ISSOCK(found.st_mode):
         raise FileExistsError(
             errno.EEXIST, "a file with this name exists and is not a socket", str(directory)
         )
-    os.unlink(SOCKET_FILE, dir_fd=dir_fd)
+    os.unlink(name, dir_fd=dir_fd)

@@ -52,7 +52,16 @@ def load_pause(core: Core) -> None:
 def pause_groups(last_ordinal: int, at_us: int) -> list[bytes]:
     """Return the encoded groups that pause a directory which is not paused."""
     assert not means_paused(last_ordinal)
-    ordinal = last_ordinal + 1
+    return _groups(last_ordinal + 1, at_us)
+
+
+def resume_groups(last_ordinal: int, at_us: int) -> list[bytes]:
+    """Return the encoded groups that end a pause, for a server to append."""
+    assert means_paused(last_ordinal)
+    return _groups(last_ordinal + 1, at_us)
+
+
+def _groups(ordinal: int, at_us: int) -> list[bytes]:
     started, closed = _records(at_us)
     return [
         encode_group(PAUSE_ID, ordinal, STARTS, encode_records([started])),

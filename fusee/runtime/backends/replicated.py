@@ -199,8 +199,12 @@ class ReplicatedBackend:
         self._name = name
         self._mark_bytes = mark_bytes
 
-    def create_controller(self, runtime: Runtime) -> RoleController:
-        """See `Backend.create_controller`."""
+    def create_controller(
+        self,
+        runtime: Runtime,
+        make: Callable[[Runtime, Membership], RoleController] = RoleController,
+    ) -> RoleController:
+        """See `Backend.create_controller`. A server passes its own controller as `make`."""
         timing = self.thread.timing or ProtocolTiming()
         membership = Membership(
             self.node,
@@ -212,7 +216,7 @@ class ReplicatedBackend:
             self.thread.lag_probe.measure,
             withhold_permits_ns=timing.quorum_ns + timing.silence_ns,
         )
-        self._controller = RoleController(runtime, membership)
+        self._controller = make(runtime, membership)
         return self._controller
 
     def create_services(self, runtime: Runtime) -> list[Service]:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.errors import EngineStopped
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.commit_log import BackupRole, GroupCommitLog, PrimaryRole
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
@@ -53,10 +54,15 @@ class Membership:
 class RoleController:
     """The `Controller` of a replica: it follows the group, or leads it and executes the runs."""
 
-    def __init__(self, runtime: Runtime, membership: Membership) -> None:
+    def __init__(
+        self,
+        runtime: Runtime,
+        membership: Membership,
+        handler_type: type[ForwardedRequestHandler] = ForwardedRequestHandler,
+    ) -> None:
         core, loop, runner = runtime.core, runtime.loop, runtime.runner
-        self.local = runtime.create_dispatcher(self._check_takes_calls, membership.log.confirm)
-        self.roles = Roles(runtime.scheduler, membership.log, membership.fold)
+        self.local = self._create_dispatcher(runtime, membership)
+        self.roles = self._create_roles(runtime, membership)
         self._core = core
         self._loop = loop
         self._runner = runner
@@ -67,7 +73,7 @@ class RoleController:
         self._is_store_going = membership.is_store_going
         self._damaged: RunIndex | None = None
         """A corrupt store. The engine stops following until it has been replaced (C-17)."""
-        handler = ForwardedRequestHandler(
+        handler = handler_type(
             self.local,
             lambda: self.roles.takes_calls,
             runtime.registry,
@@ -85,6 +91,12 @@ class RoleController:
             runner.admit_by_lag(membership.measure_lag)
         membership.on_handover(self.handover.request_handover)
         membership.log.follow(self.change_role, lambda op: wake())
+
+    def _create_dispatcher(self, runtime: Runtime, membership: Membership) -> LocalDispatcher:
+        return runtime.create_dispatcher(self._check_takes_calls, membership.log.confirm)
+
+    def _create_roles(self, runtime: Runtime, membership: Membership) -> Roles:
+        return Roles(runtime.scheduler, membership.log, membership.fold)
 
     @property
     def leads(self) -> bool:

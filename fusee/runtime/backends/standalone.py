@@ -130,11 +130,15 @@ class StandaloneBackend:
 
     def start(self, runtime: Runtime) -> None:
         """Report commits to the pump, and resume the open runs at once."""
+        self.attach(runtime)
+        runtime.scheduler.begin_reign(None)
+
+    def attach(self, runtime: Runtime) -> None:
+        """Report commits to the pump. A server does only this, because it resumes no runs."""
         if self.submitter is not None:
             self.submitter.report_through(runtime.pump.run_after)
         if self.log is not None and (origin := self.log.superblock.origin) is not None:
             runtime.core.is_paused = origin.cause == RESTORED  # In case its store is unreadable.
-        runtime.scheduler.begin_reign(None)
 
     def measure(self, measurements: Measurements) -> None:
         """See `Backend.measure`."""

@@ -24,7 +24,7 @@ from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.describe import RunListRow, RunStatus
 from fusee.engine.list_types import NO_CODE, RunCount, RunPage
 from fusee.engine.projection.fold import RunRow as StoredRow
-from fusee.engine.run_table import LIMITS_ID
+from fusee.engine.run_table import HIDDEN_IDS
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
@@ -129,7 +129,7 @@ class SearchExecutor:
 
         `on_damage` is called when the database proves to be damaged (RS-13).
         """
-        self._code = code
+        self.code = code
         self._connection = connection
         self._on_damage = on_damage
         self._rare_runs = rare_runs
@@ -157,9 +157,9 @@ class SearchExecutor:
                 resolved = narrowed(resolved, [Compare(_WORKFLOW, "!=", SCHEDULE_WORKFLOW)])
             found: list[tuple[Any, ...]] = []
             for leg in _legs(resolved, start, keys, cursor):
-                left = wanted.limit + 2 - len(found)  # One may be the run of `LIMITS_ID`.
+                left = wanted.limit + 1 + len(HIDDEN_IDS) - len(found)
                 page = self._execute(sql("{} LIMIT {}", leg, parameter(left)))
-                found += (values for values in page if values[_ID_COLUMN] != LIMITS_ID)
+                found += (values for values in page if values[_ID_COLUMN] not in HIDDEN_IDS)
                 if len(found) > wanted.limit:
                     break
             rows = [self._row(values[:-2], held) for values in found[: wanted.limit]]
@@ -193,6 +193,12 @@ class SearchExecutor:
             return RunCount(counts.total(), {str(_WORDS[key]): n for key, n in counts.items()})
         return RunCount(counts.total(), dict(counts))
 
+    def open_code(self) -> list[tuple[int, str, str]]:
+        """Return each combination of shard, workflow and version among the open runs."""
+        with self._read_transaction():
+            query = "SELECT DISTINCT shard, workflow, version FROM runs WHERE status = 0"
+            return self._connection.execute(query).fetchall()
+
     def interrupt(self) -> None:
         """Interrupt the running query, which then raises. Any thread may call this."""
         self._connection.interrupt()
@@ -224,7 +230,7 @@ class SearchExecutor:
                 f"WITH held (number, reason) AS {MATERIALIZED},"
                 f" code (workflow, version) AS {MATERIALIZED} {{}}"
             )
-            code = Sql(CODE, (_encode_json(self._code).decode(),))
+            code = Sql(CODE, (_encode_json(self.code).decode(),))
             statement = sql(pattern, self._held, code, statement)
         return self._connection.execute(*statement).fetchall()
 
@@ -245,7 +251,8 @@ class SearchExecutor:
             # Otherwise SQLite would scan all of a smaller index.
             runs = Sql("runs NOT INDEXED")
         tests = [] if resolved.where is None else [where(resolved.where)]
-        hidden = sql("SELECT number FROM runs WHERE id = {}", parameter(LIMITS_ID))
+        ids = joined(", ", [parameter(one) for one in HIDDEN_IDS])
+        hidden = sql("SELECT number FROM runs WHERE id IN ({})", ids)
         tests += (sql("+runs.number != {}", parameter(n)) for (n,) in self._execute(hidden))
         if tests:
             runs = sql("{} WHERE ({})", runs, joined(") AND (", tests))
@@ -275,7 +282,7 @@ class SearchExecutor:
         *columns, checksum = values
         row = StoredRow(*columns)
         check_row(row, checksum)
-        lacks_code = self._code is not None and (row.workflow, row.version) not in self._code
+        lacks_code = self.code is not None and (row.workflow, row.version) not in self.code
         return RunListRow(
             row.id,
             row.ordinal,

@@ -1,0 +1,92 @@
+"""`fusee server`: hold the log and the run store for workers in other processes."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import click
+
+import fusee
+from fusee.base.logging import logger
+from fusee.cli.exit_codes import ExitCode
+from fusee.cli.foreground import run_until_stopped
+from fusee.cli.host_config import config_option, loaded_config
+from fusee.embed.arguments import cluster_of
+from fusee.node.node_thread import new_loop
+from fusee.server import Server
+
+LOGGER = logger("fusee")
+
+
+@click.command()
+@config_option
+@click.option(
+    "--dir",
+    "directory",
+    type=click.Path(path_type=Path),
+    metavar="DIR",
+    help="The data directory. [default: the setting dir]",
+)
+@click.option(
+    "--listen",
+    metavar="HOST:PORT",
+    help="Also accept workers over TCP at this address. [default: the setting server.listen]",
+)
+@click.option(
+    "--log-level",
+    type=click.Choice(["debug", "info", "warning", "error"], case_sensitive=False),
+    default="info",
+    show_default=True,
+    help="The lowest level that is logged.",
+)
+@click.pass_context
+def server(ctx: click.Context, directory: Path | None, listen: str | None, log_level: str) -> None:
+    """Serve a data directory to workers and clients, until SIGTERM.
+
+    The server is standalone, or one replica of the configured group. It imports no workflow code
+    and reads no encryption key. Workers connect to server.sock in the directory, or over TCP. If
+    the server stops, the process exits with code 70 so that its supervisor restarts it.
+    """
+    loaded = loaded_config()
+    cluster = cluster_of(loaded)
+    logging.basicConfig(level=log_level.upper(), format="%(asctime)s %(levelname)s %(message)s")
+    for warning in loaded.warnings:
+        LOGGER.warning("%s", warning)
+    config = replace(
+        loaded.config, dir=directory or loaded.config.dir, on_stop="exit", wait="listening"
+    )
+    given: dict[str, Any] = {} if listen is None else {"listen": listen}
+    try:
+        opened = Server.open(config=config, **given)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+
+    async def report_open(asked: asyncio.Event) -> None:
+        LOGGER.info(
+            "fusee %s serves %s as %s at %s, pid %d",
+            fusee.__version__,
+            config.dir,
+            "a standalone server" if cluster is None else f"replica {cluster.me}",
+            " and ".join(url for url in (opened.url, opened.tcp_url) if url),
+            os.getpid(),
+        )
+
+    _raise_file_limit()
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        if runner.run(run_until_stopped(opened, report_open)):
+            ctx.exit(ExitCode.INTERRUPTED)
+
+
+def _raise_file_limit() -> None:
+    """Use all descriptors that the system allows: connections must not starve the log of them."""
+    import resource
+
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(ValueError, OSError):  # macOS refuses an unlimited value.
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))

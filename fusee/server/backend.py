@@ -1,0 +1,88 @@
+"""Turn the backend of an engine into the backend of a server.
+
+The directory, the log, the node, the run store and their services stay as they are. Only the
+controller differs, so a directory can be opened in either way.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from fusee.runtime.backends.standalone import StandaloneBackend
+from fusee.server.controllers import GroupServerController, StandaloneServerController
+from fusee.server.coordinator import Coordinator
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.log.archive_hold import ArchiveHold
+    from fusee.runtime.backends.interface import Controller, EngineNode
+    from fusee.runtime.backends.replicated import ReplicatedBackend
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.service import Service
+    from fusee.runtime.store_sync.startup import OpenedStore
+    from fusee.server.leases import LeaseTiming
+
+
+class ServerBackend:
+    """The `Backend` of a server. Once it has started, transports connect to `coordinator`."""
+
+    coordinator: Coordinator
+
+    def __init__(
+        self,
+        inner: StandaloneBackend | ReplicatedBackend,
+        timing: LeaseTiming,
+        services: Sequence[Service] = (),
+    ) -> None:
+        """`services` start after those of `inner`."""
+        self.inner = inner
+        self._timing = timing
+        self._services = services
+        self.table = inner.table
+        self.seal_delay_s = inner.seal_delay_s
+        self.reports = inner.reports
+        self.directory = inner.directory
+        self.device = inner.device
+        self.yield_gil = inner.yield_gil
+        self.measure = inner.measure
+        self.status = inner.status
+        self.distrust = inner.distrust
+        self.release = inner.release
+
+    @property
+    def node(self) -> EngineNode:
+        """See `Backend.node`."""
+        return self.inner.node
+
+    @property
+    def archive_hold(self) -> ArchiveHold:
+        """See `Backend.archive_hold`."""
+        return self.inner.archive_hold
+
+    @property
+    def _stored(self) -> OpenedStore:
+        assert self.inner.stored is not None, "a server has a run store"
+        return self.inner.stored
+
+    def create_controller(self, runtime: Runtime) -> Controller:
+        """See `Backend.create_controller`."""
+        runtime.worker_code = []
+        self.coordinator = Coordinator(runtime, self._timing, self._stored.index.state.group_id)
+        if isinstance(self.inner, StandaloneBackend):
+            return StandaloneServerController(runtime, self.coordinator)
+        make = partial(GroupServerController, self.coordinator)
+        return self.inner.create_controller(runtime, make)
+
+    def create_services(self, runtime: Runtime) -> list[Service]:
+        """See `Backend.create_services`."""
+        return [*self.inner.create_services(runtime), *self._services]
+
+    def start(self, runtime: Runtime) -> None:
+        """Take workers: at once if standalone, and otherwise when this server is the primary."""
+        if isinstance(self.inner, StandaloneBackend):
+            self.inner.attach(runtime)
+            self.coordinator.begin_reign(self._stored.recovery, None)
+        else:
+            self.inner.start(runtime)

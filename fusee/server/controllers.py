@@ -1,0 +1,172 @@
+"""The controllers of a server, alone or in a group. Neither ever runs a turn.
+
+Where an engine would begin to replay its runs, a server begins to take workers instead.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, cast
+
+from fusee.base.ids import OpNumber
+from fusee.client.forwarded_handler import ForwardedRequestHandler
+from fusee.client.router import RequestRouter
+from fusee.engine.roles import Roles
+from fusee.runtime.backends.roles import RoleController
+from fusee.server.dispatcher import ServerDispatcher
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.api.requests import StartRequest
+    from fusee.base.errors import EngineStopped
+    from fusee.client.local import LocalDispatcher
+    from fusee.engine.commit_log import GroupCommitLog
+    from fusee.engine.projection.recovery import Recovery
+    from fusee.engine.scheduler import RunScheduler
+    from fusee.runtime.backends.roles import Membership
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.server.coordinator import Coordinator
+    from fusee.wire.calls import StepOutcome
+
+
+class _ForwardedToServer(ForwardedRequestHandler):
+    """Answers the operators' calls that backups forward. Only a worker can check a start."""
+
+    def _checked_start(self, sent: StartRequest) -> StartRequest:
+        return sent
+
+
+# ---------------------------------------------------------------- alone
+
+
+class _SoleLeader:
+    """The role of a standalone server, as a `RequestRouter` sees it."""
+
+    takes_calls = True
+    primary = None
+    is_replaced = False
+
+
+class _NoReplicas:
+    """The `CallTransport` of a standalone server."""
+
+    def listen(
+        self, on_heard: Callable[[int, bytes], None], on_disconnected: Callable[[int], None]
+    ) -> None:
+        """Do nothing: no replica ever calls."""
+
+    def send(self, slot: int, data: bytes) -> bool:
+        """Return False."""
+        return False
+
+    def hang_up(self, slot: int, reason: str) -> None:
+        """Do nothing."""
+
+
+class StandaloneServerController:
+    """The `Controller` of a server without a cluster, which always leads."""
+
+    leads = True
+
+    def __init__(self, runtime: Runtime, coordinator: Coordinator) -> None:
+        self._core = runtime.core
+        self._coordinator = coordinator
+        self.after_iteration = coordinator.after_iteration
+        self.local: LocalDispatcher = ServerDispatcher(
+            runtime, coordinator, runtime.check_usable, None
+        )
+        transport = _NoReplicas()
+        handler = _ForwardedToServer(
+            self.local,
+            lambda: True,
+            runtime.registry,
+            transport,
+            replica="",
+            accepts_unknown_workflows=False,
+        )
+        # A call is lost when its worker is, so it needs the retries that a failover needs.
+        roles = cast("Roles", _SoleLeader())
+        self.router = RequestRouter(
+            self.local, roles, transport, handler, runtime.loop, runtime.check_usable
+        )
+
+    @property
+    def folded_op(self) -> int:
+        """See `Controller.folded_op`."""
+        return self._core.log.committed_op
+
+    async def drain(self, drain_s: float) -> None:
+        """End the sessions. Step functions go on in the workers, so nothing has to finish here."""
+        self._coordinator.close()
+
+    def stop(self, error: EngineStopped) -> None:
+        """See `Controller.stop`."""
+        self.local.stop(error)
+        self.router.stop(error)
+        self._coordinator.close()
+
+
+# ---------------------------------------------------------------- in a group
+
+
+class ServerRoles(Roles):
+    """The roles of a server. Its table holds only committed groups, also while it leads."""
+
+    def __init__(
+        self, scheduler: RunScheduler, log: GroupCommitLog, fold: Recovery, coordinator: Coordinator
+    ) -> None:
+        super().__init__(scheduler, log, fold)
+        self._coordinator = coordinator
+
+    def leave(self) -> None:
+        """Send the workers to the next primary. Their functions go on meanwhile (SV-7)."""
+        super().leave()
+        self._coordinator.end_reign()
+
+    def _lead(self) -> None:
+        self._awaited, self.leads = None, True
+        self._core.gate.begin_reign(self._log.committed)
+        self._core.draining = False
+        self._dues.end()
+        self._fold.dues = None  # The workers have the timers.
+        self._coordinator.begin_reign(self._fold, self._log.confirm)
+
+    def _lose(self) -> list[StepOutcome]:
+        self.leads = self.is_leaving = False
+        self._core.draining = True
+        self._core.gate.end_reign()
+        self._coordinator.end_reign()
+        self._log.take_undecided()  # None of them is in the table, so there is nothing to undo.
+        self._fold.op = OpNumber(self._log.committed_op)
+        self._fold.dues = self._dues
+        return []
+
+
+class GroupServerController(RoleController):
+    """The `Controller` of one server of a group."""
+
+    def __init__(self, coordinator: Coordinator, runtime: Runtime, membership: Membership) -> None:
+        self._coordinator = coordinator
+        super().__init__(runtime, membership, _ForwardedToServer)
+
+    def _create_dispatcher(self, runtime: Runtime, membership: Membership) -> LocalDispatcher:
+        confirm = membership.log.confirm
+        return ServerDispatcher(runtime, self._coordinator, self._check_takes_calls, confirm)
+
+    def _create_roles(self, runtime: Runtime, membership: Membership) -> Roles:
+        return ServerRoles(runtime.scheduler, membership.log, membership.fold, self._coordinator)
+
+    def after_iteration(self) -> None:
+        """See `Controller.after_iteration`."""
+        super().after_iteration()
+        self._coordinator.after_iteration()
+
+    async def drain(self, drain_s: float) -> None:
+        """End the sessions, and hand over if this server is the primary."""
+        self._coordinator.close()
+        await super().drain(drain_s)
+
+    def stop(self, error: EngineStopped) -> None:
+        """See `Controller.stop`."""
+        super().stop(error)
+        self._coordinator.close()

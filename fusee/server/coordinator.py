@@ -1,0 +1,383 @@
+"""Admit workers and clients, read their messages fairly, and end the sessions that fail (SV-12).
+
+The coordinator does no I/O. A transport reports to it with `connect`, `on_data`, `on_writable` and
+`on_closed`. It writes once in each iteration of the pump, so one packet carries all that the
+iteration has produced for a session.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.limits import (
+    GATE_WAITERS_MAX,
+    MESSAGES_PER_ITERATION_MAX,
+    SESSIONS_MAX,
+    WAITING_FOR_HELLO_MAX,
+    WORKER_PACKET_BYTES_MAX,
+)
+from fusee.base.logging import logger
+from fusee.base.version import __version__
+from fusee.io.net.refusal_counter import RefusalCounter
+from fusee.server.handshake import check_level
+from fusee.server.reign import Reign
+from fusee.server.session import Session, SessionError
+from fusee.wire import worker_messages as messages
+from fusee.wire.frame import BadFrame, WireFrameFault
+from fusee.wire.packets import encode_hello
+from fusee.wire.worker_messages import WORKER_FORMAT, EndReason, SessionEnd, WorkerWelcome
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+    from fusee.engine.projection.recovery import Recovery
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.server.leases import LeaseTiming
+    from fusee.server.reign import Confirm
+    from fusee.server.session import Peer, Transport
+
+LOGGER = logger("fusee.server")
+TICKS_PER_LEASE = 20
+TICK_S_MAX = 0.25
+HELLO_NS = 10_000_000_000
+"""How long a connection may take to send its hello."""
+_ROUTINE_REASONS = (EndReason.NOT_PRIMARY, EndReason.CLOSING, EndReason.REPLACED)
+"""These are no failures of the worker, so they are neither logged nor counted."""
+_WAITS_FOR_LOG = (messages.Append, messages.Holds)
+_SCANS = (messages.ListActive, messages.ListDue)
+"""Each of these reads all runs in memory, so it uses up a session's share of an iteration."""
+_NOT_PRIMARY = SessionEnd(EndReason.NOT_PRIMARY, "this server is not the primary of its group")
+_CLOSING = SessionEnd(EndReason.CLOSING, "the server is closing")
+
+
+class Coordinator:
+    """The sessions of one server. Use it on the server's loop."""
+
+    def __init__(self, runtime: Runtime, timing: LeaseTiming, group_id: bytes) -> None:
+        self.reign: Reign | None = None
+        """Set while this server is the primary and takes workers."""
+        self.sessions: dict[bytes, Session] = {}
+        """The admitted workers and clients, by their IDs."""
+        self.refused = RefusalCounter()
+        """How many connections were refused or cut off, by `EndReason`."""
+        self.timing = timing
+        self._runtime = runtime
+        self._core = runtime.core
+        self._clock = runtime.environment.clock
+        self._group_id = group_id
+        self._wake = runtime.pump.wake
+        self._is_closed = False
+        self._unidentified: dict[Session, None] = {}
+        self._unflushed: list[Session] = []
+        self._unfinished: dict[Session, None] = {}
+        """The sessions with received messages that wait for their turn, or for room."""
+        self._state: messages.ServerState | None = None
+        self._tick_s = min(TICK_S_MAX, timing.lease_ns / 1e9 / TICKS_PER_LEASE)
+        self._timer: asyncio.TimerHandle | None = None
+
+    # ------------------------------------------------------------ the server's role
+
+    def begin_reign(self, fold: Recovery, confirm: Confirm | None) -> None:
+        """Take workers, because the run table has every committed batch and this server leads."""
+        assert self.reign is None, "one reign ends before the next begins"
+        if not self._is_closed:
+            self.reign = Reign(self._runtime, fold, self.timing, confirm)
+            self._state = self.reign.state()
+            self._set_timer()
+
+    def end_reign(self, end: SessionEnd = _NOT_PRIMARY) -> None:
+        """End all sessions. Their workers reclaim their shards from the next primary (SV-7)."""
+        if self.reign is None:
+            return
+        for session in list(self.sessions.values()):
+            self._end(session, end)
+        self.reign.close()
+        self.reign = None
+
+    def close(self) -> None:
+        """End all sessions, and admit no more. Idempotent."""
+        self._is_closed = True
+        self.end_reign(_CLOSING)
+        for session in list(self._unidentified):
+            self._end(session, _CLOSING)
+        if self._timer is not None:
+            self._timer.cancel()
+
+    # ------------------------------------------------------------ called by transports
+
+    def connect(self, transport: Transport, peer: Peer) -> Session:
+        """Return the session of a new connection. It may have been refused already."""
+        session = Session(transport, peer, self._clock.monotonic_ns(), self._on_output)
+        self._unidentified[session] = None
+        if peer.refusal is not None or self._is_closed:
+            self._end(session, peer.refusal or _CLOSING)
+        elif len(self._unidentified) > WAITING_FOR_HELLO_MAX:
+            # A worker sends its hello at once, so the oldest connection is the least likely one.
+            end = SessionEnd(EndReason.TOO_MANY_CONNECTIONS, "too many connections sent no hello")
+            self._end(next(iter(self._unidentified)), end)
+        self._set_timer()
+        return session
+
+    def on_data(self, session: Session, data: bytes) -> None:
+        """Take received bytes."""
+        if session.is_ended:
+            return
+        session.heard_ns = self._clock.monotonic_ns()
+        session.decoder.feed(data)
+        if session not in self._unfinished:
+            self._guarded(self._read, session)
+
+    def on_writable(self, session: Session) -> None:
+        """The transport's write buffer has shrunk."""
+        if not session.is_ended:
+            session.check_backlog(self._clock.monotonic_ns())
+            if self.reign is not None:
+                self.reign.leases.request_plan()  # This also sends the calls that were queued.
+
+    def on_closed(self, session: Session) -> None:
+        """The connection has ended."""
+        if not session.is_ended:
+            self._guarded(self._on_closed, session)
+
+    def _on_closed(self, session: Session) -> None:
+        if session.leases:
+            LOGGER.warning("worker %s has disconnected without releasing its shards", session.name)
+        self._end(session, None)
+
+    def _guarded(self, work: Callable[[Session], None], session: Session) -> None:
+        """Stop the server after a bug: half a change may be in memory, and must not commit."""
+        try:
+            work(session)
+        except Exception as error:
+            self._runtime.backend.node.stop(error)
+
+    # ------------------------------------------------------------ reading
+
+    def _read(self, session: Session) -> None:
+        """Handle a session's share of its received messages, and remember if it has more."""
+        try:
+            has_more = (session.is_admitted or self._admit(session)) and self._handle(session)
+        except BadFrame as error:
+            self._end(session, SessionEnd(_reason_of(error, session), str(error)[:500]))
+        except SessionError as error:
+            self._end(session, SessionEnd(error.reason, str(error)[:500]))
+        else:
+            if session.is_ended:
+                return
+            session.set_reading(not has_more)
+            if has_more:
+                self._unfinished[session] = None
+                if not self._is_blocked(session):
+                    self._wake()
+
+    def _handle(self, session: Session) -> bool:
+        """Handle some messages; return whether more may be left."""
+        inbox, reign = session.inbox, self.reign
+        assert reign is not None, "sessions end with their reign"
+        for _ in range(MESSAGES_PER_ITERATION_MAX):
+            if not inbox:
+                packet = session.decoder.take()
+                if packet is None:
+                    return False
+                inbox.extend(packet)
+                if not packet:
+                    continue
+            if self._is_blocked(session):
+                return True
+            message = inbox.popleft()
+            reign.handle(session, message)
+            if type(message) in _SCANS:
+                return bool(inbox or session.decoder.buffered_bytes)
+        return True
+
+    def _is_blocked(self, session: Session) -> bool:
+        return session.is_congested or self._waits_for_log(session)
+
+    def _waits_for_log(self, session: Session) -> bool:
+        is_full = self._core.log.is_full or len(self._core.gate) > GATE_WAITERS_MAX
+        return is_full and bool(session.inbox) and type(session.inbox[0]) in _WAITS_FOR_LOG
+
+    def _admit(self, session: Session) -> bool:
+        """Answer the hello if it has arrived; return whether the session is admitted."""
+        hello: messages.WorkerHello | SessionEnd | None = session.decoder.take_hello()
+        if hello is None:
+            return False
+        refusal = hello if isinstance(hello, SessionEnd) else self._refusal_of(hello)
+        if refusal is not None:
+            self._end(session, refusal)
+            return False
+        assert isinstance(hello, messages.WorkerHello)
+        assert self.reign is not None
+        if (previous := self.sessions.get(hello.worker_id)) is not None:
+            self._end(previous, SessionEnd(EndReason.REPLACED, "this worker has connected again"))
+        del self._unidentified[session]
+        self.sessions[hello.worker_id] = session
+        session.worker_id, session.version = hello.worker_id, _printable(hello.version)
+        session.name = _printable(hello.name) or session.name
+        session.workflows, session.code = hello.workflows, frozenset(hello.workflows)
+        session.takes_shards = hello.takes_shards
+        if hello.takes_shards:
+            session.decoder.packet_bytes_max = WORKER_PACKET_BYTES_MAX
+            LOGGER.info("worker %s of release %s has joined", session.name, session.version)
+        log = self._core.log
+        welcome = WorkerWelcome(
+            WORKER_FORMAT,
+            __version__,
+            self._group_id,
+            self._core.table.shard_count,
+            self.timing.lease_ns // 1_000_000,
+            log.now_us(),
+            log.committed_op,
+            session.stamp,
+            self._publish_state(self.reign, session),
+        )
+        session.transport.write(encode_hello(welcome))
+        self.reign.on_admitted(session)
+        return True
+
+    def _refusal_of(self, hello: messages.WorkerHello) -> SessionEnd | None:
+        if self.reign is None:
+            return _NOT_PRIMARY
+        if len(self.sessions) >= SESSIONS_MAX and hello.worker_id not in self.sessions:
+            text = f"the server already has {SESSIONS_MAX:,} workers and clients"
+            return SessionEnd(EndReason.TOO_MANY_CONNECTIONS, text)
+        return check_level(hello, self._core.log.format_level)
+
+    # ------------------------------------------------------------ writing
+
+    def after_iteration(self) -> None:
+        """Continue the unfinished sessions, and write the output of this iteration."""
+        if self._unfinished:
+            unfinished, self._unfinished = self._unfinished, {}
+            for session in unfinished:
+                if not session.is_ended:
+                    self._read(session)
+        if self.reign is not None:
+            self.reign.after_iteration()
+            self._publish_state(self.reign, None)
+        if self._unflushed:
+            unflushed, self._unflushed = self._unflushed, []
+            for session in unflushed:
+                session.flush()
+            if any(not self._is_blocked(session) for session in self._unfinished):
+                self._wake()
+
+    def _on_output(self, session: Session) -> None:
+        self._unflushed.append(session)
+        self._wake()
+
+    def _publish_state(self, reign: Reign, joining: Session | None) -> messages.ServerState:
+        """Return the shared values, and send them to the other sessions if they have changed."""
+        state, before = reign.state(), self._state
+        if state != before:
+            self._state = state
+            # Clients append nothing, so a change of the pressure alone does not concern them.
+            is_for_all = before is None or state != replace(before, pressure=state.pressure)
+            for session in self.sessions.values():
+                if session is not joining and (is_for_all or session.takes_shards):
+                    session.send(state)
+        return state
+
+    def _end(self, session: Session, end: SessionEnd | None) -> None:
+        """End a session. `end` is its last message; None if the peer has closed the connection."""
+        if end is not None and session.is_admitted:
+            session.send(end)
+            session.flush()
+        elif end is not None:
+            session.transport.write(encode_hello(end))
+        session.is_ended = True
+        session.inbox.clear()
+        session.transport.close()
+        self._unidentified.pop(session, None)
+        self._unfinished.pop(session, None)
+        if end is not None and end.reason not in _ROUTINE_REASONS:
+            self._report(session, end)
+        if session.is_admitted:
+            del self.sessions[session.worker_id]
+            assert self.reign is not None, "sessions end with their reign"
+            self.reign.on_ended(session, has_stopped=end is None and session.peer.is_same_host)
+
+    def _report(self, session: Session, end: SessionEnd) -> None:
+        reason = str(end.reason)
+        if session.leases:
+            self.refused[reason] += 1
+            LOGGER.warning("worker %s loses its shards: %s: %s", session.name, reason, end.text)
+        else:
+            self.refused.note(session.peer.address, reason, end.text)
+
+    # ------------------------------------------------------------ timeouts
+
+    def _set_timer(self) -> None:
+        is_needed = self.reign is not None or bool(self._unidentified)
+        if self._timer is None and is_needed and not self._is_closed:
+            due_ns = self._clock.monotonic_ns() + int(self._tick_s * 1e9)
+            self._timer = self._runtime.loop.call_later(self._tick_s, self._on_timer, due_ns)
+
+    def _on_timer(self, due_ns: int) -> None:
+        self._timer = None
+        # After a pause of its own, the server first reads what has arrived in the meantime.
+        is_late = self._clock.monotonic_ns() - due_ns > self.timing.lease_ns // 4
+        self._runtime.pump.guarded(self._excuse_all if is_late else self._check_timeouts)
+        self._set_timer()
+
+    def _excuse_all(self) -> None:
+        now_ns = self._clock.monotonic_ns()
+        for session in (*self.sessions.values(), *self._unidentified):
+            self._excuse(session, now_ns)
+        if self.reign is not None:
+            self.reign.tick()
+
+    def _excuse(self, session: Session, now_ns: int) -> None:
+        """Restart the timeouts of a session, because the server has not been listening to it."""
+        session.heard_ns = session.began_ns = now_ns
+        session.unread = None
+        if self.reign is not None and session.leases:
+            self.reign.leases.extend_releases(session)
+
+    def _check_timeouts(self) -> None:
+        now_ns = self._clock.monotonic_ns()
+        for session in [one for one in self._unidentified if now_ns - one.began_ns > HELLO_NS]:
+            self._end(session, SessionEnd(EndReason.NO_HELLO, "the connection sent no hello"))
+        if self.reign is None:
+            return
+        for session in list(self.sessions.values()):
+            session.check_backlog(now_ns)
+            if self._waits_for_log(session) and not session.is_congested:
+                self._excuse(session, now_ns)
+            elif (end := self._timeout_of(session, now_ns)) is not None:
+                self._end(session, end)
+        for session in self.reign.leases.overdue():
+            text = "the worker did not release a shard within the grace period and a lease period"
+            self._end(session, SessionEnd(EndReason.RELEASE_TIMEOUT, text))
+        self.reign.tick()
+
+    def _timeout_of(self, session: Session, now_ns: int) -> SessionEnd | None:
+        lapse_ns, lease_s = self.timing.lapse_ns, self.timing.lease_ns / 1e9
+        is_silent = now_ns - session.heard_ns > lapse_ns
+        is_deaf = session.unread is not None and now_ns - session.unread[1] > 2 * lapse_ns
+        if is_deaf or (is_silent and session.is_congested):
+            text = f"the connection has not been read for more than {lease_s:g} s"
+            return SessionEnd(EndReason.NOT_READING, text)
+        if is_silent:
+            return SessionEnd(
+                EndReason.SILENT,
+                f"nothing was received for {lease_s:g} s: the process is paused or cut off, or its"
+                " event loop is blocked",
+            )
+        return None
+
+
+def _reason_of(error: BadFrame, session: Session) -> EndReason:
+    if error.fault is WireFrameFault.TOO_LARGE:
+        return EndReason.TOO_LARGE
+    if error.fault is WireFrameFault.OTHER_VERSION and not session.is_admitted:
+        return EndReason.OTHER_FORMAT
+    return EndReason.BAD_MESSAGE if error.fault is WireFrameFault.BAD_BODY else EndReason.BAD_FRAME
+
+
+def _printable(text: str) -> str:
+    """Return a worker's own description in a form that is safe in a log line or a table."""
+    return "".join(character if character.isprintable() else "?" for character in text[:200])

@@ -1,0 +1,173 @@
+"""Execute the requests that reach a server from operators: the command line, the UI and the API.
+
+The server answers what concerns no single ID, and sends the rest to the owner of the ID's shard. If
+the shard has no owner, it answers reads from its own table, so runs can be inspected without a
+worker.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+import msgspec
+from msgspec.structs import replace
+
+from fusee.api import requests
+from fusee.api.encryption import without_key
+from fusee.api.envelopes import Unread
+from fusee.api.routes import code_of, workflow_id_of
+from fusee.base.checksum import shard_of
+from fusee.base.errors import KeyMissing, NotPrimary, Overloaded
+from fusee.client.forwarding import value_of
+from fusee.client.local import LocalDispatcher
+from fusee.engine.commands.restore_pause import PAUSE_ID, means_paused, resume_groups
+from fusee.engine.encryption import has_marker
+from fusee.runtime.lifecycle import LOGGER
+from fusee.server.routing import NO_WORKER, PendingCall
+from fusee.wire.body import body_decoder
+from fusee.wire.calls import CallReply
+from fusee.wire.frame import BadFrame
+from fusee.wire.worker_messages import Answer, Retry
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable, Coroutine
+
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.server.coordinator import Coordinator
+    from fusee.server.reign import Confirm, Reign
+
+T = TypeVar("T")
+
+NO_WORKER_TRIES = 3
+"""How often a request with a time limit queues while no worker is connected; 2 s each time."""
+_UNLIMITED = (requests.ResultRequest, requests.UpdateResultRequest)
+_encode = msgspec.msgpack.Encoder().encode
+_decode_reply = body_decoder(CallReply)
+
+
+class ServerDispatcher(LocalDispatcher):
+    """The `LocalDispatcher` of a server. A `RequestRouter` in front of it retries lost calls."""
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        coordinator: Coordinator,
+        check_usable: Callable[[], None],
+        confirm: Confirm | None,
+    ) -> None:
+        environment = runtime.environment
+        super().__init__(
+            runtime.core,
+            runtime.loop,
+            check_usable,
+            LOGGER.warning,
+            runtime.backend.node.stop,
+            environment.entropy,
+            confirm,
+            python=environment.python,
+        )
+        self._coordinator = coordinator
+
+    def call(self, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
+        """Execute a request here or on a worker. Raises `NotPrimary` if it must be sent again."""
+        if isinstance(request, requests.RelayRequest):
+            return cast("Coroutine[Any, Any, T]", self._relay(request.message))
+        workflow_id = workflow_id_of(request)
+        if workflow_id is None:
+            return super().call(request)
+        return self._call_owner(workflow_id, request)
+
+    def _reign(self) -> Reign:
+        self._check_usable()
+        reign = self._coordinator.reign
+        if reign is None:
+            raise NotPrimary("this server is not the primary")
+        return reign
+
+    async def _call_owner(self, workflow_id: str, request: requests.Request[T]) -> T:
+        if has_marker(self.core):
+            request = without_key(request)  # The server must not see user data (EN-6).
+        shard, tries = shard_of(workflow_id, self.core.table.shard_count), 0
+        while True:
+            reign = self._reign()
+            if reign.leases.owner_of(shard) is None and self._can_read(request):
+                return await super().call(request)
+            sent = _with_version(reign, request)
+            encoded = _encode(sent)
+            end = await self._ask(reign, workflow_id, encoded, code_of(sent))
+            if isinstance(end, Answer):
+                return request.result_of(value_of(_reply_of(end.reply)))
+            if end.may_have_begun:
+                raise NotPrimary(end.text)
+            tries = tries + 1 if end.text == NO_WORKER else 0
+            if tries >= NO_WORKER_TRIES and not isinstance(request, _UNLIMITED):
+                raise Overloaded(NO_WORKER)
+
+    def _can_read(self, request: requests.Request[Any]) -> bool:
+        """Return whether the committed records answer a request, without the run's code."""
+        if isinstance(request, requests.ResultRequest):
+            find = self.core.table.find if request.is_exact else self.core.table.follow
+            run = find(request.workflow_id, request.ordinal)
+            return run is None or run.closed_status is not None
+        return isinstance(request, requests.ShowRequest | requests.NewestRequest)
+
+    async def _relay(self, message: bytes) -> bytes:
+        """Have a worker answer an encrypted request of the command line."""
+        end = await self._ask(self._reign(), None, message, None)
+        if isinstance(end, Retry):
+            raise NotPrimary(end.text)
+        return end.reply
+
+    async def _ask(
+        self, reign: Reign, workflow_id: str | None, request: bytes, code: tuple[str, str] | None
+    ) -> Answer | Retry:
+        future: asyncio.Future[Answer | Retry] = self._loop.create_future()
+        call = PendingCall(
+            lambda end: self._answer(future, end), 0, workflow_id, request, code, len(request)
+        )
+        if workflow_id is not None:
+            reign.router.route(call)
+        else:
+            workers = [one for one in reign.leases.workers.values() if not one.is_leaving]
+            if not workers:
+                raise KeyMissing(f"only a worker has the encryption key, and {NO_WORKER}")
+            reign.router.relay(call, max(workers, key=lambda one: one.heard_ns))
+        try:
+            return await self._wait_for(future)
+        finally:
+            reign.router.forget(call)
+
+    async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:
+        await self._admit()
+        log, core = self._reign().log, self.core
+        last_ordinal = log.last_ordinal(PAUSE_ID)
+        if means_paused(last_ordinal):
+            self._guarded(log.append_own, PAUSE_ID, resume_groups(last_ordinal, core.log.now_us()))
+        core.gate.when(core.log.appended, self._end_pause, None)
+        await self.committed(core.log.appended)
+        await self._confirmed()
+        return means_paused(last_ordinal)
+
+    def _end_pause(self, _: None) -> None:
+        self.core.is_paused = False
+        self.core.wake()
+
+
+def _with_version(reign: Reign, request: requests.Request[T]) -> requests.Request[T]:
+    """Give a start without a version the one that the newest worker with its workflow prefers."""
+    if not isinstance(request, requests.StartRequest) or request.version:
+        return request
+    for worker in reversed(reign.leases.workers.values()):
+        versions = [version for name, version in worker.workflows if name == request.workflow]
+        if versions:
+            return cast("requests.Request[T]", replace(request, version=versions[-1]))
+    return cast("requests.Request[T]", request)
+
+
+def _reply_of(encoded: bytes) -> CallReply | Unread:
+    try:
+        reply: CallReply = _decode_reply(encoded)
+    except BadFrame as error:
+        return Unread(str(error))
+    return reply

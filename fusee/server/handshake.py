@@ -1,0 +1,50 @@
+"""Read the hello of a worker, and refuse a release that cannot work with this server."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.version import __version__
+from fusee.wire.body import body_decoder
+from fusee.wire.worker_messages import WORKER_FORMAT, EndReason, Message, SessionEnd, WorkerHello
+
+if TYPE_CHECKING:
+    from fusee.wire.body import Body
+
+
+class _HelloHeader(Message, frozen=True, tag="worker"):
+    """The start of a `WorkerHello`, which is the same in every release."""
+
+    format: int
+
+
+_decode_header = body_decoder(_HelloHeader)
+_decode_hello = body_decoder(WorkerHello)
+
+
+def decode_hello(body: Body) -> WorkerHello | SessionEnd:
+    """Return a hello, or the refusal of one in another format. Raises `BadFrame`."""
+    header: Any = _decode_header(body)
+    if header.format != WORKER_FORMAT:
+        return SessionEnd(
+            EndReason.OTHER_FORMAT,
+            f"the server, release {__version__}, speaks worker protocol {WORKER_FORMAT}, and this"
+            f" worker speaks {header.format}: use releases that speak the same one",
+        )
+    hello: WorkerHello = _decode_hello(body)
+    return hello
+
+
+def check_level(hello: WorkerHello, format_level: int) -> SessionEnd | None:
+    """Return a refusal unless both the worker and server mode fit the committed level (K-4)."""
+    if format_level < FormatLevel.SERVER_MODE:
+        text = level_needed("server mode", FormatLevel.SERVER_MODE)
+        return SessionEnd(EndReason.UPGRADE_REQUIRED, text)
+    if hello.readable_level < format_level:
+        return SessionEnd(
+            EndReason.OTHER_FORMAT,
+            f"the server has committed format level {format_level}, and this worker's release reads"
+            f" only level {hello.readable_level}: upgrade Fusee on the worker",
+        )
+    return None

@@ -1,0 +1,58 @@
+"""Mirror the workers' held runs in the server's run table, where lists and metrics find them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import RunStoreDamaged
+from fusee.engine.run_state import Hold, RunState
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.server.session import Session
+    from fusee.wire.worker_messages import Holds
+
+
+class HeldRuns:
+    """The runs that their owners have reported as held. A hold ends with its lease."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._by_shard: defaultdict[int, set[RunState]] = defaultdict(set)
+
+    def report(self, session: Session, message: Holds) -> None:
+        """Apply a worker's changes once its earlier appends, which may start the runs, commit."""
+        self._core.gate.when(self._core.log.appended, self._apply, (session, message))
+
+    def _apply(self, report: tuple[Session, Holds]) -> None:
+        session, message = report
+        for workflow_id, ordinal, reason in message.changes:
+            try:
+                run = self._core.table.find(workflow_id, ordinal)
+            except RunStoreDamaged:
+                continue  # A list would fail as well.
+            if not isinstance(run, RunState) or run.shard not in session.leases:
+                continue
+            if reason:
+                run.held = Hold(reason, f"worker {session.name} holds this run")
+                self._by_shard[run.shard].add(run)
+            else:
+                run.held = None
+                self._by_shard[run.shard].discard(run)
+        self._count_change()
+
+    def forget_closed(self) -> None:
+        """Drop the runs that have ended while they were held."""
+        for runs in self._by_shard.values():
+            runs.difference_update([run for run in runs if not run.is_open])
+
+    def clear(self, shard: int) -> None:
+        """End the holds of a shard, because its next owner replays the runs."""
+        for run in self._by_shard.pop(shard, ()):
+            run.held = None
+            self._count_change()
+
+    def _count_change(self) -> None:
+        if self._core.meter is not None:
+            self._core.meter.hold_count += 1  # The metrics then count the held runs again.

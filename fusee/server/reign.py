@@ -1,0 +1,223 @@
+"""What a server does with its workers' messages while it is the primary."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.errors import Overloaded, RunStoreDamaged
+from fusee.engine.commands.restore_pause import load_pause
+from fusee.engine.encryption import has_marker
+from fusee.server import lookups
+from fusee.server.census import CodeCensus
+from fusee.server.holds import HeldRuns
+from fusee.server.leases import LeaseTable
+from fusee.server.routing import CallRouter
+from fusee.server.server_calls import execute_call
+from fusee.server.session import SessionError
+from fusee.server.shared_log import SharedLog
+from fusee.wire import worker_messages as messages
+from fusee.wire.worker_messages import EndReason, HeartbeatAck, LookUpFailed, ServerState
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from fusee.engine.projection.recovery import Recovery
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.server.leases import LeaseTiming
+    from fusee.server.session import Session
+
+    Confirm = Callable[[Callable[[bool], object]], None]
+    Handlers = dict[type, Callable[[Session, Any], None]]
+
+_LISTED_RUN_BYTES = 50
+"""The estimated size of one run in a list of active or due runs."""
+
+
+class Reign:
+    """The leases, calls and uncommitted appends of one period as the primary.
+
+    Nothing in it outlasts that period: the next reign starts from the committed log.
+    """
+
+    def __init__(
+        self, runtime: Runtime, fold: Recovery, timing: LeaseTiming, confirm: Confirm | None
+    ) -> None:
+        """`confirm` asks a quorum whether this server still leads; None if it is standalone."""
+        core, clock = runtime.core, runtime.environment.clock
+        self._runtime = runtime
+        self._core = core
+        self._clock = clock
+        self._confirm = confirm
+        load_pause(core)
+        self._census = CodeCensus(runtime.loop, self._query_open_code, self._request_plan)
+        self.log = SharedLog(core, fold, self._census.note_start, runtime.backend.node.stop)
+        self.leases = LeaseTable(core, self.log, self._census, clock, timing, self)
+        self.router = CallRouter(core.table, self.leases, clock)
+        self._holds = HeldRuns(core)
+        self._heartbeats: dict[Session, int] = {}
+        """The newest heartbeat of each session that waits for the next confirmation."""
+        self._is_confirming = False
+        self._client_handlers: Handlers = {
+            messages.Heartbeat: self._on_heartbeat,
+            messages.Call: self._on_call,
+            messages.Forget: self._on_forget,
+        }
+        self._worker_handlers: Handlers = {
+            **self._client_handlers,
+            messages.Append: self.log.append,
+            messages.Answer: self.router.on_answer,
+            messages.Retry: self.router.on_answer,
+            messages.LookUp: self._on_question,
+            messages.ListActive: self._on_question,
+            messages.ListDue: self._on_question,
+            messages.Holds: self._holds.report,
+            messages.Released: lambda session, said: self.leases.release(session, said.leases),
+            messages.Leave: lambda session, _: self.leases.leave(session),
+        }
+        self._publish_code()
+
+    def state(self) -> ServerState:
+        """Return the values that all workers share."""
+        core, log = self._core, self._core.log
+        return ServerState(
+            log.format_level, log.pressure, core.storage_full, core.is_paused, has_marker(core)
+        )
+
+    def handle(self, session: Session, message: messages.ToServer) -> None:
+        """Act on one message. Raises `SessionError`."""
+        handlers = self._worker_handlers if session.takes_shards else self._client_handlers
+        handler = handlers.get(type(message))
+        if handler is None:
+            text = f"a client takes no shards, so it cannot send {type(message).__name__}"
+            raise SessionError(EndReason.BAD_MESSAGE, text)
+        handler(session, message)
+
+    # ------------------------------------------------------------ events
+
+    def on_admitted(self, session: Session) -> None:
+        """Add a session whose hello was accepted."""
+        if session.takes_shards:
+            self.leases.join(session)
+            self._publish_code()
+
+    def on_ended(self, session: Session, *, has_stopped: bool) -> None:
+        """Remove a session. `has_stopped` says that its worker certainly starts no more steps."""
+        self._heartbeats.pop(session, None)
+        self.router.on_ended(session)
+        if session.takes_shards:
+            self.leases.drop(session, has_stopped=has_stopped)
+            self._publish_code()
+
+    def on_granted(self, shard: int) -> None:
+        """See `LeaseListener.on_granted`."""
+        self.router.send_queued(shard)
+
+    def on_released(self, session: Session, shard: int) -> None:
+        """See `LeaseListener.on_released`."""
+        self.router.on_released(session, shard)
+        self._holds.clear(shard)
+
+    def after_iteration(self) -> None:
+        """Do the work that all messages of one iteration share."""
+        if self.leases.is_plan_due:
+            self.leases.plan()
+            self.router.check_queues()
+        if self._heartbeats and not self._is_confirming:
+            self._confirm_heartbeats()
+
+    def tick(self) -> None:
+        """Do the work that depends on time."""
+        self.leases.request_plan()
+        self._holds.forget_closed()
+
+    def close(self) -> None:
+        """End the reign, after all of its sessions. The recorded leases stay as they are (SV-7)."""
+        self._census.set_active(False)
+        self.router.check_queues(is_final=True)
+
+    def _request_plan(self) -> None:
+        self.leases.request_plan()
+
+    def _query_open_code(self) -> Awaitable[list[tuple[int, str, str]]]:
+        assert self._runtime.local.search is not None, "a server has a run store"
+        return self._runtime.local.search.open_code()
+
+    def _publish_code(self) -> None:
+        """Let lists show a run as held if no worker has its code, unless there is no worker."""
+        workers, search = self.leases.workers.values(), self._runtime.local.search
+        code = self._runtime.worker_code = sorted({one for w in workers for one in w.code})
+        if search is not None:
+            search.code = code if workers else None
+
+    # ------------------------------------------------------------ heartbeats
+
+    def _on_heartbeat(self, session: Session, heartbeat: messages.Heartbeat) -> None:
+        session.heartbeat_ns = self._clock.monotonic_ns()
+        if session.unread is not None and heartbeat.stamp >= session.unread[0]:
+            session.unread = None
+        self._heartbeats[session] = heartbeat.number
+        self._core.wake()
+
+    def _confirm_heartbeats(self) -> None:
+        """Answer the waiting heartbeats after one confirmation by a quorum (SV-13)."""
+        waiting, self._heartbeats = self._heartbeats, {}
+        if self._confirm is None:
+            self._acknowledge(waiting, True)
+            return
+        self._is_confirming = True
+        try:
+            self._confirm(partial(self._acknowledge, waiting))
+        except Overloaded:
+            self._heartbeats, self._is_confirming = waiting, False  # The next iteration asks again.
+
+    def _acknowledge(self, waiting: dict[Session, int], is_confirmed: bool) -> None:
+        self._is_confirming = False
+        if not is_confirmed:
+            return  # The reign has ended, and its sessions end with it.
+        now_us, now_ns = self._core.log.now_us(), self._clock.monotonic_ns()
+        for session, number in waiting.items():
+            session.stamp += 1
+            session.unread = session.unread or (session.stamp, now_ns)
+            session.send(HeartbeatAck(number, now_us, session.stamp))
+        if self._heartbeats:
+            self._core.wake()
+
+    # ------------------------------------------------------------ look-ups and calls
+
+    def _on_question(
+        self, session: Session, asked: messages.LookUp | messages.ListActive | messages.ListDue
+    ) -> None:
+        table, number = self._core.table, asked.number
+        try:
+            if isinstance(asked, messages.LookUp):
+                state = lookups.look_up(table, asked)
+                session.send(messages.Found(number, state), lookups.size_of(state))
+            elif isinstance(asked, messages.ListActive):
+                active = lookups.active_runs(table, asked.shards)
+                session.send(messages.ActiveRuns(number, active), _LISTED_RUN_BYTES * len(active))
+            else:
+                due = lookups.due_runs(table, asked)
+                session.send(messages.DueRuns(number, due), _LISTED_RUN_BYTES * len(due))
+        except RunStoreDamaged as error:
+            session.send(LookUpFailed(number, str(error)))
+
+    def _on_call(self, session: Session, message: messages.Call) -> None:
+        call = self.router.accept(session, message)
+        if call is None:
+            return
+        if call.workflow_id is not None:
+            self.router.route(call)
+            return
+
+        async def execute() -> None:
+            end = await execute_call(self._runtime.local, call.request)
+            if call.cancel is not None:
+                self.router.finish(call, end)
+
+        call.cancel = self._runtime.loop.create_task(execute(), name="fusee-call").cancel
+
+    def _on_forget(self, session: Session, message: messages.Forget) -> None:
+        with suppress(KeyError):  # The answer may be on its way.
+            self.router.forget(session.calls[message.number])

@@ -1,0 +1,228 @@
+"""Take each call to the owner of its shard, and its answer back to its origin (SV-9).
+
+The server does not read these calls, and never repeats one. If a call ends without an answer, its
+origin gets `Retry`, because only the origin knows how to make the second attempt take effect once.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.checksum import shard_of
+from fusee.base.errors import Overloaded, RunStoreDamaged
+from fusee.base.limits import (
+    KIB,
+    QUEUED_CALL_BYTES_MAX,
+    QUEUED_CALLS_MAX,
+    ROUTED_CALLS_MAX,
+    SESSION_CALL_BYTES_MAX,
+    SESSION_CALLS_MAX,
+)
+from fusee.record.failure.encode import encode_failure
+from fusee.server.lookups import size_of, state_for_call
+from fusee.server.session import SessionError
+from fusee.wire.calls import ErrorReply
+from fusee.wire.worker_messages import AdminCall, Answer, EndReason, Forget, Retry, RoutedCall
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.base.clock import Clock
+    from fusee.engine.run_table import RunTable
+    from fusee.server.leases import LeaseTable
+    from fusee.server.session import Session
+    from fusee.wire.worker_messages import Call, Code
+
+QUEUED_NS_MAX = 2_000_000_000
+"""A call waits this long for an owner. Then its origin decides whether to go on waiting."""
+SMALL_ANSWER_BYTES = 1 * KIB
+"""A larger answer is not queued for a congested origin, which asks again instead (SV-12)."""
+NO_WORKER = "no worker is connected to the server; start one with `fusee run` or Engine.open"
+_NO_OWNER = "the shard of this ID has no owner that takes calls; see `fusee cluster status`"
+_encode = msgspec.msgpack.Encoder().encode
+
+
+@dataclass(slots=True, eq=False)
+class PendingCall:
+    """A call that has no answer yet."""
+
+    origin: Session | Callable[[Answer | Retry], object]
+    """A session, or the function that takes the answer to an operator's call."""
+    number: int
+    """The origin's number for the call."""
+    workflow_id: str | None
+    """None if the server executes the call, or if it is an `AdminCall`."""
+    request: bytes
+    code: Code | None = None
+    size_bytes: int = 0
+    shard: int = 0
+    queued_ns: int = 0
+    owner: Session | None = None
+    owner_number: int = 0
+    cancel: Callable[[], object] | None = None
+    """Set while the server itself executes the call."""
+
+
+class CallRouter:
+    """The calls of one reign."""
+
+    def __init__(self, table: RunTable, leases: LeaseTable, clock: Clock) -> None:
+        self._table = table
+        self._leases = leases
+        self._clock = clock
+        self._queues: dict[int, dict[PendingCall, None]] = {}
+        """By shard, the calls that wait for an owner, oldest first."""
+        self._queued_count = self._queued_bytes = 0
+        self._last_number = 0
+
+    # ------------------------------------------------------------ origins
+
+    def accept(self, session: Session, message: Call) -> PendingCall | None:
+        """Register a session's call, or refuse it as too much. Raises `SessionError`."""
+        if message.number in session.calls:
+            raise SessionError(EndReason.BAD_MESSAGE, f"call number {message.number} is in use")
+        if len(session.calls) >= SESSION_CALLS_MAX:
+            text = f"a session may have {SESSION_CALLS_MAX:,} unanswered calls"
+            raise SessionError(EndReason.FLOODING, text)
+        request = message.request
+        call = PendingCall(
+            session, message.number, message.workflow_id, request, message.code, len(request)
+        )
+        session.calls[call.number] = call
+        session.call_bytes += call.size_bytes
+        if session.call_bytes > SESSION_CALL_BYTES_MAX:
+            self._refuse(call, "this connection's unanswered calls are too large")
+            return None
+        return call
+
+    def route(self, call: PendingCall) -> None:
+        """Send a call to the owner of its ID, or queue it until there is one."""
+        assert call.workflow_id is not None
+        call.shard = shard_of(call.workflow_id, self._table.shard_count)
+        if self._try_send(call):
+            return
+        is_full = self._queued_bytes + call.size_bytes > QUEUED_CALL_BYTES_MAX
+        if is_full or self._queued_count >= QUEUED_CALLS_MAX:
+            self._refuse(call, "too many calls wait for a worker")
+            return
+        call.queued_ns = self._clock.monotonic_ns()
+        self._queues.setdefault(call.shard, {})[call] = None
+        self._queued_count += 1
+        self._queued_bytes += call.size_bytes
+
+    def relay(self, call: PendingCall, worker: Session) -> None:
+        """Send an operator's encrypted request to a worker, which has the key."""
+        call.shard = -1
+        worker.send(AdminCall(self._assign(call, worker), call.request), call.size_bytes)
+
+    def forget(self, call: PendingCall) -> None:
+        """Drop a call whose origin no longer waits. This has no effect on one that has ended."""
+        if call.owner is not None:
+            call.owner.send(Forget(call.owner_number))
+        if call.cancel is not None:
+            call.cancel()
+        self._remove(call)
+
+    def finish(self, call: PendingCall, end: Answer | Retry) -> None:
+        """Pass the end of a call, under any number, to its origin."""
+        self._remove(call)
+        origin = call.origin
+        if callable(origin):
+            origin(end)
+        elif isinstance(end, Retry):
+            origin.send(Retry(call.number, end.may_have_begun, end.text))
+        elif origin.is_congested and len(end.reply) > SMALL_ANSWER_BYTES:
+            origin.send(Retry(call.number, True, "this connection reads its answers too slowly"))
+        else:
+            origin.send(Answer(call.number, end.reply), len(end.reply))
+
+    # ------------------------------------------------------------ owners
+
+    def on_answer(self, session: Session, end: Answer | Retry) -> None:
+        """Take an owner's answer. One for a call that was forgotten or retried is ignored."""
+        call = session.routed.get(end.number)
+        if call is not None:
+            self.finish(call, end)
+
+    def on_released(self, session: Session, shard: int) -> None:
+        """Let the origins retry the calls that the previous owner of a shard has not answered."""
+        for call in [call for call in session.routed.values() if call.shard == shard]:
+            session.send(Forget(call.owner_number))
+            self.finish(call, Retry(1, True, "the shard of this ID has moved"))
+
+    def on_ended(self, session: Session) -> None:
+        """Drop the calls that a session has made, and end those that it was sent."""
+        for call in list(session.calls.values()):
+            self.forget(call)
+        for call in list(session.routed.values()):
+            self.finish(call, Retry(1, True, f"the session of worker {session.name[:200]} ended"))
+
+    def send_queued(self, shard: int) -> None:
+        """Send those of a shard's queued calls that its owner can take now."""
+        if self._leases.owner_of(shard) is not None:
+            for call in list(self._queues.get(shard, ())):
+                self._try_send(call)
+
+    def check_queues(self, *, is_final: bool = False) -> None:
+        """Send what can be sent, and give back the calls that have waited too long, or all."""
+        oldest_ns = self._clock.monotonic_ns() - QUEUED_NS_MAX
+        text = _NO_OWNER if self._leases.workers else NO_WORKER
+        for shard in list(self._queues):
+            self.send_queued(shard)
+            for call in list(self._queues.get(shard, ())):
+                if call.queued_ns > oldest_ns and not is_final:
+                    break
+                self.finish(call, Retry(1, False, text))
+
+    # ------------------------------------------------------------ one call
+
+    def _try_send(self, call: PendingCall) -> bool:
+        owner, code = self._leases.owner_of(call.shard), call.code
+        lacks_code = code is not None and (owner is None or code not in owner.code)
+        if code is not None and lacks_code and self._leases.moves_for(call.shard, code):
+            return False
+        if owner is None or owner.is_congested or len(owner.routed) >= ROUTED_CALLS_MAX:
+            return False
+        assert call.workflow_id is not None
+        try:
+            state = state_for_call(self._table, call.workflow_id)
+        except RunStoreDamaged:
+            state = None  # The owner's look-up reports it, unless the owner has the run.
+        self._dequeue(call)
+        number, is_from_operator = self._assign(call, owner), callable(call.origin)
+        routed = RoutedCall(number, call.workflow_id, call.request, state, is_from_operator)
+        owner.send(routed, call.size_bytes + size_of(state))
+        call.request = b""
+        return True
+
+    def _assign(self, call: PendingCall, owner: Session) -> int:
+        self._last_number += 1
+        call.owner, call.owner_number = owner, self._last_number
+        owner.routed[call.owner_number] = call
+        return call.owner_number
+
+    def _refuse(self, call: PendingCall, why: str) -> None:
+        failure = encode_failure(Overloaded(f"{why}; nothing was done, so try again later"))
+        self.finish(call, Answer(1, _encode(ErrorReply(failure))))
+
+    def _remove(self, call: PendingCall) -> None:
+        origin = call.origin
+        if not callable(origin) and origin.calls.get(call.number) is call:
+            del origin.calls[call.number]
+            origin.call_bytes -= call.size_bytes
+        if call.owner is not None:
+            del call.owner.routed[call.owner_number]
+        call.owner = call.cancel = None
+        self._dequeue(call)
+
+    def _dequeue(self, call: PendingCall) -> None:
+        queue = self._queues.get(call.shard)
+        if queue is not None and call in queue:
+            del queue[call]
+            self._queued_count -= 1
+            self._queued_bytes -= call.size_bytes
+            if not queue:
+                del self._queues[call.shard]

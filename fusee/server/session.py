@@ -1,0 +1,149 @@
+"""The server's state of one connection from a worker or a client."""
+
+from __future__ import annotations
+
+from collections import deque
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol
+
+from fusee.base.limits import SESSION_BACKLOG_BYTES
+from fusee.server.handshake import decode_hello
+from fusee.wire.packets import encode_packets, server_decoder
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.server.routing import PendingCall
+    from fusee.wire.worker_messages import Code, EndReason, SessionEnd, ToServer, ToWorker
+
+
+class Transport(Protocol):
+    """The connection of a session. No method blocks, or calls back into the server."""
+
+    def write(self, data: bytes) -> None:
+        """Send bytes, and buffer those that cannot be sent at once."""
+        ...
+
+    def get_write_buffer_size(self) -> int:
+        """Return how many bytes are buffered."""
+        ...
+
+    def pause_reading(self) -> None:
+        """Deliver no bytes until `resume_reading`."""
+        ...
+
+    def resume_reading(self) -> None:
+        """Deliver received bytes again."""
+        ...
+
+    def close(self) -> None:
+        """Close the connection, after a bounded attempt to send what is buffered."""
+        ...
+
+
+@dataclass(frozen=True, slots=True)
+class Peer:
+    """What the transport knows about the other end of a connection."""
+
+    address: str
+    is_same_host: bool
+    """If such a peer closes the connection, it has ended its session or has died (SV-3)."""
+    refusal: SessionEnd | None = None
+    """Set if its credentials do not allow a session."""
+
+
+class SessionError(Exception):
+    """A worker has broken the protocol, and its session must end."""
+
+    def __init__(self, reason: EndReason, text: str) -> None:
+        super().__init__(text)
+        self.reason = reason
+
+
+class Session:
+    """One connection. The fields from `worker_id` on are set when its hello is accepted."""
+
+    def __init__(
+        self, transport: Transport, peer: Peer, now_ns: int, on_output: Callable[[Session], None]
+    ) -> None:
+        """`on_output` is called when the outbox gets its first message."""
+        self.transport = transport
+        self.peer = peer
+        self.decoder = server_decoder(decode_hello)
+        self.inbox: deque[ToServer] = deque()
+        """The messages of the current packet that have not been handled."""
+        self.is_reading = True
+        self.is_ended = False
+        self.began_ns = now_ns
+        self.heard_ns = now_ns
+        """When the worker last showed that it is alive."""
+        self.heartbeat_ns = now_ns
+        """When its last heartbeat arrived. It cannot act for longer than a lease after this."""
+        self.stamp = 0
+        """How many acknowledgements of heartbeats it was sent."""
+        self.unread: tuple[int, int] | None = None
+        """A stamp that it has not echoed yet, and when that was sent."""
+        self._on_output = on_output
+        self._outbox: list[ToWorker] = []
+        self._backlog_bytes = 0
+
+        self.worker_id = b""
+        self.name = peer.address
+        self.version = ""
+        self.takes_shards = False
+        self.is_leaving = False
+        self.workflows: list[Code] = []
+        self.code: frozenset[Code] = frozenset()
+        self.leases: dict[int, int] = {}
+        """The lease numbers that it was granted and has not released, by shard."""
+        self.appended = 0
+        """Its last ticket."""
+        self.calls: dict[int, PendingCall] = {}
+        """The unanswered calls that it has made, by its own numbers."""
+        self.call_bytes = 0
+        self.routed: dict[int, PendingCall] = {}
+        """The unanswered calls that it was sent, by the server's numbers."""
+
+    @property
+    def is_admitted(self) -> bool:
+        """Whether its hello was accepted."""
+        return bool(self.worker_id)
+
+    @property
+    def is_congested(self) -> bool:
+        """Whether so much output waits that it must be given no more work (SV-12)."""
+        return self._backlog_bytes > SESSION_BACKLOG_BYTES
+
+    def send(self, message: ToWorker, size_bytes: int = 0) -> None:
+        """Queue a message for the next `flush`. Give the size of one that may be large."""
+        if self.is_ended:
+            return
+        if not self._outbox:
+            self._on_output(self)
+        self._outbox.append(message)
+        self._backlog_bytes += size_bytes
+
+    def flush(self) -> None:
+        """Write the queued messages as one packet."""
+        if self._outbox:
+            messages, self._outbox = self._outbox, []
+            self.transport.write(encode_packets(messages))
+            self._backlog_bytes = self.transport.get_write_buffer_size()
+
+    def check_backlog(self, now_ns: int) -> None:
+        """Measure the unsent output. A worker that is reading a large answer counts as alive."""
+        self.flush()
+        before, self._backlog_bytes = self._backlog_bytes, self.transport.get_write_buffer_size()
+        if self._backlog_bytes < before:
+            self.heard_ns = now_ns
+            if self.unread is not None:
+                self.unread = self.unread[0], now_ns
+
+    def set_reading(self, is_reading: bool) -> None:
+        """Pause or resume the delivery of received bytes."""
+        if is_reading != self.is_reading:
+            self.is_reading = is_reading
+            if is_reading:
+                self.transport.resume_reading()
+            else:
+                self.transport.pause_reading()

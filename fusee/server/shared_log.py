@@ -1,0 +1,252 @@
+"""Append the groups of all workers to one log, and fold them into the run table when they commit.
+
+The server's table holds only committed state, so a deposed server has nothing to undo. A group that
+contradicted the table would stop every replica at every start, so each group is checked first,
+against the table and the uncommitted starts and ends (SV-14).
+"""
+
+from __future__ import annotations
+
+from itertools import groupby
+from operator import itemgetter
+from typing import TYPE_CHECKING, cast
+
+import msgspec
+
+from fusee.base.checksum import shard_of
+from fusee.base.durations import LATEST_US
+from fusee.base.errors import RunStoreDamaged
+from fusee.base.ids import ShardId
+from fusee.base.limits import ID_BYTES_MAX, KIB
+from fusee.engine.run_state import RunState
+from fusee.engine.run_table import LEASES_ID
+from fusee.log.batch import BATCH_BYTES_MAX
+from fusee.record.group import (
+    CLOSES,
+    DELETES,
+    OUTBOX,
+    PARKS,
+    STARTS,
+    decode_group,
+    decode_records,
+)
+from fusee.record.kinds import Closed, Parked, Started, Status
+from fusee.server.session import SessionError
+from fusee.wire.worker_messages import Committed, EndReason
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.projection.recovery import Recovery
+    from fusee.record.group import Group
+    from fusee.record.kinds import StoredRecord
+    from fusee.server.session import Session
+    from fusee.wire.worker_messages import Append, Code
+
+TICKET_BYTES_MAX = BATCH_BYTES_MAX - 4 * KIB
+"""The groups of one ticket must fit in one batch, with its header and its table of sections."""
+_FINAL_STATUSES = frozenset(Status) - {Status.RUNNING}
+
+Head = tuple[int, int, bool]
+"""The shard of an ID, its last ordinal, and whether that run is open."""
+
+
+class BadGroup(Exception):
+    """A group is malformed, or contradicts the earlier groups of its ID."""
+
+
+class SharedLog:
+    """The log of a leading server. It lasts for one reign."""
+
+    def __init__(
+        self,
+        core: Core,
+        fold: Recovery,
+        on_start: Callable[[int, Code], None],
+        on_failure: Callable[[BaseException], None],
+    ) -> None:
+        """`on_start` gets the shard and the workflow version of each new run.
+
+        `on_failure` stops the server, because its table could not take a committed group.
+        """
+        self._on_failure = on_failure
+        self._core = core
+        self._fold = fold
+        self._on_start = on_start
+        self._heads: dict[str, Head] = {}
+        """The IDs with an uncommitted start or end."""
+
+    def append(self, session: Session, message: Append) -> None:
+        """Append a worker's groups, and tell it when they commit.
+
+        Raises `SessionError`, and then appends none of them.
+        """
+        leases, groups = message.leases, message.groups
+        if not leases.items() <= session.leases.items():
+            shard, number = min(leases.items() - session.leases.items())
+            text = f"this session does not hold lease {number} of shard {shard} (SV-2)"
+            raise SessionError(EndReason.FENCED, text)
+        try:
+            _check_tickets(session.appended, message)
+            decoded, changed = self._check(groups, is_own=False)
+        except BadGroup as error:
+            raise SessionError(EndReason.BAD_APPEND, str(error)) from None
+        except RunStoreDamaged as error:
+            raise SessionError(EndReason.STORE_DAMAGED, str(error)) from None
+        session.appended = groups[-1][0]
+        self._append(groups, decoded, changed, session)
+
+    def append_own(self, workflow_id: str, encoded: Sequence[bytes]) -> Ticket:
+        """Append groups of a reserved ID that only the server writes, under one ticket."""
+        shard = shard_of(workflow_id, self._core.table.shard_count)
+        groups = [(0, shard, data) for data in encoded]
+        return self._append(groups, *self._check(groups, is_own=True), None)
+
+    def last_ordinal(self, workflow_id: str) -> int:
+        """Return the last ordinal of an ID, including uncommitted starts."""
+        return (self._heads.get(workflow_id) or self._committed_head(workflow_id))[1]
+
+    def _append(
+        self,
+        groups: list[tuple[int, int, bytes]],
+        decoded: list[Group],
+        changed: dict[str, Head],
+        session: Session | None,
+    ) -> Ticket:
+        log = self._core.log
+        log.now_us()  # The batch takes its timestamp from this.
+        self._heads.update(changed)
+        last_ticket = groups[-1][0]
+        if last_ticket - groups[0][0] + 1 == len(groups):
+            append = log.append
+            for _, shard, data in cast("list[tuple[int, ShardId, bytes]]", groups):
+                append(shard, data)
+        else:
+            for _, together in groupby(groups, itemgetter(0)):
+                log.append_together([(ShardId(shard), data) for _, shard, data in together])
+        log.weigh()
+        ticket = log.appended
+        self._core.gate.when(ticket, self._on_commit, (decoded, changed, session, last_ticket))
+        self._core.wake()
+        return ticket
+
+    def _on_commit(self, done: tuple[list[Group], dict[str, Head], Session | None, int]) -> None:
+        """Fold, and report the commit in the same call: look-ups show exactly that (SV-13)."""
+        decoded, changed, session, ticket = done
+        op = self._fold.op = self._core.log.committed_op
+        try:
+            self._fold.apply_groups(decoded)
+        except Exception as error:
+            self._on_failure(error)
+            return
+        heads = self._heads
+        for workflow_id, head in changed.items():
+            if heads[workflow_id] is head:
+                del heads[workflow_id]
+        if session is not None:
+            session.send(Committed(ticket, op))
+
+    # ------------------------------------------------------------ checks
+
+    def _check(
+        self, groups: list[tuple[int, int, bytes]], *, is_own: bool
+    ) -> tuple[list[Group], dict[str, Head]]:
+        """Return the decoded groups, and the heads that they change. Raises `BadGroup`."""
+        decoded: list[Group] = []
+        changed: dict[str, Head] = {}
+        heads = self._heads
+        for _, shard, data in groups:
+            try:
+                group = decode_group(data)
+                records = decode_records(group.records)
+            except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+                raise BadGroup(f"a group cannot be decoded: {error}") from None
+            workflow_id = group.workflow_id
+            head = (
+                changed.get(workflow_id)
+                or heads.get(workflow_id)
+                or self._committed_head(workflow_id)
+            )
+            # Nearly all groups only add a turn to an open run.
+            if group.marks or head != (shard, group.ordinal, True) or not records:
+                if head[0] != shard or (workflow_id == LEASES_ID and not is_own):
+                    raise BadGroup(f"the ID {workflow_id[:100]!r} is not in shard {shard}")
+                after = _head_after(head, group, records)
+                if after != head:
+                    changed[workflow_id] = after
+                if type(first := next(iter(records), None)) is Started and after[2]:
+                    self._on_start(shard, (first.workflow, first.version))
+            decoded.append(group)
+        return decoded, changed
+
+    def _committed_head(self, workflow_id: str) -> Head:
+        table = self._core.table
+        run = table.latest(workflow_id)
+        if type(run) is RunState:
+            return run.shard, run.ordinal, True  # The fold compacts a run at its end.
+        last = table.last_ordinal(workflow_id) if run is None else run.ordinal
+        return shard_of(workflow_id, table.shard_count), last, False
+
+
+def _check_tickets(previous: int, message: Append) -> None:
+    """Check the numbers and sizes of the tickets, and that each group has a lease."""
+    leases, size_bytes = message.leases, 0
+    if message.groups[0][0] != previous + 1:
+        raise BadGroup(f"ticket {message.groups[0][0]} follows ticket {previous}")
+    for ticket, shard, data in message.groups:
+        if shard not in leases:
+            raise SessionError(EndReason.FENCED, f"a group for shard {shard} has no lease (SV-2)")
+        if ticket == previous + 1:
+            previous, size_bytes = ticket, 0
+        elif ticket != previous:
+            raise BadGroup(f"ticket {ticket} follows ticket {previous}")
+        size_bytes += len(data)
+        if size_bytes > TICKET_BYTES_MAX:
+            raise BadGroup(f"ticket {ticket} has more than {TICKET_BYTES_MAX:,} bytes")
+
+
+def _head_after(head: Head, group: Group, records: list[StoredRecord]) -> Head:
+    """Return the head of an ID after a group. Raises `BadGroup`."""
+    shard, last, is_open = head
+    marks, ordinal = group.marks, group.ordinal
+    run = f"run {group.workflow_id[:100]}/{ordinal}"
+    if marks & DELETES or marks == OUTBOX:
+        if records or marks not in (DELETES, OUTBOX):
+            raise BadGroup(f"a group after the end of {run} has records or other marks")
+        if not 1 <= ordinal <= last - is_open:
+            raise BadGroup(f"{run} has not ended")
+        return head
+    if not records:
+        raise BadGroup(f"a turn of {run} has no records")
+    if marks & STARTS:
+        if is_open or ordinal != last + 1:
+            state = "is open" if is_open else "is the last one"
+            raise BadGroup(f"{run} cannot start, because run {last} of its ID {state}")
+        if not 0 < len(group.workflow_id) <= ID_BYTES_MAX or not _is_start(records[0]):
+            raise BadGroup(f"{run} does not begin with a valid start")
+    elif not is_open or ordinal != last:
+        raise BadGroup(f"{run} is not open")
+    if marks & CLOSES:
+        if marks & PARKS or not _is_end(records[-1]):
+            raise BadGroup(f"{run} does not close with a valid end")
+    elif marks & OUTBOX or (marks & PARKS and not _is_parking(records)):
+        raise BadGroup(f"the marks of a group of {run} do not match its records")
+    return shard, ordinal, not marks & CLOSES
+
+
+def _is_start(record: StoredRecord) -> bool:
+    return type(record) is Started and _is_time(record.at_us) and _is_time(record.retention_s)
+
+
+def _is_end(record: StoredRecord) -> bool:
+    return type(record) is Closed and record.status in _FINAL_STATUSES and _is_time(record.at_us)
+
+
+def _is_parking(records: list[StoredRecord]) -> bool:
+    return len(records) == 1 and type(records[0]) is Parked and _is_time(records[0].due_us)
+
+
+def _is_time(value: int) -> bool:
+    return 0 <= value <= LATEST_US
