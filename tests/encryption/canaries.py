@@ -19,7 +19,8 @@ STORED = {
     "update-result", "update-error", "first-update", "first-refusal", "first-signal",
     "child-input", "child-memo", "child-result", "child-signal", "completion", "completion-error",
     "token-heartbeat", "next-input", "result", "run-error", "cancel-reason", "terminate-reason",
-    "pause-reason", "reset-input", "reapplied-signal", "limited-input",
+    "pause-reason", "reset-input", "reapplied-signal", "limited-input", "schedule-input",
+    "schedule-note",
 }  # fmt: skip
 """The canaries that a directory without encryption holds."""
 SENT = {"query-input", "query-answer", "rejection"}
@@ -208,3 +209,9 @@ async def exercise(engine) -> None:
     result = await first.result()
     await engine.limits.set("one", 2)
     assert await (await first.reset(to=2, repeat_effects=True)).result() == result
+
+    await engine.schedules.put("daily", fusee.Every("1d"), repeated, canary("schedule-input"))
+    run_id = await engine.schedules.trigger("daily")
+    await engine.get(repeated, run_id).signal(go, "")
+    assert await engine.get(repeated, run_id).result() == canary("schedule-input")
+    await engine.schedules.pause("daily", canary("schedule-note"))

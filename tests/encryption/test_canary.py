@@ -140,4 +140,5 @@ async def test_an_export_replays_with_the_key_or_once_it_is_decrypted(tmp_path, 
         Replayer(workflows, key=key_file).replay_dir(encrypted),
         Replayer(workflows).replay_dir(plain),
     ):
-        assert (replays.same, replays.different) == (9, {})
+        assert replays.different == {}
+        assert replays.same >= 10

@@ -41,9 +41,12 @@ def test_the_example_of_the_page_is_a_valid_file(tmp_path):
 
 def test_each_setting_is_an_argument_of_the_same_name():
     of_open = set(inspect.signature(Engine.open).parameters) - {"workflows", "limits", "config"}
+    renamed = {"path": "dir", "key": "encryption_key_file"}
     of_cluster = inspect.signature(Cluster).parameters
 
-    assert {key.partition(".")[0] for key in SETTINGS} - {"server"} == of_open - {"path"} | {"dir"}
+    assert {key.partition(".")[0] for key in SETTINGS} - {"server"} == {
+        renamed.get(n, n) for n in of_open
+    }
     assert {key for key in SETTINGS if "cluster." in key} == {f"cluster.{n}" for n in of_cluster}
     for name, parameter in of_cluster.items():
         setting = SETTINGS[f"cluster.{name}"]
