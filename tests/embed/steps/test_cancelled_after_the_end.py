@@ -50,6 +50,7 @@ async def test_an_outcome_that_is_recorded_and_not_seen_is_the_only_one_of_its_s
         stubborn.may_end.set()  # Closing waits for it, and records what it brought.
     async with opened(gives_up, log=world.log) as again:
         run = again.run_of("w")
+        again.core.crash_guard = None  # It would wait for a commit, and this test takes the turns.
         with RunningLoop(None):  # A turn leaves its run's loop running.
             reload(again.core, run)
             while run.program is None or run.program.machine.replaying:
