@@ -113,6 +113,7 @@ nav:
       - docs/cli.md
       - docs/configuration.md
       - docs/metrics.md
+      - docs/worker-protocol.md
       - docs/compatibility.md
       - docs/performance.md
   - Internals:
@@ -134,6 +135,7 @@ nav:
       - docs/internals/store.md
       - docs/internals/replication.md
       - docs/internals/node.md
+      - docs/internals/server.md
       - docs/internals/archive.md
       - docs/internals/operators.md
       - docs/internals/simulator.md

@@ -48,6 +48,10 @@ def check() -> None:
     if loaded.config.backup is not None:
         check_installed()
     cluster = cluster_of(loaded)
+    if loaded.config.server.listen is not None:
+        from fusee.server.server import load_tls  # Most configurations have no server.
+
+        load_tls(loaded.config.server, cluster)
     role = "a standalone engine"
     if cluster is not None:
         _check_certificates(cluster)

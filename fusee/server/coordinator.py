@@ -142,6 +142,11 @@ class Coordinator:
         if not session.is_ended:
             self._guarded(self._on_closed, session)
 
+    def cut_off(self, session: Session, end: SessionEnd) -> None:
+        """End a session for a reason that its transport has found."""
+        if not session.is_ended:
+            self._end(session, end)
+
     def _on_closed(self, session: Session) -> None:
         if session.leases:
             LOGGER.warning("worker %s has disconnected without releasing its shards", session.name)

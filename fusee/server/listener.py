@@ -41,6 +41,8 @@ _NOT_OPEN = SessionEnd(
     EndReason.NOT_PRIMARY, "this server is recovering, or waits for `fusee cluster init`"
 )
 
+_RENEWED = SessionEnd(EndReason.CLOSING, "the server has replaced its certificates; connect again")
+
 
 class WorkerListener:
     """The listening sockets of one server, and their connections. Use it on the server's loop."""
@@ -56,6 +58,7 @@ class WorkerListener:
         self.connections: set[_Connection] = set()
         self._tls = tls
         self._is_shared = is_shared
+        self._checked_reloads = 0
         self._tcp: Listener | None = None
         self._unix: tuple[socket.socket, int, str] | None = None
         """The Unix socket, the descriptor of its directory, and its name."""
@@ -112,6 +115,14 @@ class WorkerListener:
             for connection in list(self.connections):
                 connection.abort()
             await asyncio.sleep(0)
+
+    def drop_distrusted(self) -> None:
+        """After a reload of the certificates, end the sessions that the new ones may not admit."""
+        tls = self._tls
+        if tls is not None and tls.reloads["ok"] != self._checked_reloads:
+            self._checked_reloads = tls.reloads["ok"]
+            for connection in list(self.connections):
+                connection.check_trust(tls)
 
     def peer_of(self, transport: asyncio.Transport) -> Peer:
         """Identify the other end of a connection, and check its credentials."""
@@ -225,6 +236,14 @@ class _Connection(asyncio.Protocol):
             self._transport.resume_reading()
             if self._transport.can_write_eof():
                 self._transport.write_eof()
+
+    # ------------------------------------------------------------ called by the listener
+
+    def check_trust(self, tls: Tls) -> None:
+        """End the session unless the current certificates are certain to admit its worker."""
+        secured = self._transport.get_extra_info("ssl_object")
+        if self._attached is not None and not tls.still_trusts(secured):
+            self._attached[0].cut_off(self._attached[1], _RENEWED)
 
     def abort(self) -> None:
         """Drop the connection and whatever is buffered."""

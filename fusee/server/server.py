@@ -59,7 +59,7 @@ class Server:
         self.socket = Path(settings.socket or default).absolute()
         self.address = None if settings.listen is None else _tcp_address(settings.listen)
         """The host and port for TCP, if there are any."""
-        self._tls = None if self.address is None else _tls_of(settings, cluster, self.address[0])
+        self._tls = load_tls(settings, cluster)
         self._timing = LeaseTiming(1000 * to_us(settings.lease), 1000 * to_us(settings.grace))
         self._backend: ServerBackend | None = None
         self._listener = WorkerListener(
@@ -155,7 +155,7 @@ class Server:
 
 
 class _ListenerService(Service):
-    """Has the Unix socket while the directory is locked, and watches the certificate's expiry."""
+    """Has the Unix socket while the directory is locked, and watches the certificates."""
 
     def __init__(self, listener: WorkerListener, path: Path, tls: Tls | None, clock: Clock) -> None:
         self.has_started = False
@@ -171,6 +171,7 @@ class _ListenerService(Service):
     def tick(self) -> None:
         if self._tls is not None:
             self._tls.tick(self._clock.wall_us() / 1e6)
+            self._listener.drop_distrusted()
 
     def close(self) -> None:
         self._listener.unbind()
@@ -180,8 +181,13 @@ def _tcp_address(listen: str) -> tuple[str, int]:
     return split_address(listen, SERVER_PORT)
 
 
-def _tls_of(settings: ServerConfig, cluster: Cluster | None, host: str) -> Tls | None:
-    """Load the server's own certificate, or else its replica's. Raises `ConfigError`."""
+def load_tls(settings: ServerConfig, cluster: Cluster | None) -> Tls | None:
+    """Load the certificate for TCP: the server's own, or else its replica's; None without TLS.
+
+    Raises `ConfigError` or `TlsRefused`.
+    """
+    if settings.listen is None:
+        return None
     files = tls_files_of("", None, settings.cert_file, settings.key_file, settings.ca_file)
     if files is not None:
         return Tls(TlsFiles(*files))
@@ -189,7 +195,7 @@ def _tls_of(settings: ServerConfig, cluster: Cluster | None, host: str) -> Tls |
         return None
     if cluster is not None and cluster.tls_files is not None:
         return Tls(cluster.tls_files)
-    if is_loopback(host):
+    if is_loopback(_tcp_address(settings.listen)[0]):
         return None
     raise ConfigError(
         f"server.listen={settings.listen!r} lets other machines in, and there is no certificate:"

@@ -21,6 +21,7 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv
 from fusee.io.net.dev_certificates import Authority, BadAuthority
+from fusee.wire.certificate_roles import worker_certificate_name
 from fusee.wire.hello import certificate_name
 
 
@@ -37,7 +38,14 @@ for _command in (*_READ_COMMANDS, *_WRITE_COMMANDS):
 
 @cluster.command("certs")
 @click.argument("directory", metavar="DIR", type=click.Path(path_type=Path))
-@click.argument("replicas", metavar="REPLICA...", nargs=-1, required=True)
+@click.argument("replicas", metavar="[REPLICA]...", nargs=-1)
+@click.option(
+    "--worker",
+    "workers",
+    multiple=True,
+    metavar="NAME",
+    help="Also create a certificate for workers and clients of a server. It can be repeated.",
+)
 @click.option("--cluster", "name", required=True, metavar="NAME", help="The cluster's name.")
 @click.option(
     "--days",
@@ -47,14 +55,23 @@ for _command in (*_READ_COMMANDS, *_WRITE_COMMANDS):
     help="The number of days for which the certificates are valid.",
 )
 @output_option
-def certs(directory: Path, replicas: tuple[str, ...], name: str, days: int, output: str) -> None:
-    """Create certificates for replicas in DIR, and a certificate authority (CA) if there is none.
+def certs(
+    directory: Path,
+    replicas: tuple[str, ...],
+    workers: tuple[str, ...],
+    name: str,
+    days: int,
+    output: str,
+) -> None:
+    """Create certificates in DIR, and a certificate authority (CA) if there is none.
 
     Meant for development: the CA's key is stored unencrypted in the same directory. Existing files
-    are never replaced.
+    are never replaced. A worker's certificate cannot be used to join or to manage the group.
     """
-    _check_names(name, replicas)
-    there = [path for path in _files(directory, replicas) if path.exists()]
+    _check_names(name, replicas, workers)
+    names = {replica: certificate_name(name, replica) for replica in replicas}
+    names |= {worker: worker_certificate_name(name, worker) for worker in workers}
+    there = [path for path in _files(directory, tuple(names)) if path.exists()]
     if there:
         raise CommandFailed(
             ExitCode.REFUSED,
@@ -63,21 +80,24 @@ def certs(directory: Path, replicas: tuple[str, ...], name: str, days: int, outp
         )
     try:
         authority = Authority.at(directory, name, days=days)
-        issued = [(replica, authority.issue(directory, replica)) for replica in replicas]
+        issued = {one: authority.issue(directory, one, names=[names[one]]) for one in names}
     except BadAuthority as error:
         raise CommandFailed(ExitCode.REFUSED, str(error)) from None
     except ModuleNotFoundError as error:
         raise CommandFailed(ExitCode.UNAVAILABLE, str(error)) from None
     rows = [
-        (replica, certificate_name(name, replica), str(files.certificate), str(files.key))
-        for replica, files in issued
+        (one, names[one], str(files.certificate), str(files.key)) for one, files in issued.items()
     ]
     if output == JSON:
         document = {
             "authority": str(directory / "ca.pem"),
             "replicas": [
                 {"replica": row[0], "name": row[1], "certificate": row[2], "key": row[3]}
-                for row in rows
+                for row in rows[: len(replicas)]
+            ],
+            "workers": [
+                {"worker": row[0], "name": row[1], "certificate": row[2], "key": row[3]}
+                for row in rows[len(replicas) :]
             ],
         }
         print_json(document)
@@ -93,17 +113,20 @@ def _files(directory: Path, replicas: tuple[str, ...]) -> list[Path]:
     return [directory / f"{replica}{suffix}" for replica in replicas for suffix in (".pem", ".key")]
 
 
-def _check_names(name: str, replicas: tuple[str, ...]) -> None:
-    for one in (name, *replicas):
+def _check_names(name: str, replicas: tuple[str, ...], workers: tuple[str, ...]) -> None:
+    holders = (*replicas, *workers)
+    if not holders:
+        raise click.UsageError("name at least one replica, or a worker with --worker")
+    for one in (name, *holders):
         if not LABEL.fullmatch(one):
             raise click.BadParameter(
                 f"{one!r}: a name has at most 63 lower case letters, digits and inner hyphens"
             )
-    if "ca" in replicas:
+    if "ca" in holders:
         raise click.BadParameter(
-            "'ca' cannot name a replica: it is the file name of the certificate authority"
+            "'ca' cannot name a replica or a worker: it is the file name of the authority"
         )
-    if len(set(replicas)) != len(replicas):
-        raise click.BadParameter("a replica is named twice")
+    if len(set(holders)) != len(holders):
+        raise click.BadParameter("a replica or a worker is named twice")
     if len(replicas) > MEMBERS_MAX:
         raise click.BadParameter(f"a group has at most {MEMBERS_MAX} members")
