@@ -102,7 +102,14 @@ async def fill(directory, url, sizes_mib):
 
 def restore_cost(folder, size_mib):
     """Return the bytes read, the CPU seconds and the peak memory of one restore."""
-    arguments = ["restore", folder / "restored", "--url", folder / f"backup-{size_mib}", "-o", "json"]
+    arguments = [
+        "restore",
+        folder / "restored",
+        "--url",
+        folder / f"backup-{size_mib}",
+        "-o",
+        "json",
+    ]
     command = [sys.executable, "-c", RESTORE, *arguments]
     done = subprocess.run(command, capture_output=True, text=True, check=True)
     shutil.rmtree(folder / "restored")

@@ -29,7 +29,6 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-    from fusee.engine.run_state import RunState
     from fusee.record.kinds import AnyRecord
 
 UPDATE_TURN = ""
@@ -131,10 +130,12 @@ class UpdateIndex:
         """Add an update that is not validated yet."""
         self.entries[entry.update_id] = self.waiting[entry.update_id] = entry
 
-    def read_groups(self, run: RunState) -> list[UpdateEntry]:
-        """Read the groups that are new since the last call. Return the updates that changed."""
-        first, self._groups_read = self._groups_read, len(run.groups)
-        return self.read_turns(map(run.turn, range(first, len(run.groups))))
+    def read_groups(
+        self, count: int, turn: Callable[[int], Sequence[AnyRecord]]
+    ) -> list[UpdateEntry]:
+        """Read those of a run's `count` groups that are new. Return the updates that changed."""
+        first, self._groups_read = self._groups_read, count
+        return self.read_turns(map(turn, range(first, count)))
 
     def read_turns(self, turns: Iterable[Sequence[AnyRecord]]) -> list[UpdateEntry]:
         """Read the records of some turns. Return the updates that changed."""

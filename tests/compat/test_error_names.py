@@ -17,6 +17,7 @@ import fusee.testing
 from fusee.record.failure.encode import decode_failure, encode_failure
 
 BASE_ERRORS = """
+    ChildLimitExceeded
     AcknowledgedDataLost AlreadyFinished AlreadyRunning Backlogged BadQuery CodeError
     CompletionClosed ConfigError DecodeError DirectoryLocked DirectoryRefused EncodeError
     EngineError EngineStopped ForkedEngine FuseeError HeartbeatTimeout IllegalInWorkflow

@@ -118,7 +118,7 @@ def index_of(core: Core, run: RunState | FinishedRun) -> UpdateIndex:
         return index
     if run.updates is None:
         run.updates = UpdateIndex()
-    for entry in run.updates.read_groups(run):
+    for entry in run.updates.read_groups(len(run.groups), run.turn):
         answer_callers(core, run, entry)
     return run.updates
 

@@ -1,4 +1,4 @@
-"""A close policy that needs several batches is completed after a crash and after retention (OB-4)."""
+"""A close policy that needs several batches is completed despite a crash or retention (OB-4)."""
 
 from __future__ import annotations
 

@@ -77,7 +77,9 @@ async def test_the_limits_on_children_are_settings() -> None:
         return [str(end) for end in (*ends, await ctx.child(double, "c", 2))]
 
     workflows = [*FLOWS, parent]
-    async with Engine.open(":memory:", workflows=workflows, open_children=2, child_depth=1) as engine:
+    async with Engine.open(
+        ":memory:", workflows=workflows, open_children=2, child_depth=1
+    ) as engine:
         nested, second, third, later = await engine.run(parent, "p")
 
     assert "ChildLimitExceeded: a child of run a/1 would be nested 2 deep" in nested
