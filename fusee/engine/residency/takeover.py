@@ -5,7 +5,8 @@ never for all of them (LD-4).
 
 Timers that were overdue at the start of the reign fire in (due, shard, run, position) order, even
 though replays differ in length. A timer is withheld while a run that is not replayed yet, parked or
-not, may have an earlier one. Timers that become due later are never withheld (LD-5).
+not, may have an earlier one. A timer that becomes due later is withheld only behind an overdue
+timer of its own run (LD-5).
 
 A standalone engine replays its unparked runs as it finds them, without reading their due times
 first. It therefore withholds every overdue timer until those runs are replayed.
@@ -13,7 +14,7 @@ first. It therefore withholds every overdue timer until those runs are replayed.
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from heapq import heapify, heappop, heappush
 from typing import TYPE_CHECKING
 
@@ -36,6 +37,7 @@ class TakeoverReplay:
 
     __slots__ = (
         "_core",
+        "_later",
         "_led_at_us",
         "_loader",
         "_parking",
@@ -44,6 +46,7 @@ class TakeoverReplay:
         "_timed",
         "_untimed",
         "_withheld",
+        "_withheld_of",
     )
 
     def __init__(
@@ -59,6 +62,10 @@ class TakeoverReplay:
         self._untimed: deque[RunState] = deque()
         self._replaying: dict[RunState, TimerKey | None] = {}
         self._withheld: list[TimerKey] = []
+        self._withheld_of: Counter[tuple[str, int]] = Counter()
+        """How many timers in `_withheld` each run has."""
+        self._later: dict[tuple[str, int], list[TimerKey]] = {}
+        """The timers of those runs that have become due since the reign began."""
         self._queued: deque[RunState] = deque()
         """Runs that were queued for replay with unknown due times."""
         for run in core.table.open_runs():
@@ -118,11 +125,16 @@ class TakeoverReplay:
 
     def withholds(self, key: TimerKey) -> bool:
         """Return whether a due timer must wait for an earlier one, and keep it if so."""
+        run = key.workflow_id, key.ordinal
         if key.due_us > self._led_at_us:
-            return False
+            is_behind = key.position > 0 and run in self._withheld_of
+            if is_behind:  # Otherwise a new sleep could end before an overdue timeout around it.
+                self._later.setdefault(run, []).append(key)
+            return is_behind
         if self._may_fire(key, self._first()):
             return False
         heappush(self._withheld, key)
+        self._withheld_of[run] += 1
         return True
 
     def _may_fire(self, key: TimerKey, first: TimerKey | None) -> bool:
@@ -153,3 +165,10 @@ class TakeoverReplay:
             # A parked run's timer is checked later, when there is room for the run (PK-6).
             if key.position in (PARKED_POSITION, PREFETCH_POSITION) or core.table.waiting_for(key):
                 core.timers.add(key)
+            run = key.workflow_id, key.ordinal
+            self._withheld_of[run] -= 1
+            if not self._withheld_of[run]:
+                del self._withheld_of[run]
+                for later in self._later.pop(run, ()):
+                    if core.table.waiting_for(later):
+                        core.timers.add(later)
