@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all lint types unit test-slow test-evict test-pythons \
-	test-floors test-loops test-s3 evict check-quick sim sim-seeds sim-groups sim-files tla tla-tools tla-nightly \
+	test-floors test-loops test-s3 evict check-quick sim sim-seeds sim-groups sim-model sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-engines clean wheels docs test-ansible demo-ansible
 
 ifndef PYTHON
@@ -110,6 +110,8 @@ sim-seeds: $(DEV)
 	@$(BIN)/python -m sim.swarm --level node --seeds 0:700
 	@$(BIN)/python -m sim.swarm --level group --seeds 0:300
 	@$(BIN)/python -m sim.swarm --level cluster --seeds 0:70
+	@$(BIN)/python -m sim.swarm --level model --seeds 0:150
+	@$(BIN)/python -m sim.swarm --level model_cluster --seeds 0:30
 
 # CI does not run this: about one new seed in a few thousand finds a bug unrelated to the change under test.
 sim-groups: $(DEV) ## simulate groups with new seeds for twenty minutes
@@ -117,6 +119,10 @@ sim-groups: $(DEV) ## simulate groups with new seeds for twenty minutes
 	@$(BIN)/python -m sim.swarm --level node --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level group --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level cluster --seeds fresh --minutes 5
+
+sim-model: $(DEV) ## check new generated programs against the model of the semantics for twenty minutes
+	@$(BIN)/python -m sim.swarm --level model --seeds fresh --minutes 12
+	@$(BIN)/python -m sim.swarm --level model_cluster --seeds fresh --minutes 8
 
 # Needs a Python that is linked to libsqlite3. On such a Python, `make test-all` runs a few of these seeds.
 sim-files: $(DEV) ## simulate file faults below SQLite with new seeds for ten minutes

@@ -139,5 +139,6 @@ nav:
       - docs/internals/archive.md
       - docs/internals/operators.md
       - docs/internals/simulator.md
+      - docs/internals/model.md
       - docs/internals/scenarios.md
       - CONTRIBUTING.md

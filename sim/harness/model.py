@@ -113,4 +113,6 @@ class ModelHarness:
         runtime.core.draining = True
         yield
         runtime.core.draining = False
+        for run in runtime.core.table.open_runs():
+            runtime.core.queue(run)
         runtime.pump.wake()

@@ -14,7 +14,7 @@ from sim.model.semantics.events import StepCall
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
     from fusee.testing.checkers.ledger import Ledger
-    from sim.workloads.interpreter import Service
+    from sim.full.service import LoggingService
 
 
 class Declined(Exception):
@@ -24,13 +24,13 @@ class Declined(Exception):
 class Application:
     """The workflow and its step functions. It records every call of a function for the model."""
 
-    def __init__(self, service: Service, ledger: Ledger) -> None:
+    def __init__(self, service: LoggingService, ledger: Ledger) -> None:
         self.step_calls: list[StepCall] = []
         self.is_deployed = False
         """Whether runs are now loaded with the second release, which has the patches."""
         self.tokens: dict[str, str] = {}
         """The tokens that were handed out, by the key of their operation."""
-        self._service = service
+        self.service = service
         self._ledger = ledger
 
         # The engine caches information per function, so these cannot be methods.
@@ -65,7 +65,7 @@ class Application:
         """Record the call of a step's function, and return a value that no other call returns."""
         step, ledger = fusee.current_step(), self._ledger
         overlaps, index = getattr(ledger, "overlaps", 0), ledger.facts.record_count
-        value = self._service.call(
+        value = self.service.call(
             is_read_only=plan["kind"] == "read",
             ends=not plan["time_us"],
             label=label,

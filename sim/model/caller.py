@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from fusee.base.errors import FuseeError
+from fusee.testing.world.outcome import Stuck
 from sim.model.application import Declined
 from sim.model.semantics.events import Request, Result
 
@@ -46,6 +47,7 @@ class Caller:
         """Make a call and return its reply. Each attempt is recorded as a request of its own."""
         ledger = self.ledger
         while True:
+            self.require_no_crash()
             attempt = replace(call.request, first_index=ledger.facts.record_count)
             self.requests.append(attempt)
 
@@ -60,6 +62,11 @@ class Caller:
                 raise answer[1]
             if answer is not None or not retries:
                 return attempt.reply
+
+    def require_no_crash(self) -> None:
+        """End the seed if Fusee has raised an unexpected exception, as it may in every process."""
+        if self.application.service.world.bugs:
+            raise Stuck("the clients gave up after an unexpected exception")
 
     def _request(self, kind: str, workflow_id: str, ordinal: int | None, **options: Any) -> Request:
         self._count += 1

@@ -100,6 +100,7 @@ class Clients:
                 elif crashes and crashes[-1] >= CRASHES_MAX - 1:
                     await self._send_once(self._caller.reset("retry", *address(key)))
             await self._sleep(pause_s)
+            self._caller.require_no_crash()
             before, count = count, self._ledger.facts.record_count
             idle_s = idle_s + pause_s if count == before else 0.0
             pause_s = min(pause_s * 1.5, self._patience_s / 30)
@@ -205,11 +206,16 @@ class Clients:
         await self._caller.send(self._caller.describe(workflow_id, ordinal))
 
     async def _complete(self, workflow_id: str, ordinal: int | None, operation: str = "") -> None:
-        """Use a token, most often a recent one. Sometimes a cancellation competes with it."""
+        """Use a token, most often a valid one. Sometimes a cancellation competes with it."""
         random, tokens = self._random, self._caller.application.tokens
         if not tokens:
             return
-        operation = operation if operation in tokens else random.choice(list(tokens)[-3:])
+        if operation not in tokens:
+            runs, completed = self._open_runs(), self._ledger.facts.completed
+            valid = [
+                one for one in tokens if one not in completed and one.rpartition("/")[0] in runs
+            ]
+            operation = random.choice([*valid, *valid, *list(tokens)[-1:]])
         verb = random.choice(["complete", "complete", "fail", "heartbeat"])
         call = self._caller.use_token(verb, operation)
         if random.random() < 0.25:

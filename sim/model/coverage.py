@@ -53,12 +53,14 @@ def marks_of(system: SystemModel) -> Iterator[str]:
             if op.kind in ("child", "completion"):
                 yield f"used:{op.kind}"
             if op.end is not None and not op.end.is_copy:
-                yield from (f"race:{race}" for race in _races_of_operation(system, run, op))
+                yield from (f"race:{race}" for race in _races_of_operation(run, op))
+            if op.kind == "completion":
+                yield from (f"race:{race}" for race in _races_of_token(system, run, op))
         yield from (f"race:{race}" for race in _races_of_end(system, run))
     yield from (f"race:{race}" for race in _races_of_calls(system))
 
 
-def _races_of_operation(system: SystemModel, run: RunModel, op: Operation) -> Iterator[str]:
+def _races_of_operation(run: RunModel, op: Operation) -> Iterator[str]:
     assert op.end is not None
     value, error = op.end.result
     if op.kind == "wait":
@@ -74,12 +76,19 @@ def _races_of_operation(system: SystemModel, run: RunModel, op: Operation) -> It
             yield f"overdue:{winner}"
     elif op.kind == "step" and op.details["plan"]["timeout_us"] and error in ("", "StepTimeout"):
         yield "result-timeout:timeout" if error else "result-timeout:result"
-    elif op.kind == "completion" and op.cancelled():
-        key = f"{run.key}/{op.position}"
-        uses = [one for one in system.requests if one.options.get("key") == key]
-        if op.end.token_use:
+
+
+def _races_of_token(system: SystemModel, run: RunModel, op: Operation) -> Iterator[str]:
+    """Yield the race between the use of a token and a request to cancel its run."""
+    cancel, key = run.control.first("cancel"), f"{run.key}/{op.position}"
+    if cancel is None or op.is_copy:
+        return
+    if op.end and op.end.token_use:
+        if abs(cancel.at_us - op.end.at_us) < CLOSE_US:
             yield "token-cancel:token"
-        elif any(use.first_index < op.end.index for use in uses if use.kind == "complete"):
+    elif op.cancelled():
+        uses = (one for one in system.requests if one.options.get("key") == key)
+        if any(use.first_index < cancel.index <= use.last_index for use in uses):
             yield "token-cancel:cancel"
 
 

@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
     from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.outcome import SeedOutcome
-    from sim.workloads.interpreter import Service
 
 ENCRYPTION: Final = "encryption"
 """Every fourth seed encrypts its payloads."""
@@ -46,7 +45,7 @@ class ModelWorkload:
         self._application: Application
         self.caller: Caller
 
-    def workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
+    def workflows(self, service: Any, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """Create the application, and return its workflows."""
         self._ledger = ledger
         self._application = Application(service, ledger)
