@@ -146,6 +146,31 @@ CHECKPOINT_INSTALLATION = Model(
     nightly=({"OpMax": 3, "HolesMax": 1}, {"OpMax": 4, "HolesMax": 2}),
 )
 
+SHARD_LEASE = Model(
+    "ShardLease",
+    ("Fenced", "Linear", "OneActor", "Fresh"),
+    ({"Lease": 1, "ConnectionsMax": 2, "NumberMax": 3, "AppendsMax": 1, "FailoversMax": 1},),
+    {
+        "lease_not_checked": Bug("Fenced"),
+        "number_not_checked": Bug("Fenced"),
+        "session_outlives_end": Bug("Fenced"),
+        "granted_before_commit": Bug("Linear"),
+        "moved_before_lapse": Bug("OneActor"),
+        "heartbeat_not_noted": Bug("OneActor"),
+        "counted_from_ack": Bug("OneActor"),
+        "acts_after_hang_up": Bug("OneActor"),
+        "acts_after_release": Bug("OneActor"),
+        "leases_forgotten": Bug("OneActor"),
+        "no_time_to_reclaim": Bug("OneActor"),
+        "reclaimed_by_hello": Bug("OneActor"),
+        "ack_without_quorum": Bug("Fresh"),
+    },
+    nightly=(
+        {"Lease": 2, "ConnectionsMax": 2, "NumberMax": 3, "AppendsMax": 2, "FailoversMax": 1},
+        {"Lease": 1, "ConnectionsMax": 3, "NumberMax": 4, "AppendsMax": 1, "FailoversMax": 2},
+    ),
+)
+
 MODELS = (
     OUTPUT_RULE,
     READ_LEASE,
@@ -153,4 +178,5 @@ MODELS = (
     REPLICATION,
     MEMBERSHIP,
     CHECKPOINT_INSTALLATION,
+    SHARD_LEASE,
 )
