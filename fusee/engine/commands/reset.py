@@ -45,6 +45,7 @@ from fusee.record.kinds import (
     Status,
     UpdatesKnown,
 )
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -81,6 +82,8 @@ def reset(
     if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
         return repeated
     source = _newest_run(core, workflow_id, ordinal)
+    if source.facts().workflow == SCHEDULE_WORKFLOW:  # It would forget its started times (SC-8).
+        raise _refusal(core, source, "is a schedule; change it with engine.schedules")
     records, history = _read(core, source)
     position = _position_of(core, source, history, to)
     plan = _plan(core, source, records, request_id, cut_at(records, position), reapply)
@@ -113,7 +116,10 @@ def retry(
         assert isinstance(run, RunState), "only a closed run is compacted"
         if run.held is None:
             return ResetResult(ordinal, has_changed=False), run.last_ticket
-        if not (run.held.reason.startswith("hold_on:") and _has_new_failure(_read(core, run)[1])):
+        may_cut = (
+            run.held.reason.startswith("hold_on:") and run.facts().workflow != SCHEDULE_WORKFLOW
+        )
+        if not (may_cut and _has_new_failure(_read(core, run)[1])):
             return ResetResult(ordinal), _release(core, run, request_id)
     elif run.closed_status is Status.FAILED:
         _read(core, run)
