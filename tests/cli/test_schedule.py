@@ -1,0 +1,74 @@
+"""`fusee schedule`: its output and its exit codes."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from fusee import Context, workflow
+from tests.support.owners import live
+
+
+@workflow
+async def nightly(ctx: Context, region: str) -> str:
+    return await ctx.wait_for("never")
+
+
+CREATE = ("create", "eu", "--workflow", "nightly", "--input", '"eu"')
+
+
+def test_a_schedule_is_created_controlled_and_deleted(fusee, tmp_path):
+    def run(*words):
+        return fusee("schedule", *words, "--dir", tmp_path)
+
+    when = ("--cron", "30 2 * * *", "--tz", "Europe/Berlin", "--paused")
+    period = ("--from", "2024-03-30", "--to", "2024-04-01")
+    with live(tmp_path, [nightly]):
+        created, twice = run(*CREATE, *when), run(*CREATE, *when)
+        replaced = run(*CREATE, *when, "--replace", "--jitter", "2m")
+        triggered, skipped = run("trigger", "eu"), run("trigger", "eu")
+        backfills = [run("backfill", "eu", *period).stdout for _ in range(2)]
+        resumed, paused = run("resume", "eu"), run("pause", "eu", "--note", "audit", "-o", "json")
+        shown = json.loads(run("show", "eu", "-o", "json").stdout)
+        upcoming = run("next", "eu", "--count", "3", "-o", "tsv")
+    offline, needs_engine = run("list", "-o", "tsv"), run("show", "eu")
+    with live(tmp_path, [nightly]):
+        deleted, gone = run("delete", "eu"), [run(verb, "eu") for verb in ("show", "pause")]
+
+    assert created.stdout.startswith("created eu (durable)\n")
+    assert created.stdout.count(":30:00Z") == 10
+    assert (twice.exit_code, "exists already" in twice.stderr) == (5, True)
+    assert replaced.stdout.startswith("replaced eu")
+    assert (triggered.stdout, skipped.exit_code) == ("triggered eu@manual-1 (durable)\n", 5)
+    assert backfills == [
+        "3 times: 0 already ran, 3 started or waiting\n",
+        "3 times: 3 already ran, 0 started or waiting\n",
+    ]
+    assert resumed.stdout == "resumed eu (durable)\n"
+    assert json.loads(paused.stdout) == {"name": "eu", "changed": True}
+    assert (shown["input"], shown["note"], shown["waiting"]) == ('{"region":"eu"}', "audit", 3)
+    assert len(upcoming.stdout.splitlines()) == 4
+    row = "eu\tnightly\tcron 30 2 * * * Europe/Berlin\tpaused\t\t\t1\t1\t1"
+    assert (offline.stdout.splitlines()[1], needs_engine.exit_code) == (row, 4)
+    assert deleted.stdout == "deleted eu (durable)\n"
+    assert [(one.exit_code, "no schedule 'eu'" in one.stderr) for one in gone] == [(9, True)] * 2
+
+
+@pytest.mark.parametrize(
+    ("words", "exit_code", "text"),
+    [
+        ((), 2, "--cron, --every or --at"),
+        (("--cron", "0 0 30 2 *"), 2, "never fires"),
+        (("--cron", "@daily", "--tz", "Mars"), 2, "IANA"),
+        (("--at", "tomorrow"), 2, "2026-03-01T02:30Z"),
+        (("--at", "2020-01-01"), 5, "never fire"),
+        (("--every", "1h", "--input", '{"country": "de"}'), 5, "country"),
+        (("--every", "1h", "--workflow", "daily"), 9, "no workflow 'daily'"),
+    ],
+)
+def test_a_bad_definition_says_why(fusee, tmp_path, words, exit_code, text):
+    with live(tmp_path, [nightly]):
+        refused = fusee("schedule", *CREATE, *words, "--dir", tmp_path)
+
+    assert (refused.exit_code, text in refused.stderr) == (exit_code, True), refused.stderr

@@ -1,0 +1,161 @@
+"""Schedules across outages and deployments, in a group, and through `engine.sync`."""
+
+from __future__ import annotations
+
+import asyncio
+from datetime import timedelta
+
+import pytest
+
+from fusee import Context, Engine, Every, workflow
+from fusee.sdk.registry import Registry
+from fusee.testing.world.world import World
+from tests.admin.scrapes import scrape
+from tests.support.aio import in_loop
+from tests.support.clusters import replicas
+
+
+@workflow
+async def job(ctx: Context, region: str) -> str:
+    return region
+
+
+@workflow(name="job")
+async def changed_job(ctx: Context, region: int) -> str:
+    return ""
+
+
+@workflow
+async def other(ctx: Context) -> None:
+    pass
+
+
+async def restart(world: World, outage_s: float = 0) -> None:
+    world.crash()
+    world.scheduler.spend(round(outage_s * 1e6))
+    await world.serving()
+    await world.sleep(5)
+
+
+def live(scenario, registry_of=lambda: Registry([job])) -> None:
+    world = World(1, registry_of)
+    try:
+        world.run(scenario(world))
+        assert world.bugs == []
+    finally:
+        world.abandon()
+
+
+@pytest.mark.parametrize(
+    ("catchup", "hours", "started", "dropped"),
+    [("365d", 5, 5, 0), ("3h", 5, 3, 2), ("365d", 130, 100, 30)],
+)
+def test_an_outage_is_caught_up_within_the_limits(catchup, hours, started, dropped):
+    async def scenario(world):
+        await world.sleep(3600 - world.now_us / 1e6 % 3600 + 60)
+        options = {"overlap": "buffer_all", "catchup": catchup}
+        await world.call(lambda e: e.schedules.options(**options).put("s", Every("1h"), job, "eu"))
+
+        await restart(world, hours * 3600)
+
+        info = await world.call(lambda engine: engine.schedules.describe("s"))
+        assert (info.started, info.missed.get("catchup", 0)) == (started, dropped)
+        assert info.recent_ids[-1] == f"s@{info.next_at - timedelta(hours=1):%Y-%m-%dT%H:%M:%SZ}"
+
+    live(scenario)
+
+
+@pytest.mark.parametrize(("deployed", "text"), [(other, "no workflow"), (changed_job, "region")])
+def test_a_start_that_fails_is_shown_and_retried(deployed, text):
+    code = [job]
+
+    async def scenario(world):
+        await world.call(lambda engine: engine.schedules.put("s", [], job, "eu"))
+        code[0] = deployed
+        await restart(world)
+        run_id = await world.call(lambda engine: engine.schedules.trigger("s"))
+        await world.sleep(20)
+        info = await world.call(lambda engine: engine.schedules.describe("s"))
+        assert (info.failed_starts, info.waiting, text in info.start_error) == (5, 1, True)
+
+        code[0] = job
+        await restart(world, 60)
+
+        assert await world.call(lambda engine: engine.get(job, run_id).result()) == "eu"
+        info = await world.call(lambda engine: engine.schedules.describe("s"))
+        assert (info.failed_starts, info.start_error) == (0, "")
+
+    live(scenario, lambda: Registry(code))
+
+
+def test_a_list_loads_no_schedule():
+    async def listed(engine):
+        return len(await engine.schedules.list()), len(list(engine.runtime.core.table.in_memory()))
+
+    async def scenario(world):
+        for name in "abc":
+            await world.call(lambda e, name=name: e.schedules.put(name, Every("3650d"), job, "eu"))
+        await world.sleep(600)
+
+        assert await world.call(listed) == (3, 0)
+
+    live(scenario)
+
+
+def test_the_blocking_calls(tmp_path):
+    engine = Engine.open(tmp_path, workflows=[job]).sync
+    engine.open()
+    try:
+        schedules = engine.schedules.options(paused=True, overlap="allow_all")
+        assert schedules.put("s", Every("3650d"), job, "eu")
+        assert engine.get(job, schedules.trigger("s")).result() == "eu"
+        (time,) = schedules.next("s", 1)
+        before = time - timedelta(days=3650)
+        assert schedules.backfill("s", before, before) == 1
+        assert (schedules.resume("s"), schedules.pause("s")) == (True, True)
+        assert schedules.describe("s").overlap == "allow_all"
+        schedules.delete("s")
+        assert schedules.list() == []
+    finally:
+        engine.close()
+
+
+@in_loop
+async def test_events_are_counted_and_the_built_in_workflow_is_not():
+    async with Engine.open(":memory:", workflows=[job]) as engine:
+        assert engine.health is not None
+        await engine.schedules.put("s", Every("3650d"), job, "eu")
+        (time,) = await engine.schedules.next("s", 1)
+        period = time - timedelta(days=3 * 3650), time - timedelta(days=3650)
+
+        await engine.schedules.backfill("s", *period, overlap="skip")
+
+        while not (await engine.schedules.describe("s")).last_status:
+            await asyncio.sleep(0.01)
+        engine.runtime.services[-1].tick()
+        found = scrape(engine._health_monitor().read_vitals())
+    assert found.get("fusee_schedule_starts_total", schedule="s") == 1
+    assert found.get("fusee_schedule_missed_total", schedule="s", reason="overlap") == 2
+    assert found.get("fusee_runs_started_total", workflow="_other") == 0
+    assert found.get("fusee_steps_total", workflow="_other", outcome="completed") == 0
+
+
+@pytest.mark.slow
+@in_loop
+async def test_any_replica_manages_schedules_across_a_failover(tmp_path):
+    async with replicas(tmp_path, job) as group:
+        first = await group.primary()
+        engine = next(engine for name, engine in group.engines.items() if name != first)
+        await engine.schedules.put("s", Every("3650d"), job, "eu")
+        (time,) = await engine.schedules.next("s", 1)
+        period = time - timedelta(days=2 * 3650), time - timedelta(days=3650)
+        assert await engine.schedules.backfill("s", *period) == 2
+
+        await group.close(first)
+        await group.primary(but=first)
+
+        assert await engine.schedules.backfill("s", *period) == 0
+        assert await engine.get(
+            job, await engine.schedules.trigger("s", overlap="allow_all")
+        ).result()
+        assert [row.name for row in await engine.schedules.list()] == ["s"]
