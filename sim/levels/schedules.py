@@ -33,7 +33,7 @@ class Seed(full.Seed):
 
     def make_workflows(self) -> list[Workflow[Any, Any]]:
         """Return the workflow that the schedules start."""
-        return [schedules.job]
+        return [schedules.make_job()]
 
     def make_clients(self) -> list[Any]:
         """Return the clients that manage the schedules."""

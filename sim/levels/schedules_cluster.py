@@ -20,6 +20,7 @@ NAME: Final = "schedules_cluster"
 FAMILIES: Final = (*(one for one in cluster.FAMILIES if one not in LEFT_OUT), *schedules.FAMILIES)
 MARKS: Final = ()
 WORK: Final = {"workflows": 15, "reigns": 2}
+RETENTION_S: Final = 2
 LIFE_S: Final = 4
 """Waiting is not free here, because heartbeats go on."""
 
@@ -37,7 +38,7 @@ class Seed(cluster.Seed):
 
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """Return the workflow that the schedules start, beside those that the level expects."""
-        return [schedules.job, *workflows(service)]
+        return [schedules.make_job(RETENTION_S), *workflows(service)]
 
     def make_clients(self) -> list[Any]:
         """Return the clients that manage the schedules."""

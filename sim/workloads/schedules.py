@@ -1,6 +1,6 @@
 """A workload of schedules: clients edit, pause, trigger and backfill them at random.
 
-Clients also delete finished runs, and the runs have a short retention, so only a schedule's own
+Clients also delete finished runs, and in a group the runs expire, so only a schedule's own
 memory keeps a time from firing twice. At the end a backfill must leave each time with one run.
 """
 
@@ -15,6 +15,7 @@ import fusee.sdk.schedules.workflow_v1  # The registry would import it only duri
 from fusee import Context, Cron, Every
 from fusee.base.durations import instant
 from fusee.base.errors import FuseeError, RunNotFound, ScheduleNotFound, StillRunning
+from fusee.record.kinds import RETENTION_S
 from fusee.record.schedules import SCHEDULE
 from fusee.sdk.schedules.state import Overlap
 from fusee.testing.checkers.facts import TEST_KEY
@@ -26,6 +27,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.embed.engine import Engine
+    from fusee.sdk.workflow import Workflow
     from fusee.testing.checkers.ledger import Ledger
 
 FAMILIES: Final = ("backfill", "edit", "expire", "pause-schedule", "trigger")
@@ -35,8 +37,7 @@ PAST_S: Final = 4
 POLLS_MAX: Final = 1_000
 
 
-@fusee.workflow
-async def job(ctx: Context, longest_s: float) -> None:
+async def _job(ctx: Context, longest_s: float) -> None:
     """Take a random time, clean up slowly after a cancellation, and sometimes fail."""
     try:
         await ctx.sleep(ctx.random() ** 2 * longest_s)
@@ -47,7 +48,11 @@ async def job(ctx: Context, longest_s: float) -> None:
         raise RuntimeError("planned")
 
 
-job.retention_s = 2  # Less than a workflow may ask for, so that runs expire within a seed.
+def make_job(retention_s: int = RETENTION_S) -> Workflow[Any, Any]:
+    """Return the workflow that the schedules start. Its retention may be below the usual limit."""
+    job = fusee.workflow(name="job")(_job)
+    job.retention_s = retention_s
+    return job
 
 
 def keys_of(seed: int) -> tuple[bytes, ...]:
@@ -79,6 +84,7 @@ class ScheduleClients:
         self._expected: list[str] = []
         """The IDs that must have had a run by the end of the seed."""
         self._count = 0
+        self._job = make_job()
 
     async def work(self, calls: int) -> None:
         """Create two schedules, make about so many calls, then complete and delete them."""
@@ -134,7 +140,7 @@ class ScheduleClients:
         when = random.choice([Every(1), Every(2, 1), [Every(3), Cron("*/2 * * * * *")]])
         longest_s = random.choice([0.01, 0.5, self._life_s / 4])
         return await self._call(
-            lambda engine: engine.schedules.options(**options).put(name, when, job, longest_s),
+            lambda engine: engine.schedules.options(**options).put(name, when, self._job, longest_s),
             ValueError,
         )
 
@@ -176,7 +182,7 @@ class ScheduleClients:
 
         def put(engine: Engine) -> Awaitable[bool]:
             schedules = engine.schedules.options(overlap="buffer_all", ends=end)
-            return schedules.put(name, Every(1), job, 0.01)
+            return schedules.put(name, Every(1), self._job, 0.01)
 
         await self._call(put)
         await self._call(lambda engine: engine.schedules.resume(name))

@@ -317,3 +317,26 @@ async def test_bad_calls_are_refused_and_create_nothing(sim, schedules):
             await schedules.backfill("s", sim.zero + start * MINUTE, sim.zero + end * MINUTE)
     with pytest.raises(fusee.ResetRefused, match="is a schedule"):
         await sim.engine.get("fusee.schedule", "fusee:schedule:s").reset(to=1)
+
+
+@simulated
+async def test_a_schedule_whose_own_run_was_terminated_is_gone(sim, schedules):
+    await schedules.put("s", Every("1m"), job)
+
+    await sim.engine.get("fusee.schedule", "fusee:schedule:s").terminate()
+
+    with pytest.raises(ScheduleNotFound):
+        await schedules.describe("s")
+    assert await schedules.put("s", Every("1m"), job)
+
+
+def test_an_edit_of_a_schedule_that_has_continued_as_new_logs_nothing(caplog):
+    @simulated
+    async def check(sim, schedules):
+        await schedules.put("s", Every("1m"), job)
+        await sim.advance("30m")
+
+        assert not await schedules.put("s", Every("1h"), job)
+
+    check()
+    assert caplog.messages == []

@@ -59,7 +59,7 @@ FIRST_PUT_S = 60
 _REPLACING = ("cancel_other", "terminate_other")
 
 
-@workflow(name=SCHEDULE_WORKFLOW, version="1", hold_on=(Exception,), retention="1h")
+@workflow(name=SCHEDULE_WORKFLOW, version="1", hold_on=(Exception,))
 async def schedule(ctx: Context, state: State | None = None) -> None:
     """Start the runs of one schedule. An error, such as a missing time zone, holds it."""
     scheduler = _Scheduler(ctx, state or State(generation=ctx.info.ordinal))
@@ -463,10 +463,14 @@ class _Scheduler:
 
     # ------------------------------------------------------------ queries
 
+    def _shown_definition(self) -> Definition | None:
+        """Return None also if an operator has cancelled or terminated the schedule's own run."""
+        return self.state.definition if self._activation.run_state.closed_status is None else None
+
     def _describe(self) -> messages.ScheduleInfo | None:
-        definition, now_us = self.state.definition, self._activation.services.now_us()
+        definition, now_us = self._shown_definition(), self._activation.services.now_us()
         return definition and views.info_of(self._name, definition, self.state, now_us)
 
     def _next(self, count: int) -> list[datetime] | None:
-        definition, now_us = self.state.definition, self._activation.services.now_us()
+        definition, now_us = self._shown_definition(), self._activation.services.now_us()
         return definition and views.next_times(definition, self.state, now_us, count)

@@ -23,18 +23,22 @@ def wrong_starts(facts: Facts, may_overlap: Container[str]) -> Iterator[str]:
     """
     first_runs: dict[str, str] = {}
     open_runs: dict[str, str] = {}
-    for run, record in (entry for batch in facts.batches for entry in batch):
-        if type(record) is Closed:
-            open_runs.pop(run, None)
-        if type(record) is not Started or SCHEDULE not in record.attributes:
-            continue
-        name, run_id = str(record.attributes[SCHEDULE].value), run.rpartition("/")[0]
-        if first_runs.setdefault(run_id, run) != run:
-            yield f"{run_id} has fired twice: as {first_runs[run_id]} and as {run}"
-        time = run_id.rpartition("@")[2]
-        if time.endswith("Z") and record.at_us < instant_us(datetime.fromisoformat(time)):
-            yield f"{run} was started before its time"
-        others = [other for other, schedule in open_runs.items() if schedule == name]
-        if others and name not in may_overlap:
-            yield f"{run} was started while {others[0]} was open"
-        open_runs[run] = name
+    for batch in facts.batches:
+        # A batch is ordered by shard, so a start may precede the end that has allowed it.
+        ended = {run for run, record in batch if type(record) is Closed}
+        open_runs = {run: name for run, name in open_runs.items() if run not in ended}
+        for run, record in batch:
+            if type(record) is not Started or SCHEDULE not in record.attributes:
+                continue
+            name, run_id = str(record.attributes[SCHEDULE].value), run.rpartition("/")[0]
+            if first_runs.setdefault(run_id, run) != run:
+                yield f"{run_id} has fired twice: as {first_runs[run_id]} and as {run}"
+            time = run_id.rpartition("@")[2]
+            if time.endswith("Z") and record.at_us < instant_us(datetime.fromisoformat(time)):
+                yield f"{run} was started before its time"
+            if run in ended:
+                continue
+            others = [other for other, schedule in open_runs.items() if schedule == name]
+            if others and name not in may_overlap:
+                yield f"{run} was started while {others[0]} was open"
+            open_runs[run] = name
