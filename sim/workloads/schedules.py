@@ -140,7 +140,9 @@ class ScheduleClients:
         when = random.choice([Every(1), Every(2, 1), [Every(3), Cron("*/2 * * * * *")]])
         longest_s = random.choice([0.01, 0.5, self._life_s / 4])
         return await self._call(
-            lambda engine: engine.schedules.options(**options).put(name, when, self._job, longest_s),
+            lambda engine: engine.schedules.options(**options).put(
+                name, when, self._job, longest_s
+            ),
             ValueError,
         )
 
