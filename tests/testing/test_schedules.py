@@ -328,15 +328,3 @@ async def test_a_schedule_whose_own_run_was_terminated_is_gone(sim, schedules):
     with pytest.raises(ScheduleNotFound):
         await schedules.describe("s")
     assert await schedules.put("s", Every("1m"), job)
-
-
-def test_an_edit_of_a_schedule_that_has_continued_as_new_logs_nothing(caplog):
-    @simulated
-    async def check(sim, schedules):
-        await schedules.put("s", Every("1m"), job)
-        await sim.advance("30m")
-
-        assert not await schedules.put("s", Every("1h"), job)
-
-    check()
-    assert caplog.messages == []

@@ -9,7 +9,7 @@ from msgspec.structs import astuple
 
 from fusee.admin.messages import CallResult, RefusalKind, SendCall
 from fusee.api.requests import ListRunsRequest, QueryRequest, UpdateRequest
-from fusee.base.errors import PayloadError, RunNotFound
+from fusee.base.errors import PayloadError, PayloadMismatch, RunNotFound
 from fusee.base.escapes import escape_message
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -72,6 +72,6 @@ def call(target: Target, make: Callable[[ScheduleClient], Coroutine[Any, Any, R]
         coroutine.send(None)
     except StopIteration as done:
         return cast("R", done.value)
-    except (ValueError, PayloadError) as error:
+    except (ValueError, PayloadError, PayloadMismatch) as error:
         raise CommandFailed(ExitCode.REFUSED, escape_message(str(error))) from error
     raise AssertionError("the calls of a target block instead of suspending")

@@ -12,6 +12,7 @@ from fusee.base.errors import (
     Backlogged,
     FuseeError,
     PayloadError,
+    PayloadMismatch,
     StepFailed,
     WorkflowCancelled,
     WorkflowTerminated,
@@ -82,7 +83,7 @@ def checked_input(activation: Activation, definition: Definition, *, is_plain_js
         if data and parameters and not data.lstrip().startswith(b"{"):
             data = msgspec.json.encode({parameters[0]: msgspec.Raw(data)})
         return workflow.signature.check_json(data)
-    except PayloadError as error:
+    except (PayloadError, PayloadMismatch) as error:
         raise BadInput(str(error)) from None
 
 

@@ -140,6 +140,18 @@ async def test_events_are_counted_and_the_built_in_workflow_is_not():
     assert found.get("fusee_steps_total", workflow="_other", outcome="completed") == 0
 
 
+@in_loop
+async def test_an_edit_of_a_schedule_that_has_continued_as_new_logs_nothing(caplog):
+    async with Engine.open(":memory:", workflows=[job]) as engine:
+        await engine.schedules.put("s", [], job, "eu")
+        while (await engine.get("fusee.schedule", "fusee:schedule:s").describe()).ordinal == 1:
+            await engine.schedules.pause("s")
+
+        assert not await engine.schedules.put("s", [], job, "us")
+
+    assert caplog.messages == []
+
+
 @pytest.mark.slow
 @in_loop
 async def test_any_replica_manages_schedules_across_a_failover(tmp_path):
