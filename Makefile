@@ -110,6 +110,8 @@ sim-seeds: $(DEV)
 	@$(BIN)/python -m sim.swarm --level node --seeds 0:700
 	@$(BIN)/python -m sim.swarm --level group --seeds 0:300
 	@$(BIN)/python -m sim.swarm --level cluster --seeds 0:70
+	@$(BIN)/python -m sim.swarm --level schedules --seeds 0:30
+	@$(BIN)/python -m sim.swarm --level schedules_cluster --seeds 0:8
 	@$(BIN)/python -m sim.swarm --level model --seeds 0:150
 	@$(BIN)/python -m sim.swarm --level model_cluster --seeds 0:30
 

@@ -80,6 +80,7 @@ nav:
       - docs/step-functions.md
       - docs/heartbeats.md
       - docs/limits.md
+      - docs/schedules.md
       - docs/completions.md
       - docs/updates.md
       - docs/values.md
@@ -132,6 +133,7 @@ nav:
       - docs/internals/resets.md
       - docs/internals/children.md
       - docs/internals/log.md
+      - docs/internals/schedules.md
       - docs/internals/store.md
       - docs/internals/replication.md
       - docs/internals/node.md

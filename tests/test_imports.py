@@ -12,7 +12,7 @@ import pytest
 import fusee
 
 ROOT = Path(__file__).parent.parent
-NEVER_LOADED = ("ssl", "sqlite3", "click", "uvloop")
+NEVER_LOADED = ("ssl", "sqlite3", "click", "uvloop", "cronsim")
 
 
 def modules_loaded_by(statement: str) -> set[str]:
