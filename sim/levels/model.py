@@ -59,7 +59,11 @@ class Seed(full.Seed):
     def make_clients(self) -> list[Any]:
         """Return the clients whose replies the model checks."""
         return self.workload.clients(
-            self.world, self.world.wall_us, self.options.clients_max, PATIENCE_S
+            self.world,
+            self.world.wall_us,
+            self.options.clients_max,
+            PATIENCE_S,
+            has_big=self.weather.settings.sizes.next_bytes > 1 << 20,
         )
 
     def check_workload(self) -> None:

@@ -63,7 +63,11 @@ class Seed(cluster.Seed):
     def make_clients(self) -> list[Any]:
         """Return the clients whose replies the model checks."""
         return self.workload.clients(
-            self.callers, self.world.wall_us, self.options.clients_max, PATIENCE_S
+            self.callers,
+            self.world.wall_us,
+            self.options.clients_max,
+            PATIENCE_S,
+            has_big=self.weather.has_big,
         )
 
     def check_workload(self) -> None:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import fusee
 from fusee import Completion, Context, Limit, RateLimit, Retry
 from sim.full.service import operation_of
-from sim.model.interpreter import Interpreter
+from sim.model.interpreter import Bug, Interpreter
 from sim.model.semantics.events import StepCall
 
 if TYPE_CHECKING:
@@ -51,7 +51,7 @@ class Application:
             if self.tokens.setdefault(key, completion.token) != completion.token:
                 ledger.blame(f"the token of {key} has changed")
 
-        @fusee.workflow
+        @fusee.workflow(hold_on=(Bug,))
         async def perform(ctx: Context, program: list[dict[str, Any]]) -> dict[str, Any]:
             interpreter = Interpreter(EngineHost(ctx, self))
             ctx.on_query("state")(lambda: interpreter.state)
@@ -121,7 +121,7 @@ class EngineHost:
     def __init__(self, ctx: Context, application: Application) -> None:
         self._ctx = ctx
         self._application = application
-        self._is_second_release = application.is_deployed
+        self.is_second_release = application.is_deployed
 
     def step(self, label: int, plan: dict[str, Any], digest: int) -> Any:
         application = self._application
@@ -173,7 +173,7 @@ class EngineHost:
         return self._ctx.condition(predicate, timeout=time_us / 1e6)
 
     def patched(self, name: str) -> bool:
-        return self._is_second_release and self._ctx.patched(name)
+        return self.is_second_release and self._ctx.patched(name)
 
     def continue_as_new(self, program: Any) -> Any:
         return self._ctx.continue_as_new(program)

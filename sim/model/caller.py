@@ -117,11 +117,11 @@ class Caller:
 
     # ------------------------------------------------------------ calls to a run
 
-    def signal(self, workflow_id: str, ordinal: int | None, signal: str) -> Call:
-        """Send a signal whose value and ID are the name of the request."""
+    def signal(self, workflow_id: str, ordinal: int | None, signal: str, padding: int = 0) -> Call:
+        """Send a signal whose ID is the name of the request. Its value is that name, with dots."""
         request = self._request("signal", workflow_id, ordinal, signal=signal)
-        name = request.name
-        return self._to_run(request, lambda run: run.signal(signal, name, signal_id=name))
+        name, value = request.name, request.name + "." * padding
+        return self._to_run(request, lambda run: run.signal(signal, value, signal_id=name))
 
     def update(self, workflow_id: str, ordinal: int | None, program: Program, limit: int) -> Call:
         """Send an update that executes a program. A run that has had `limit` updates rejects it."""
@@ -161,6 +161,11 @@ class Caller:
             return [info.ordinal, str(info.status), info.cancel_requested, info.paused]
 
         return self._to_run(self._request("describe", workflow_id, ordinal), make)
+
+    def delete(self, workflow_id: str, ordinal: int | None) -> Call:
+        """Delete a run that has ended."""
+        request = self._request("delete", workflow_id, ordinal)
+        return Call(request, lambda engine: engine.delete(workflow_id, ordinal))
 
     def use_token(self, verb: str, operation: str) -> Call:
         """Call "complete", "fail" or "heartbeat" with the token of an operation."""

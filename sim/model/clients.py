@@ -28,11 +28,12 @@ T = TypeVar("T")
 ACTIONS: Final = {
     "start": 7, "with_start": 2, "signal": 4, "update": 5, "query": 3, "describe": 1, "complete": 3,
     "cancel": 2, "terminate": 0.7, "pause": 1.5, "reset": 2, "retry": 1, "repeat": 1, "aim": 6,
-    "deploy": 0.5, "resize": 0.3,
+    "deploy": 0.5, "resize": 0.3, "delete": 0.5, "flood": 1,
 }  # fmt: skip
 """The relative frequency of each action."""
 START_OPTIONS: Final = {"delay": 0.15, "timeout": 0.25, "grace": 0.7}
 """How often a start has each option."""
+FLOOD_BYTES: Final = 600_000
 AIM_US_MAX: Final = 400_000
 """Clients aim only at operations that are due within this time."""
 
@@ -49,8 +50,13 @@ class Clients:
         *,
         count: int,
         patience_s: float,
+        has_big: bool,
     ) -> None:
-        """A seed is stuck if its last runs record nothing for `patience_s`."""
+        """A seed is stuck if its last runs record nothing for `patience_s`.
+
+        `has_big` says that the log's segments have room for large records.
+        """
+        self._floods_left = 2 * has_big
         self._caller = caller
         self._ledger = caller.ledger
         self._sleep = caller.gateway.sleep
@@ -91,13 +97,15 @@ class Clients:
     async def _finish_runs(self) -> None:
         """Wait until all runs and calls have ended. Resume and retry runs, as an operator would."""
         pause_s, idle_s, count = 0.05, 0.0, 0
+        self._caller.application.is_deployed = True
         while self._open_runs() or not all(task.done() for task in self._tasks):
             for key in self._open_runs():
                 actions = [record.action for record in self._records_of(key, Controlled)]
                 crashes = [record.crashes for record in self._records_of(key, Resumed)]
+                has_bug = b'"bug"' in self._ledger.facts.started[key].input
                 if actions.count(Action.PAUSE) > actions.count(Action.RESUME):
                     await self._send_once(self._caller.control("resume", *address(key)))
-                elif crashes and crashes[-1] >= CRASHES_MAX - 1:
+                elif (has_bug and idle_s) or (crashes and crashes[-1] >= CRASHES_MAX - 1):
                     await self._send_once(self._caller.reset("retry", *address(key)))
             await self._sleep(pause_s)
             self._caller.require_no_crash()
@@ -257,6 +265,23 @@ class Clients:
         """Send an old call again, as a client does that has lost the reply."""
         if self._repeatable:
             self._in_background(self._caller.send(self._random.choice(self._repeatable)))
+
+    async def _delete(self, workflow_id: str, ordinal: int | None) -> None:
+        """Delete one of the runs that ended last."""
+        ended = [key for key in self._ledger.facts.closed if key in self._runs()][-3:]
+        if ended:
+            await self._send_once(self._caller.delete(*address(self._random.choice(ended))))
+
+    async def _flood(self, workflow_id: str, ordinal: int | None) -> None:
+        """Send so much that a successor needs several batches to inherit it, and perhaps reset."""
+        if self._floods_left:
+            self._floods_left -= 1
+            calls = [
+                self._caller.signal(workflow_id, ordinal, "paid", FLOOD_BYTES) for _ in range(3)
+            ]
+            await _join([self._send_once(call) for call in calls])
+            if self._random.random() < 0.5:
+                await self._act("reset", workflow_id, ordinal)
 
     async def _deploy(self, workflow_id: str, ordinal: int | None) -> None:
         self._caller.application.is_deployed = True

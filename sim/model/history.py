@@ -37,7 +37,8 @@ def events_of(facts: Facts) -> list[events.Event]:
 
 
 def _value(payload: bytes) -> Result:
-    return Result(json.loads(payload or b"null"))
+    value = json.loads(payload or b"null")
+    return Result(value.rstrip(".") if isinstance(value, str) else value)  # Signals may be padded.
 
 
 def _error(payload: bytes) -> Result:

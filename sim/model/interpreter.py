@@ -18,6 +18,10 @@ class Doomed(Exception):
     """The error that a program raises on purpose."""
 
 
+class Bug(Exception):
+    """A mistake in the first release. It holds the run, which continues after a deploy."""
+
+
 def is_valid(update: dict[str, Any], state: dict[str, Any]) -> bool:
     """Return whether a run in this state accepts an update."""
     return len(state.get("updates", ())) < update["limit"]
@@ -114,7 +118,8 @@ class Interpreter:
         await self._host.sleep(instruction["us"])
 
     async def _wait(self, instruction: Instruction) -> Any:
-        return await self._host.wait_for(instruction["signal"], instruction["us"])
+        value = await self._host.wait_for(instruction["signal"], instruction["us"])
+        return value.rstrip(".")  # Some signals are padded.
 
     async def _tell(self, instruction: Instruction) -> None:
         await self._host.tell(instruction["id"], instruction["signal"], f"told {instruction['n']}")
@@ -127,6 +132,10 @@ class Interpreter:
         """Wait until other tasks or updates have made some progress."""
         size = len(self.state) + instruction["more"]
         await self._host.condition(lambda: len(self.state) >= size, instruction["us"])
+
+    async def _bug(self, instruction: Instruction) -> None:
+        if not self._host.is_second_release:
+            raise Bug(instruction["n"])
 
     async def _raise(self, instruction: Instruction) -> None:
         raise Doomed(instruction["n"])

@@ -24,7 +24,7 @@ LEAVES: Final = {
     "patch": 2, "condition": 3, "child": 4, "stop": 0.5, "completion": 3,
 }  # fmt: skip
 BRANCHES: Final = {"group": 3, "timeout": 3, "first": 2, "try": 5}
-FEATURES: Final = (*LEAVES, *BRANCHES, "continue", "heartbeat", "limit")
+FEATURES: Final = (*LEAVES, *BRANCHES, "continue", "heartbeat", "limit", "bug")
 """The parts of programs that a seed can leave out."""
 DEPTH_MAX: Final = 2
 GENERATIONS_MAX: Final = 3
@@ -58,6 +58,8 @@ class ProgramGenerator:
         """Return the program of a run. It contains those of its children and its successor."""
         self._generation += 1
         program = [self._new("mark"), *self._block(0, 5 - self._generation)]
+        if "bug" in self._features and self._random.random() < 0.15:
+            program.insert(self._random.randint(1, len(program)), self._new("bug", strict=True))
         if (
             self._generation < GENERATIONS_MAX
             and "continue" in self._features

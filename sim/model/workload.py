@@ -52,7 +52,13 @@ class ModelWorkload:
         return [self._application.workflow]
 
     def clients(
-        self, gateway: Any, now_us: Callable[[], int], clients_max: int, patience_s: float
+        self,
+        gateway: Any,
+        now_us: Callable[[], int],
+        clients_max: int,
+        patience_s: float,
+        *,
+        has_big: bool,
     ) -> list[Any]:
         """Create the clients, as a list of objects with the method `work`."""
         random = stream(self._seed, "clients")
@@ -62,7 +68,17 @@ class ModelWorkload:
         )
         self.caller = Caller(gateway, self._ledger, self._application)
         count = min(random.randint(1, 4), clients_max)
-        return [Clients(self.caller, generator, random, now_us, count=count, patience_s=patience_s)]
+        return [
+            Clients(
+                self.caller,
+                generator,
+                random,
+                now_us,
+                count=count,
+                patience_s=patience_s,
+                has_big=has_big,
+            )
+        ]
 
     def check(self) -> None:
         """Compare the finished seed with the model. The ledger gets the first difference."""

@@ -12,7 +12,7 @@ from sim.levels import model, model_cluster
 from sim.model import coverage, workload
 
 SEEDS_MAX = 150
-"""About ten seeds reach every mark. The rest is a margin, because seeds change with the code."""
+"""About forty seeds reach every mark. The rest is a margin, because seeds change with the code."""
 
 
 def test_the_model_imports_nothing_from_fusee():

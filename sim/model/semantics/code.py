@@ -109,6 +109,9 @@ class Operation(Future):
 class ModelHost:
     """The model of a run's `Context` and of asyncio."""
 
+    is_second_release = True
+    """The turn in which the first release raises its bug is discarded, and leaves no trace."""
+
     def __init__(self, program: Any, recorded: Callable[[str], Result | None]) -> None:
         """`recorded` looks up the outcome of a call that completes at once, by its name."""
         self.loop = Loop()

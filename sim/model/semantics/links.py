@@ -18,7 +18,7 @@ from sim.model.semantics.chains import (
 from sim.model.semantics.events import Delivered, about, require
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
 
     from sim.model.semantics.code import Operation
     from sim.model.semantics.events import Event, Finished, Signalled
@@ -32,7 +32,10 @@ applies. A crash can come between the two, and the policy is then applied after 
 class Links:
     """All operations of a seed that concern another run."""
 
-    def __init__(self, by_id: dict[str, list[RunModel]]) -> None:
+    def __init__(
+        self, by_id: dict[str, list[RunModel]], may_be_deleted: Callable[[str, int], bool]
+    ) -> None:
+        self._may_be_deleted = may_be_deleted
         self._by_id = by_id
         self._operations = [
             (run, op)
@@ -105,6 +108,8 @@ class Links:
                 return
             runs = chain_of(child)
         errors = {message_refusal(newest_at(runs, index), index) for index in end.batch}
+        if self._may_be_deleted(op.details["id"], end.batch[-1]):
+            errors.add("RunNotFound")
         if op.kind == "cancel":
             require(error in errors or (call and not error), f"it should end with one of {errors}")
             receivers = {newest_at(runs, index) for index in end.batch}
@@ -138,6 +143,9 @@ class Links:
         assert op.link is not None
         if op.is_cancel_requested and not op.link.is_new and end.result.error == "StepCancelled":
             return  # The parent stops waiting for a run that it did not start.
+        is_gone = self._may_be_deleted(child.workflow_id, end.batch[-1])
+        if is_gone and parent.reset and end.result.error == "RunNotFound":
+            return  # A reset has made the parent wait again for a child that was deleted.
         results = [result_at(run, end.batch[-1]) for run in chain_of(child)]
         require(end.result in results, f"the child has only the results {results}")
 

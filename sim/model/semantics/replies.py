@@ -16,12 +16,14 @@ if TYPE_CHECKING:
     from sim.model.semantics.system import SystemModel
 
 CRASHES_MAX = 5
+_GONE = ("RunNotFound", "CompletionNotFound", "ResetRefused")
+"""The errors that the deletion of a run can cause."""
 
 
 def _may_be_held(run: RunModel, index: int) -> bool:
-    """Return whether a run has crashed so often that it may be held as a crash loop."""
+    """Return whether a run may be held, by its bug or as a crash loop."""
     counts = [crashed.count for crashed in run.crashes if crashed.index <= index]
-    return bool(counts) and counts[-1] >= CRASHES_MAX - 1
+    return run.has_bug or (bool(counts) and counts[-1] >= CRASHES_MAX - 1)
 
 
 class ReplyChecker:
@@ -32,7 +34,12 @@ class ReplyChecker:
 
     def check(self, request: Request) -> None:
         """Raise `Mismatch` unless the request has no reply, or one that the model allows."""
-        if request.reply is None:
+        if request.reply is None or request.kind == "delete":
+            return
+        is_about_gone = request.reply.error in _GONE or request.kind == "start"
+        if is_about_gone and self._system.may_be_deleted(request.workflow_id, request.last_index):
+            return
+        if self._may_have_lost_successor(request):
             return
         allowed: list[Result] = []
         for index in range(request.first_index, request.last_index + 1):
@@ -47,6 +54,19 @@ class ReplyChecker:
             f"the reply to {request.kind} {request.name!r} of {request.workflow_id}/"
             f"{request.ordinal} {what}: {request.reply}; between the records"
             f" {request.first_index} and {request.last_index} the model allows {allowed}",
+        )
+
+    def _may_have_lost_successor(self, request: Request) -> bool:
+        """If the run after a reset is deleted, a handle of its source leads to the source again."""
+        runs = self._system.by_id[request.workflow_id]
+        named = runs[request.ordinal - 1 : request.ordinal] if request.ordinal else []
+        successors = {run.ordinal for one in named for run in chain_of(one) if run.reset}
+        return any(
+            one.kind == "delete"
+            and one.workflow_id == request.workflow_id
+            and one.first_index <= request.last_index
+            and one.ordinal in successors
+            for one in self._system.requests
         )
 
     def _replies_at(self, request: Request, index: int) -> Iterator[Result]:

@@ -45,10 +45,11 @@ def check_copy(source: RunModel, reset: Reset, run: RunModel) -> None:
 
 
 def check_request(source: RunModel, reset: Reset, request: Request) -> None:
-    """A retry needs a failed run. A reset that may repeat effects needs a confirmation."""
+    """A retry needs a failed or held run. A reset that may repeat effects needs a confirmation."""
     assert source.closed is not None
     if reset.is_retry:
-        require(source.closed.status == "failed", "the retried run has not failed")
+        was_held = source.has_bug and source.closed.reason == "reset"
+        require(source.closed.status == "failed" or was_held, "the run has not failed")
     elif not request.options["repeat_effects"]:
         repeated = [
             op.name

@@ -149,6 +149,11 @@ class RunModel:
         previous.next, self.previous = self, previous
         self.reset, self.known = reset, previous.known
 
+    @property
+    def has_bug(self) -> bool:
+        """Whether the first release would hold the run."""
+        return any(instruction["do"] == "bug" for instruction in self.started.program)
+
     def _source(self) -> tuple[RunModel, Reset]:
         assert self.previous is not None
         assert self.reset is not None, "only a reset copies events"

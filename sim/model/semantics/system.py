@@ -49,7 +49,7 @@ class SystemModel:
                     run.reset_from(self.by_id[run.workflow_id][-2], event)
                 else:
                     self.runs[event.run].apply(event)
-        self._links = Links(self.by_id)
+        self._links = Links(self.by_id, self.may_be_deleted)
         for run in self.runs.values():
             require(run.closed, f"{run.key} never ends")
             self._check_causes(run)
@@ -101,6 +101,14 @@ class SystemModel:
             with about(run.closed):
                 self._check_termination(run, run.closed)
 
+    def may_be_deleted(self, workflow_id: str, index: int) -> bool:
+        """Return whether a client has asked to delete a run of an ID.
+
+        A deletion makes the engine forget a run, and with it the request that started the run.
+        """
+        deletions = (request for request in self.requests if request.kind == "delete")
+        return any(one.workflow_id == workflow_id and one.first_index <= index for one in deletions)
+
     def is_reset_after(self, event: Event, index: int) -> bool:
         """Return whether the chain of an event's run was reset after it, up to an index."""
         chain = chain_of(self.runs[event.run])
@@ -124,7 +132,12 @@ class SystemModel:
             is_after_reset = kind in ("signal", "update") and self.is_reset_after(
                 earlier, event.index
             )
-            require(earlier is event or is_after_reset, f"the {kind} ran before: {earlier}")
+            is_forgotten = self.may_be_deleted(run.workflow_id, event.index)
+            is_forgotten &= self.runs[earlier.run] not in chain_of(run)
+            require(
+                earlier is event or is_after_reset or is_forgotten,
+                f"the {kind} ran before: {earlier}",
+            )
         assert request is not None
         return request
 
@@ -141,7 +154,9 @@ class SystemModel:
         closed = self.by_id[run.workflow_id][run.ordinal - 2].closed if run.ordinal > 1 else None
         status = closed and ("running" if closed.reason == "replaced" else closed.status)
         refusal = start_refusal(status, options)
-        require(not refusal, f"the ID policy says {refusal}")
+        is_forgotten = self.may_be_deleted(run.workflow_id, run.started.index)
+        is_free = not refusal or (is_forgotten and refusal == "AlreadyFinished")
+        require(is_free, f"the ID policy says {refusal}")
         if message := options["message"]:
             events = (event for event in run.events if event.index in run.started.batch)
             names = [getattr(e, "value", None) or getattr(e, "name", None) for e in events]
