@@ -126,7 +126,8 @@ class EngineObserver(WorldWatcher):
             self._mend(self._damaged)
             self._read()
             assert not self._is_blind, "a disk without rot can be read"
-        self._note("recovered", compare_runs(process.engine.runtime.core.table, self._rebuilt()))
+        table = process.engine.runtime.core.table
+        self._note("recovered", compare_runs(table, self._rebuilt(), has_opened=True))
 
     def compare(self, process: Process) -> None:
         """Hold a process against the whole log. It is idle, and all that it has is committed."""

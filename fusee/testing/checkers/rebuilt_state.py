@@ -53,11 +53,24 @@ def compare_runs(table: RunTable, other: RunTable, over: Container[str] = ()) ->
     live = {_key(run): run for run in table.all() if run.workflow_id != ENCRYPTION_MARKER}
     compared = Comparison(len(live.keys() & rebuilt.keys()))
     for key in sorted(set(live) | set(rebuilt)):
+        if has_opened and _has_finished_copy(live.get(key), rebuilt.get(key)):
+            continue
         if key in live or key not in over:
             compared.wrong.extend(_difference(key, live.get(key), rebuilt.get(key)))
     if table.open_count != other.open_count:
         compared.wrong.append(f"{table.open_count} runs are open, not {other.open_count}")
     return compared
+
+
+def _has_finished_copy(
+    one: RunState | FinishedRun | None, other: RunState | FinishedRun | None
+) -> bool:
+    """Return whether a run has its durable records, followed by the rest of its copy."""
+    if not (isinstance(one, RunState) and isinstance(other, RunState) and other.is_copy_pending):
+        return False
+    assert other.reset is not None
+    turns, durable = records_of(one), records_of(other)
+    return turns[: len(durable)] == durable and len(turns) == 1 + len(other.reset.groups)
 
 
 def _difference(
