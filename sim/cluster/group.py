@@ -31,6 +31,10 @@ if TYPE_CHECKING:
 class SimCluster:
     """Three machines, a network, a service, an operator and the observer."""
 
+    ledger_class = GroupLedger
+    observer_class = ClusterObserver
+    machine_class = Machine
+
     def __init__(
         self,
         seed: int,
@@ -43,8 +47,8 @@ class SimCluster:
         make_workflows: Callable[[Service, Ledger], list[Workflow[Any, Any]]] | None = None,
     ) -> None:
         """`settings` are those of each machine. The default application is `sim.workloads`."""
-        self.ledger = GroupLedger()
-        self.witness = ClusterObserver(
+        self.ledger = self.ledger_class()
+        self.witness = self.observer_class(
             self.ledger, stream(seed, "witness"), founders(len(settings))
         )
         self.service = GroupService(self.ledger, lambda: False)
@@ -62,7 +66,7 @@ class SimCluster:
         self.operator = Operator(stream(seed, "operator"), self.network, self.witness)
 
     def _add(self, member_slot: int, settings: Settings) -> Machine:
-        machine = Machine(
+        machine = self.machine_class(
             self._seed,
             len(self.machines),
             member_slot,

@@ -166,7 +166,7 @@ class ClusterObserver(WorldWatcher):
         """Whether the engines, which have converged, have sound stores with all that is decided."""
         return all(
             process.engine.runtime.core.table.index.applied_op == len(self.decided)
-            and not process.engine.runtime.backend.store.is_going()
+            and not process.store.is_going()
             for machine in self.members
             if (process := machine.process) is not None
         )

@@ -7,7 +7,6 @@ that replace the two threads, the sockets and the disk.
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
@@ -26,29 +25,21 @@ from fusee.runtime.backends.replicated import (
 from fusee.runtime.backends.roles import RoleController
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.cluster import Cluster
-from fusee.testing.world.threads import SimThreads
 from fusee.vr.checkpoint.fetch import ready_to_install
 from fusee.vr.state import Limits
-from sim.cluster.clocks import MachineClock
 from sim.cluster.loops import NodeLoop, ThreadLoop
-from sim.cluster.uptime import Uptime
+from sim.cluster.networked_process import NetworkedProcess
 from sim.protocol.short_path import CheckedNode
-from sim.store_faults import StoreProcess
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from fusee.base.clock import Clock
     from fusee.engine.commit_log import BackupRole
-    from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
     from fusee.log.superblock import Checkpoint
     from fusee.node.channel import NodeSnapshot
     from fusee.node.checkpoint_worker import CheckpointStore
     from fusee.node.transport import Transport
     from fusee.vr.messages import AnyMessage
-    from sim.cluster.machine import Machine
-    from sim.cluster.suspension import Suspension
 
 TURNS_TO_END_MAX = 1_000
 WRITE_POINTS = frozenset(("before-write", "in-write", "after-write"))
@@ -125,56 +116,17 @@ class SimNode(NodeThread):
             self._process.suspension.on_news(news)
 
 
-class ReplicaProcess(StoreProcess):
+class ReplicaProcess(NetworkedProcess):
     """One process of one replica."""
 
-    world: Machine
     node: SimNode
-    timetable: Uptime
-
-    def __init__(self, *args: Any) -> None:
-        self.node_loop: ThreadLoop | None = None
-        self.suspension: Suspension | None = None
-        """One that waits for its moment."""
-        self._computes_us = 0
-        """How long the sync function takes that is being called."""
-        super().__init__(*args)
+    store: ReplicaStore
 
     def point(self, name: str) -> None:
         """Pass a named point; the writes that put another store in force are one more."""
         super().point(name)
         if name in WRITE_POINTS and self.is_open and ready_to_install(self.node.node.replica.state):
             super().point("flipping")
-
-    def _environment(self) -> Environment:
-        world = self.world
-        return replace(super()._environment(), clock=MachineClock(world), timing=world.timing)
-
-    def _make_threads(self, threads_max: int, wake: Wake) -> SimThreads:
-        self._threads = SimThreads(self.timetable, self._thread_delay_us, threads_max, wake)
-        return self._threads
-
-    def _thread_delay_us(self) -> int:
-        """Draw the time to a thread's next event; after a function has run, that is its report."""
-        computes_us, self._computes_us = self._computes_us, 0
-        return computes_us + self.random.randrange(1, 400)
-
-    def _make_timetable(self) -> Uptime:
-        return Uptime(self.world.scheduler)
-
-    def _make_loop(self) -> ThreadLoop:
-        return self._thread_loop(ThreadLoop, self._iterated)
-
-    def _thread_loop(self, kind: type[ThreadLoop], on_iterated: Callable[[], None]) -> ThreadLoop:
-        world = self.world
-        return kind(
-            world.network,
-            world.slot,
-            self._on_error,
-            on_iterated,
-            delay_us=world.crossing_us,
-            timetable=self.timetable,
-        )
 
     @property
     def has_node(self) -> bool:
@@ -214,8 +166,8 @@ class ReplicaProcess(StoreProcess):
             reads_ahead=False,
             limits=Limits(kept_batches=world.kept_batches),
         )
-        store = ReplicaStore(world.stores, superblock, wake)
-        loop = self.node_loop = self._thread_loop(NodeLoop, _nothing)
+        store = self.store = ReplicaStore(world.stores, superblock, wake)
+        loop = self.node_loop = self._thread_loop(NodeLoop, _nothing, world.network)
         node = self.node = SimNode(
             self, me, open_log, environment, wake, checkpoints=store.shelf, loop=loop
         )
@@ -237,47 +189,6 @@ class ReplicaProcess(StoreProcess):
                 self.world.witness.on_role(self, role, has_led=has_led)
 
         commit_log._on_role = changed
-
-    def pause(self, time_us: int, *, app: bool, node: bool) -> None:
-        """Let one of the two threads stand still, or both."""
-        until_us = max(self.world.now_us + time_us, self.timetable.wakes_us)
-        if app:
-            self.loop.paused_until_us = until_us  # type: ignore[attr-defined]
-        if node and self.node_loop is not None:
-            self.node_loop.paused_until_us = until_us
-
-    def compute(self, time_us: int, *, holds_lock: bool) -> None:
-        """Let the sync function that is being called take a while, and starve the node so long."""
-        self._computes_us = time_us
-        self.pause(time_us, app=holds_lock, node=True)
-
-    def suspend(self, time_us: int) -> None:
-        """Let the whole machine stand still: threads, timers, writes, and its part of TCP."""
-        self.timetable.stop(time_us)
-        self.pause(0, app=True, node=True)
-        self.world.network.suspend(self.world.slot, self.timetable.wakes_us)
-
-    @property
-    def is_paused(self) -> bool:
-        """Whether one of them still does."""
-        loops = (self.loop, self.node_loop or self.loop)
-        return any(loop.paused_until_us > self.world.now_us for loop in loops)
-
-    def die(self) -> None:
-        """End at once; the others may hear of it."""
-        if self.is_alive:
-            if self.node_loop is not None:
-                self.node_loop.halt()
-            self.world.leave_network()
-            super().die()
-
-    def tear_down(self) -> None:
-        """Take apart what is left of both threads, and of their sockets."""
-        super().tear_down()
-        self.world.network.die(self.world.slot, is_heard=True)
-        if self.node_loop is not None:
-            with self.world.unwinding():
-                self.node_loop.discard()
 
 
 def _nothing() -> None:

@@ -116,12 +116,16 @@ class Network:
         listener = self.listeners.get(to)
         if listener is None or listener.host != host:
             raise ConnectionRefusedError(f"nothing listens at {host}")
-        here, there = SimSocket(self, slot, to, loop), SimSocket(self, to, slot, listener.loop)
+        here, there = self.make_socket(slot, to, loop), self.make_socket(to, slot, listener.loop)
         here.other, there.other = there, here
         listener.loop.call_soon(there.begin, listener.make)
         await self._pass(to, slot, loop)
         here.begin(make)
         return here
+
+    def make_socket(self, slot: int, to: int, loop: ThreadLoop) -> SimSocket:
+        """Return one side of a new connection."""
+        return SimSocket(self, slot, to, loop)
 
     async def _pass(self, sender: int, to: int, loop: ThreadLoop) -> None:
         future = loop.create_future()
@@ -256,9 +260,12 @@ class SimSocket:
 
     # ------------------------------------------------------------ on its way
 
+    def _delay_us(self) -> int:
+        return self._network.delay_us()
+
     def _send(self, data: bytes) -> None:
         network = self._network
-        due_us = network.scheduler.now_us + network.delay_us()
+        due_us = network.scheduler.now_us + self._delay_us()
         if self._sent:
             due_us = max(due_us, self._sent[-1][0])
         self._sent.append((due_us, data))

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 from msgspec.structs import replace
 
-from fusee.engine.run_table import ENCRYPTION_MARKER
+from fusee.engine.run_table import ENCRYPTION_MARKER, LEASES_ID
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.wal.files import read_superblock
 from fusee.journal.history import DamagedJournal
@@ -108,6 +108,8 @@ class Facts:
             for group in decode_section(section):
                 if group.workflow_id == ENCRYPTION_MARKER:
                     self.is_encrypted = True
+                    continue
+                if group.workflow_id == LEASES_ID:
                     continue
                 run = f"{group.workflow_id}/{group.ordinal}"
                 if group.marks & DELETES:
