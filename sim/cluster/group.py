@@ -132,13 +132,16 @@ class SimCluster:
 
     def check(self) -> None:
         """Look at everything once more, at the end. What is wrong is in the ledger."""
-        self.witness.check_end()
+        self._check_processes()
         if self.network.noise is not None:
             self.network.noise.check_end()
         facts = self.ledger.facts
         self.ledger.check(facts)
         for text in (*early_timers(facts), *torn_messages(facts)):
             self.ledger.blame(text)
+
+    def _check_processes(self) -> None:
+        self.witness.check_end()
 
     def end(self) -> None:
         """Switch all machines off."""

@@ -171,7 +171,8 @@ class ClusterObserver(WorldWatcher):
             if (process := machine.process) is not None
         )
 
-    def _check_store(self, process: ReplicaProcess, store_op: int) -> None:
+    def check_store(self, process: ReplicaProcess, store_op: int) -> None:
+        """Compare a run store with the committed log."""
         world = process.world
         store = world.stores.place(store_op).connect()
         if not self._folded.has_store(store):
@@ -284,7 +285,7 @@ class ClusterObserver(WorldWatcher):
             assert process is not None
             self._blame(process, self.compared(process), "at the end")
             log: Any = process.node._log.storage
-            self._check_store(process, log.superblock.store_op)
+            self.check_store(process, log.superblock.store_op)
             if log.superblock.base.op:
                 process.world.marks.hit("log:let-go")
             if log.superblock.store_op:
