@@ -33,6 +33,7 @@ from fusee.record.kinds import (
     Started,
     Status,
 )
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -119,6 +120,8 @@ def start(
 
 
 def _input_differs(recorded: Started, repeated: Started) -> bool:
+    if recorded.workflow == SCHEDULE_WORKFLOW:
+        return False  # Its input is its own state, and an edit comes in a message.
     return not is_same_payload(recorded.input, repeated.input, recorded.format_level)
 
 
