@@ -39,6 +39,7 @@ class _TargetCaller:
     async def call(self, request: Request[R]) -> R:
         """Execute a request."""
         target, message = self._target, SendCall(cast("ClientRequest", request))
+        read: Callable[[Any], R] = request.result_of
 
         def no_owner() -> CallResult:
             if isinstance(request, ListRunsRequest):
@@ -62,7 +63,7 @@ class _TargetCaller:
             if is_missing and isinstance(request, QueryRequest | UpdateRequest):
                 raise RunNotFound(failure.message) from failure
             raise
-        return request.result_of(answer.answer)
+        return read(answer.answer)
 
 
 def call(target: Target, make: Callable[[ScheduleClient], Coroutine[Any, Any, R]]) -> R:

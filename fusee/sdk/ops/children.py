@@ -248,7 +248,8 @@ def call_child(
     encode: Callable[[Workflow[Any, Any] | None], bytes] | None = None
     if call is not None:
         encode = lambda registered: (registered or workflow).signature.check(*call)  # noqa: E731
-    return record_child(activation, Child, workflow, workflow_id, encode, options)
+    handle_type: type[Child[R]] = Child
+    return record_child(activation, handle_type, workflow, workflow_id, encode, options)
 
 
 def record_child(

@@ -195,8 +195,8 @@ def text_of(rule: Rule) -> str:
             offset = f" offset {_duration_text(rule.offset_s)}" if rule.offset_s else ""
             return f"every {_duration_text(rule.period_s)}{offset}"
         case AtRule():
-            more = f" and {len(rule.times_s) - 1:,} more" if len(rule.times_s) > 1 else ""
-            return f"at {time_text(rule.times_s[0])}{more}"
+            first_s, *others = rule.times_s
+            return f"at {time_text(first_s)}" + (f" and {len(others):,} more" if others else "")
 
 
 def _duration_text(seconds: int) -> str:

@@ -121,6 +121,7 @@ def make_plan(name: str, timing: Timing, cursor_s: int, now_us: int) -> Plan:
     next_s, examined_s = _next_time(timing, cursor_s)
     following = chain(passed[1:], [next_s])
     delayed = [(s, _due_us(name, timing, s, after)) for s, after in zip(passed, following)]  # noqa: B905
+    wake_us: int | None
     if delayed and delayed[-1][1] > now_us:  # The time has passed, but its jitter has not.
         next_s, wake_us = delayed.pop()
         cursor_s, count = next_s - 1, count - 1

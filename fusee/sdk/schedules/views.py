@@ -57,8 +57,10 @@ def next_times(definition: Definition, state: State, now_us: int, count: int) ->
 def info_of(name: str, definition: Definition, state: State, now_us: int) -> ScheduleInfo:
     """Return the description of a schedule."""
     timing = definition.timing
+    row = asdict(row_of(name, definition, state))
+    row["when"] = "; ".join(map(text_of, timing.rules))
     return ScheduleInfo(
-        **asdict(row_of(name, definition, state)) | {"when": "; ".join(map(text_of, timing.rules))},
+        **row,
         version=definition.version,
         input=plain_payload(definition.input).decode(errors="replace") or "{}",
         skip="; ".join(map(text_of, timing.skip)),

@@ -13,7 +13,7 @@ through continue-as-new. Validators, queries, log lines and recorded computation
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec.structs import replace
@@ -60,7 +60,7 @@ _REPLACING = ("cancel_other", "terminate_other")
 
 
 @workflow(name=SCHEDULE_WORKFLOW, version="1", hold_on=(Exception,))
-async def schedule(ctx: Context, state: State | None = None) -> None:
+async def schedule(ctx: Context, state: State | None = None) -> Any:
     """Start the runs of one schedule. An error, such as a missing time zone, holds it."""
     scheduler = _Scheduler(ctx, state or State(generation=ctx.info.ordinal))
     if await scheduler.run():
@@ -146,7 +146,7 @@ class _Scheduler:
                 self._is_starting = False
                 if not self._should_continue():
                     continue
-            if state.definition is None:
+            if self._is_deleted:
                 break
             self._publish()
             if self._should_continue():
@@ -469,8 +469,12 @@ class _Scheduler:
 
     def _describe(self) -> messages.ScheduleInfo | None:
         definition, now_us = self._shown_definition(), self._activation.services.now_us()
-        return definition and views.info_of(self._name, definition, self.state, now_us)
+        if definition is None:
+            return None
+        return views.info_of(self._name, definition, self.state, now_us)
 
     def _next(self, count: int) -> list[datetime] | None:
         definition, now_us = self._shown_definition(), self._activation.services.now_us()
-        return definition and views.next_times(definition, self.state, now_us, count)
+        if definition is None:
+            return None
+        return views.next_times(definition, self.state, now_us, count)
