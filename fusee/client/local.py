@@ -46,6 +46,7 @@ from fusee.engine.lifecycle import is_loading
 from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import CommandRefusal, not_found
 from fusee.engine.reset_types import ResetResult
+from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
 from fusee.record.codec.payload import large_payload
@@ -181,10 +182,11 @@ class LocalDispatcher:
 
         An interrupted call may have left half of a change in memory, and nothing that depends on it
         may commit. A corrupt run is detected before anything changes, so it fails only this call.
+        So is an `IndexMiss`, after which a worker executes the request again.
         """
         try:
             return call(*args, **kwargs)
-        except (CommandRefusal, RunStoreDamaged):
+        except (CommandRefusal, RunStoreDamaged, IndexMiss):
             raise
         except BaseException as error:
             self._on_bug(error)

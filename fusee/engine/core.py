@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING, Protocol
 
+from fusee.base.checksum import shard_of
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.gate import Gate
 from fusee.engine.outbox.links import closing_marks
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
     from fusee.engine.meter import Meter
     from fusee.engine.permits import PermitTable
     from fusee.engine.program import PendingOp, Program, RandomSource
+    from fusee.engine.run_index import IndexMiss
     from fusee.engine.step_task import StepExecutor, StepTask
     from fusee.engine.turn_split import Messages
     from fusee.journal.history import History
@@ -96,6 +98,7 @@ class Core:
         "log",
         "meter",
         "on_append",
+        "on_hold",
         "on_unobserved_failure",
         "permits",
         "random",
@@ -103,6 +106,7 @@ class Core:
         "refuses_data",
         "reign_began_us",
         "say",
+        "shards",
         "starting",
         "steps",
         "storage_full",
@@ -140,6 +144,10 @@ class Core:
         """Sees each group of records after it is appended, under the run's `last_ticket`."""
         self.on_unobserved_failure: Callable[[tuple[str, str]], object] = _ignore_failure
         """Called with the key and the error of a run that failed while no caller waited for it."""
+        self.on_hold: Callable[[RunState], None] | None = None
+        """Called when a run has been held."""
+        self.shards: set[int] | None = None
+        """The shards whose runs a worker executes now; None outside server mode. See `owns`."""
         self.table = table
         self.gate = Gate()
         self.timers = Timers()
@@ -255,6 +263,25 @@ class Core:
             self.ready.append(run)
             if not self.is_awake:
                 self.wake()
+
+    def queue_when_known(self, run: RunState, miss: IndexMiss) -> None:
+        """Repeat a run's turn once the look-up that interrupted it can be answered."""
+
+        def queue() -> None:
+            run.queued = False
+            self.queue(run)
+
+        if not run.queued:
+            run.queued = True  # Nothing else can queue it early.
+            miss.when_known(queue)
+
+    def owns(self, workflow_id: str) -> bool:
+        """Return whether this engine may read and change the runs of an ID.
+
+        A worker may do so only for its shards. The answer can change between two turns.
+        """
+        shards = self.shards
+        return shards is None or shard_of(workflow_id, self.table.shard_count) in shards
 
     def drain(self) -> None:
         """Stop running turns and starting steps, permanently."""

@@ -70,18 +70,18 @@ def append_copy(core: Core, run: RunState, records: Sequence[AnyRecord]) -> None
 def finish_copies(core: Core, *, also_when_recalled: bool) -> None:
     """Complete the copies of the runs in memory, and of those that are read later if asked."""
     for run in core.table.open_runs():
-        _finish_copy(core, run)
+        finish_copy(core, run)
     previous_hook = core.table.on_recalled
 
     def on_recalled(run: RunState) -> None:
-        _finish_copy(core, run)
+        finish_copy(core, run)
         previous_hook(run)
 
     if also_when_recalled:
         core.table.on_recalled = on_recalled
 
 
-def _finish_copy(core: Core, run: RunState) -> None:
+def finish_copy(core: Core, run: RunState) -> None:
     """Complete the copy of an open run, if an earlier reign left it incomplete."""
     if not run.is_copy_pending:
         return

@@ -85,6 +85,8 @@ def hold(core: Core, run: RunState, held: Hold) -> None:
         keep_deadline(core, run, control)
     if core.meter is not None:
         core.meter.hold_count += 1
+    if core.on_hold is not None:
+        core.on_hold(run)
     waiting, run.queries = run.queries, []
     for _, _, reply in waiting:
         core.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunNotFound, WorkflowFinished
+from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun
 from fusee.record.kinds import Status
 
@@ -64,4 +65,7 @@ def committed_ordinal(core: Core, workflow_id: str) -> int:
     run = core.table.remembered(workflow_id)
     if run is not None and ticket_of(core, run) <= core.gate.committed:
         return run.ordinal
-    return core.table.index.last_ordinal(workflow_id)
+    try:
+        return core.table.index.last_ordinal(workflow_id)
+    except IndexMiss:
+        return 0

@@ -88,8 +88,32 @@ def collect_uncommitted(core: Core, undecided: Sequence[AtomicGroup]) -> Uncommi
     They are in undecided records, or still wait for a turn. Results of attempts that were asked
     to stop are left out, because such a function may have done only a part of its work.
     """
+    return _uninterrupted((*_in_records(core, undecided), *_in_inboxes(core)))
+
+
+def withdraw_uncommitted(runs: Sequence[RunState], undecided: Sequence[AtomicGroup]) -> Uncommitted:
+    """Like `collect_uncommitted`, for a worker that discards its table (SV-5).
+
+    This also takes the undecided groups out of `runs`, as `transferable` requires.
+    """
+    by_key: dict[tuple[str, int], RunState] = {(r.workflow_id, r.ordinal): r for r in runs}
+    results: list[tuple[RunState, AttemptResult]] = []
+    for atomic in reversed(undecided):
+        for _, encoded in reversed(atomic):
+            group = decode_group(encoded)
+            if group.marks & DELETES or group.marks == OUTBOX:
+                continue
+            run = by_key[group.workflow_id, group.ordinal]
+            results += ((run, r) for r in run.turn(-1) if isinstance(r, Completed | AttemptFailed))
+            run.groups.pop()
+    for run in by_key.values():
+        results += ((run, r) for r in run.inbox if isinstance(r, OpResult) and not r.recorded)
+    return _uninterrupted(results)
+
+
+def _uninterrupted(results: Iterable[tuple[RunState, AttemptResult]]) -> Uncommitted:
     found: Uncommitted = defaultdict(list)
-    for run, result in (*_in_records(core, undecided), *_in_inboxes(core)):
+    for run, result in results:
         if not _was_interrupted(run, result):
             found[run].append(result)
     return found

@@ -15,7 +15,7 @@ import msgspec
 from fusee.base.checksum import NO_HASH
 
 if TYPE_CHECKING:
-    from collections.abc import Container, Sequence
+    from collections.abc import Callable, Container, Sequence
 
     from fusee.engine.projection.fold import RunRow
     from fusee.log.batch import Batch
@@ -41,8 +41,27 @@ class Due(NamedTuple):
     ordinal: int
 
 
+class IndexMiss(Exception):
+    """A worker's index must ask its server before it can answer a look-up (SV-9).
+
+    Code that can meet this must make its look-ups before it changes anything, so that it can start
+    again. `when_known(then)` asks the server, and calls `then` when it is time for that. If the
+    worker does not own the ID, `then` waits until it does. It is never called if the session ends.
+    """
+
+    def __init__(
+        self, workflow_id: str, when_known: Callable[[Callable[[], object]], None]
+    ) -> None:
+        super().__init__(workflow_id)
+        self.workflow_id = workflow_id
+        self.when_known = when_known
+
+
 class RunIndex(Protocol):
-    """Reads the store on the engine's thread. Each call is one look-up of about 10 µs."""
+    """Reads the store on the engine's thread. Each call is one look-up of about 10 µs.
+
+    On a worker, each method that takes a workflow ID may raise `IndexMiss`.
+    """
 
     @property
     def applied_op(self) -> int:

@@ -22,7 +22,7 @@ from fusee.record.group import encode_journal, split_journal
 from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
+    from collections.abc import Callable, Container, Iterator
 
     from fusee.engine.run_index import RunIndex, StoredRun
     from fusee.engine.timers import TimerKey
@@ -59,6 +59,7 @@ class RunTable:
         "awaited",
         "codec",
         "index",
+        "on_dropped",
         "on_recalled",
         "on_released",
         "open_count",
@@ -77,6 +78,8 @@ class RunTable:
         """Called when an open run is read from the store into memory."""
         self.on_released: Callable[[RunState], None] = _ignore_run
         """Called when an open run leaves memory."""
+        self.on_dropped: Callable[[str], None] | None = None
+        """Called with an ID when the table starts to rely on the index for a change of its runs."""
         self.awaited: dict[tuple[str, int], list[Callable[[RunState], None]]] = {}
         """Callbacks that wait for the end of an open run, whether or not it is in memory."""
         self.sending: dict[tuple[str, int], RunState | None] = {}
@@ -118,6 +121,10 @@ class RunTable:
         if self._is_encrypted is None:
             self._is_encrypted = self.index.last_ordinal(ENCRYPTION_MARKER) > 0
         return self._is_encrypted
+
+    @is_encrypted.setter
+    def is_encrypted(self, is_encrypted: bool) -> None:
+        self._is_encrypted = is_encrypted
 
     # ------------------------------------------------------------ finding
 
@@ -219,7 +226,10 @@ class RunTable:
 
     def waiting_for(self, key: TimerKey) -> RunState | None:
         """Return the run of a timer, or None if the run has since replaced or disarmed it."""
-        run = self.find(key.workflow_id, key.ordinal)
+        if key.position == PARKED_POSITION:
+            run = self.find(key.workflow_id, key.ordinal)
+        else:
+            run = self._latest.get(key.workflow_id)  # Only a run in memory has other timers.
         return run if isinstance(run, RunState) and run.timers.get(key.position) == key else None
 
     def open_run(self, workflow_id: str, ordinal: int) -> RunState:
@@ -355,7 +365,7 @@ class RunTable:
         )
         if self._latest.get(run.workflow_id) is run:
             self._latest[run.workflow_id] = finished
-        else:
+        elif (run.workflow_id, run.ordinal) in self._older:  # Else its shard was removed.
             self._older[run.workflow_id, run.ordinal] = finished
         self._leaving.append((op, finished))
         return finished
@@ -379,6 +389,8 @@ class RunTable:
         self.sending.pop((workflow_id, ordinal), None)
         self._gone.setdefault(workflow_id, set()).add(ordinal)
         self._gone_ops.append((op, workflow_id, ordinal))
+        if self.on_dropped is not None:
+            self.on_dropped(workflow_id)
 
     def stop_waiting(self, key: tuple[str, int], waiter: Callable[[RunState], None]) -> None:
         """Take a waiter out of `awaited`, if it is still there."""
@@ -407,6 +419,8 @@ class RunTable:
             del self._latest[run.workflow_id]
         elif self._older.pop((run.workflow_id, run.ordinal), None) is not None:
             self._forget_request(run)
+        if self.on_dropped is not None:
+            self.on_dropped(run.workflow_id)
 
     def release(self, run: RunState) -> None:
         """Drop a parked run from memory. The store must have all of its groups (RS-2)."""
@@ -415,6 +429,30 @@ class RunTable:
         assert self._latest.get(run.workflow_id) is run
         del self._latest[run.workflow_id]
         self.on_released(run)
+        if self.on_dropped is not None:
+            self.on_dropped(run.workflow_id)
+
+    def undo_recall(self, run: RunState) -> None:
+        """Put back a run that `on_recalled` could not prepare. It must not have changed."""
+        del self._latest[run.workflow_id]
+
+    def remove_shards(self, shards: Container[int]) -> list[RunState]:
+        """Forget the runs of shards that a worker gives up; return those that are not compact."""
+
+        def is_removed(run: RunState | FinishedRun) -> bool:
+            if isinstance(run, RunState):
+                return run.shard in shards
+            return shard_of(run.workflow_id, self.shard_count) in shards
+
+        removed = list(filter(is_removed, self.in_memory()))
+        for run in removed:
+            self._drop(run)
+        whole = [run for run in removed if isinstance(run, RunState)]
+        self.open_count -= sum(run.is_open for run in whole)
+        keys = [key for key in self.sending if shard_of(key[0], self.shard_count) in shards]
+        senders = [sender for key in keys if (sender := self.sending.pop(key)) is not None]
+        self._absent = "", 0
+        return senders + whole  # A sender may be a copy of a run, which then comes later.
 
     def _forget_request(self, run: RunState | FinishedRun) -> None:
         """Remove a run from `_requests`."""

@@ -27,6 +27,7 @@ from fusee.engine.ops.wait import signal_arrival
 from fusee.engine.outbox.links import has_unsent, links_of
 from fusee.engine.outbox.run_end import is_awaited_by_run, note_closed
 from fusee.engine.program import OpResult
+from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
 from fusee.engine.timers import PARKED_POSITION
 from fusee.engine.update_index import UPDATE_TURN
@@ -96,6 +97,9 @@ def load(core: Core, run: RunState) -> None:
             return
         except UnreadableTurn as error:
             hold(core, run, unreadable_hold(run, error.unreadable))
+            return
+        except IndexMiss as miss:
+            core.queue_when_known(run, miss)
             return
         if is_inheriting:
             core.queue(run)

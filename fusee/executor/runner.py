@@ -246,6 +246,14 @@ class StepRunner:
             self._heartbeats.flush(attempt)  # The next call of the step can resume from them.
             self._request_stop(attempt, kills=False)
 
+    def interrupt(self, tasks: Collection[StepTask]) -> list[Attempt]:
+        """Like `cut_off`, for those of `tasks` whose functions run. Return their attempts."""
+        attempts = [self._attempts[task] for task in tasks if task in self._attempts]
+        for attempt in attempts:
+            self._heartbeats.flush(attempt)
+            self._request_stop(attempt, kills=False)
+        return attempts
+
     def close(self) -> None:
         """Kill the worker processes, after `stop`. Idempotent."""
         if self._processes is not None:

@@ -21,6 +21,7 @@ from fusee.engine.lookup import CommandRefusal
 from fusee.engine.outbox.closing import apply_close_policy, send_result
 from fusee.engine.outbox.links import leaves_messages, links_of
 from fusee.engine.outbox.requests import check_reattached, send_request
+from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.turns import close_if_ended
 from fusee.record.group import encode_outbox_end, split_journal
@@ -48,6 +49,9 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
             _send_requests(core, run, links)
         if run.closed_status is not None and links.is_due:
             _send_closing(core, run, links)
+    except IndexMiss as miss:
+        core.queue_when_known(run, miss)
+        return 0
     except (PayloadError, RunStoreDamaged) as error:
         # A result cannot be decrypted or read. Nothing was appended for this message (OB-8).
         links.is_due = False
@@ -99,7 +103,11 @@ def _send_closing(core: Core, run: RunState, links: Links) -> None:
             core.table.sending.pop((run.workflow_id, run.ordinal), None)
             core.log.append(run.shard, encode_outbox_end(run.workflow_id, run.ordinal))
             return
-        _send_to(core, run, receiver)
+        try:
+            _send_to(core, run, receiver)
+        except IndexMiss:
+            links.closing = iter([receiver, *links.closing])
+            raise
         if core.log.is_full:
             return
 

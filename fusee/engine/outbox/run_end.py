@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.outbox.links import leaves_messages, links_of
+from fusee.engine.run_index import IndexMiss
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -16,7 +17,10 @@ def is_awaited_by_run(core: Core, run: RunState) -> bool:
     parent = run.facts().parent
     if run.links is not None and run.links.waiters:
         return True
-    return parent is not None and core.table.latest_open(parent.workflow_id) is not None
+    try:
+        return parent is not None and core.table.latest_open(parent.workflow_id) is not None
+    except IndexMiss:
+        return True  # The parent is parked, or on another worker. Most parents are still open.
 
 
 def note_closed(core: Core, run: RunState) -> None:

@@ -33,6 +33,8 @@ from fusee.journal.texts import operation_text
 from fusee.record.kinds import Resumed
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
     from fusee.journal.history import History
@@ -126,6 +128,18 @@ class CrashLoopGuard:
             self._acquit(run)
         self._advance()
 
+    def begin_takeover(self) -> None:
+        """Expect more inherited runs, because a worker has gained a shard."""
+        self._is_takeover = True
+
+    def forget(self, runs: Iterable[RunState]) -> None:
+        """End the trials of runs that move to another worker without a crash (CL-2)."""
+        for run in runs:
+            self._waiting.pop(run, None)
+            if run in self._trials:
+                self._acquit(run)
+        self._advance()
+
     def end_takeover(self) -> None:
         """Note that every inherited run has been loaded, or is known to the guard."""
         self._is_takeover = False
@@ -140,6 +154,8 @@ class CrashLoopGuard:
         """Return whether an earlier reign may have ended while it worked on this run."""
         if not (self._is_takeover and run.is_open):
             return False
+        if run.in_flight and self._core.shards is not None:
+            return False  # This worker has been running its functions all along (SV-7).
         if self._core.log.format_level < FormatLevel.RESETS:
             return False
         return not run.last_ticket or run.facts().at_us < self._began_us

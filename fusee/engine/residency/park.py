@@ -108,16 +108,20 @@ class RunParker:
         else:
             # Runs that are back wait in memory for the earlier ones (LD-5), so they still count.
             self.first_loading()
-        coming = self._loading
-        while due and len(coming) < LOADING_MAX:
-            key = due.popleft()
-            run = core.table.waiting_for(key)
-            if run is not None:
-                del run.timers[PARKED_POSITION]
-                core.queue(run)  # Its own replay finds the timer overdue.
-                coming.append((key, run))
+        while due and self._loading_count() < LOADING_MAX:
+            self._wake(due.popleft())
         if self._prefetch_is_due and not due:
             self.prefetch_timers()
+
+    def _loading_count(self) -> int:
+        return len(self._loading)
+
+    def _wake(self, key: TimerKey) -> None:
+        run = self._core.table.waiting_for(key)
+        if run is not None:
+            del run.timers[PARKED_POSITION]
+            self._core.queue(run)  # Its own replay finds the timer overdue.
+            self._loading.append((key, run))
 
     def first_loading(self) -> TimerKey | None:
         """Return the timer of the earliest due parked run whose replay has not finished."""
@@ -130,13 +134,19 @@ class RunParker:
 
     def prefetch_timers(self) -> None:
         """Arm the timers of the stored runs that are due soon, and schedule the next such read."""
-        core, index = self._core, self._core.table.index
         self._prefetch_is_due = bool(self.due)
-        if core.draining or self._prefetch_is_due:
-            return
-        self._prefetch_key = None
-        until_us = core.log.now_us() + WINDOW_US
-        found = index.due(self._read_to, until_us, self.window_runs_max)
+        if not (self._core.draining or self._prefetch_is_due):
+            self._prefetch_key = None
+            self._read_window(self._core.log.now_us() + WINDOW_US)
+
+    def _read_window(self, until_us: int) -> None:
+        index = self._core.table.index
+        if self._arm_window(index.due(self._read_to, until_us, self.window_runs_max), until_us):
+            self._expect(index.due(self._read_to, _NOT_COMMITTED, 1))
+
+    def _arm_window(self, found: list[Due], until_us: int) -> bool:
+        """Arm the timers of stored runs; return whether these were all that are due by then."""
+        core = self._core
         self._armed += len(found)
         for due in found:
             if due.ordinal <= core.table.last_gone(due.workflow_id):
@@ -151,10 +161,14 @@ class RunParker:
         if len(found) == self.window_runs_max:
             self._read_to = found[-1]
             self._schedule_prefetch(found[-1].due_us)
-        else:
-            self._read_to = Due(until_us, core.table.shard_count, "", 0)
-            for due in index.due(self._read_to, _NOT_COMMITTED, 1):
-                self._schedule_prefetch(due.due_us - WINDOW_US // 2)
+            return False
+        self._read_to = Due(until_us, core.table.shard_count, "", 0)
+        return True
+
+    def _expect(self, later: list[Due]) -> None:
+        """Schedule the next read for the first stored run that is due after the window."""
+        for due in later:
+            self._schedule_prefetch(due.due_us - WINDOW_US // 2)
 
     def _schedule_prefetch(self, prefetch_us: int) -> None:
         """Schedule `prefetch_timers` for this time, unless it is scheduled earlier."""

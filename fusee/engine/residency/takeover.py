@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from heapq import heapify, heappop, heappush
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from fusee.engine.lifecycle import is_loading
 from fusee.engine.run_state import RunState
@@ -25,11 +25,19 @@ from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
 if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.residency.park import RunParker
-    from fusee.engine.residency.resume import ActiveRunLoader
     from fusee.engine.residency.timer_index import TimerIndex
 
 REPLAYS_MAX = 8
 _BEFORE_ALL = TimerKey(0, 0, "", 0, PREFETCH_POSITION)
+
+
+class RunSource(Protocol):
+    """Finds the inherited runs that are not in memory."""
+
+    @property
+    def is_done(self) -> bool:
+        """Whether all of them have been found."""
+        ...
 
 
 class TakeoverReplay:
@@ -50,7 +58,7 @@ class TakeoverReplay:
     )
 
     def __init__(
-        self, core: Core, parking: RunParker, loader: ActiveRunLoader, dues: TimerIndex | None
+        self, core: Core, parking: RunParker, loader: RunSource, dues: TimerIndex | None
     ) -> None:
         """Begin to wake the open runs. `dues` is None for a standalone engine."""
         self._core = core
