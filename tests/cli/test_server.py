@@ -1,0 +1,91 @@
+"""`fusee server` as a process, with the commands, probes, API and backup of any engine."""
+
+from __future__ import annotations
+
+import json
+import signal
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+
+import pytest
+
+from cluster.local.ports import free_ports
+from tests.server.page_worker import PageWorker
+from tests.support.probes import probe
+
+
+def wait_for_line(process, part):
+    while part not in (line := process.stderr.readline()):
+        assert line, "the server has exited"
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_a_server_offers_what_an_engine_offers_to_operators(fusee, start_fusee, tmp_path):
+    for module in ("starlette", "uvicorn", "obstore"):
+        pytest.importorskip(module, reason="this extra is not installed")
+    health, api = (f"127.0.0.1:{port}" for port in free_ports(2))
+    config = tmp_path / "fusee.toml"
+    config.write_text(
+        f'dir = "data"\nhealth = "{health}"\napi = "{api}"\n'
+        'encryption_key_file = "only-workers-have-this"\n'
+        '[server]\nlease = "10m"\nsocket = "s"\n[backup]\nurl = "backup"\n'
+    )
+    server = start_fusee("server", "--config", config)
+    wait_for_line(server, f"as a standalone server at fusee+unix://{tmp_path}/s")
+    data = ("--dir", tmp_path / "data")
+
+    with ThreadPoolExecutor(1) as threads, closing(PageWorker(tmp_path / "s")) as worker:
+        serving = threads.submit(worker.serve_one)
+        started = fusee("runs", "start", "doubled", "a", "--input", '{"n": 21}', *data)
+        assert started.exit_code == 0, started.stderr
+        serving.result()
+
+    listed = fusee("runs", "list", "--output", "json", *data)
+    assert '"completed"' in listed.stdout
+    assert "double" in fusee("runs", "show", "a", *data).stdout
+    assert probe(health, "/readyz")[0] == 200
+    while "fusee_runs_open 0" not in probe(health, "/metrics")[1]:
+        time.sleep(0.05)
+    assert json.loads(probe(api, "/api/v1/runs/a")[1])["status"] == "completed"
+    assert fusee("backup", "now", *data).exit_code == 0
+    server.send_signal(signal.SIGTERM)
+    assert server.wait() == 0
+
+    restored = fusee("backup", "restore", tmp_path / "new", "--url", tmp_path / "backup")
+    assert restored.exit_code == 0, restored.stderr
+    assert "completed" in fusee("runs", "show", "a", "--dir", tmp_path / "new").stdout
+
+
+@pytest.mark.parametrize("command", [("server",), ("config", "check")])
+@pytest.mark.parametrize(
+    ("setting", "advice"),
+    [
+        ('listen = "192.0.2.1"', "there is no certificate"),
+        ('lease = "10ms"', "at least 0.2 s"),
+        ('listen = "127.0.0.1"\ncert_file = "a.pem"', "give all three"),
+    ],
+)
+def test_bad_settings_are_refused_before_anything_is_opened(
+    fusee, tmp_path, command, setting, advice
+):
+    (tmp_path / "fusee.toml").write_text(f'dir = "data"\n[server]\n{setting}\n')
+
+    result = fusee(*command, "--config", tmp_path / "fusee.toml")
+
+    assert (result.exit_code, advice in result.stderr) == (2, True), result.stderr
+    assert not (tmp_path / "data").exists()
+
+
+def test_a_workers_certificate_has_its_own_kind_of_name(fusee, tmp_path):
+    pytest.importorskip("cryptography", reason="cryptography is not for this platform")
+    certs = ("cluster", "certs", tmp_path, "--cluster", "orders")
+
+    made = json.loads(fusee(*certs, "a", "--worker", "web", "--output", "json").stdout)
+
+    assert [row["name"] for row in made["replicas"]] == ["a.orders.fusee.internal"]
+    assert [row["name"] for row in made["workers"]] == ["web.orders.fusee-worker.internal"]
+    assert fusee(*certs, "--worker", "jobs").exit_code == 0
+    assert fusee(*certs, "--worker", "a").exit_code == 5
+    assert fusee(*certs, "b", "--worker", "b").exit_code == fusee(*certs).exit_code == 2
