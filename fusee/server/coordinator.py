@@ -240,7 +240,6 @@ class Coordinator:
             self._publish_state(self.reign, session),
         )
         session.transport.write(encode_hello(welcome))
-        self.reign.on_admitted(session)
         return True
 
     def _refusal_of(self, hello: messages.WorkerHello) -> SessionEnd | None:

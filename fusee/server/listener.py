@@ -130,13 +130,12 @@ class WorkerListener:
         if sock.family == socket.AF_UNIX:
             return self._unix_peer(sock)
         host, port, *_ = transport.get_extra_info("peername") or ("unknown", 0)
-        own_host, *_ = transport.get_extra_info("sockname") or ("",)
         refusal = None
         if self._tls is not None:
             shown = names_of(transport.get_extra_info("peercert") or {})
             if text := check_worker_certificate(self._tls.names, shown):
                 refusal = SessionEnd(EndReason.CERTIFICATE, text)
-        return Peer(join_address(host, port), host == own_host, refusal)
+        return Peer(join_address(host, port), False, refusal)
 
     def _unix_peer(self, sock: socket.socket) -> Peer:
         if sys.platform != "linux":

@@ -96,17 +96,11 @@ class Reign:
 
     # ------------------------------------------------------------ events
 
-    def on_admitted(self, session: Session) -> None:
-        """Add a session whose hello was accepted."""
-        if session.takes_shards:
-            self.leases.join(session)
-            self._publish_code()
-
     def on_ended(self, session: Session, *, has_stopped: bool) -> None:
         """Remove a session. `has_stopped` says that its worker certainly starts no more steps."""
         self._heartbeats.pop(session, None)
         self.router.on_ended(session)
-        if session.takes_shards:
+        if session.has_joined:
             self.leases.drop(session, has_stopped=has_stopped)
             self._publish_code()
 
@@ -157,6 +151,14 @@ class Reign:
         session.heartbeat_ns = self._clock.monotonic_ns()
         if session.unread is not None and heartbeat.stamp >= session.unread[0]:
             session.unread = None
+        if session.takes_shards and not session.has_joined:
+            # Not at the hello, which may arrive late from a connection that the worker has given
+            # up. Its end would free shards under which the worker still acts elsewhere (SV-7).
+            if not heartbeat.stamp:
+                raise SessionError(EndReason.BAD_MESSAGE, "a heartbeat must follow the welcome")
+            session.has_joined = True
+            self.leases.join(session)
+            self._publish_code()
         self._heartbeats[session] = heartbeat.number
         self._core.wake()
 

@@ -47,7 +47,10 @@ class Peer:
 
     address: str
     is_same_host: bool
-    """If such a peer closes the connection, it has ended its session or has died (SV-3)."""
+    """Whether a close proves that the worker has ended its session or has died (SV-3).
+
+    Only a Unix socket proves that. Even on loopback, a TCP connection may come from a proxy.
+    """
     refusal: SessionEnd | None = None
     """Set if its credentials do not allow a session."""
 
@@ -79,8 +82,8 @@ class Session:
         """When the worker last showed that it is alive."""
         self.heartbeat_ns = now_ns
         """When its last heartbeat arrived. It cannot act for longer than a lease after this."""
-        self.stamp = 0
-        """How many acknowledgements of heartbeats it was sent."""
+        self.stamp = 1
+        """The stamp of the welcome, or of the last acknowledgement of a heartbeat."""
         self.unread: tuple[int, int] | None = None
         """A stamp that it has not echoed yet, and when that was sent."""
         self._on_output = on_output
@@ -91,6 +94,8 @@ class Session:
         self.name = peer.address
         self.version = ""
         self.takes_shards = False
+        self.has_joined = False
+        """It takes shards, and has shown that it uses this session."""
         self.is_leaving = False
         self.workflows: list[Code] = []
         self.code: frozenset[Code] = frozenset()

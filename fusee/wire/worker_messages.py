@@ -136,7 +136,7 @@ class SessionEnd(Message, frozen=True, tag="end"):
 
 
 class Heartbeat(Message, frozen=True, tag="heartbeat"):
-    """Renews the session's leases. Send one at once, and at least four in each lease period."""
+    """Renews the session's leases. Send one after the welcome, and four in each lease period."""
 
     number: Number
     stamp: Count

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import signal
 import time
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
 import pytest
@@ -36,11 +35,10 @@ def test_a_server_offers_what_an_engine_offers_to_operators(fusee, start_fusee, 
     wait_for_line(server, f"as a standalone server at fusee+unix://{tmp_path}/s")
     data = ("--dir", tmp_path / "data")
 
-    with ThreadPoolExecutor(1) as threads, closing(PageWorker(tmp_path / "s")) as worker:
-        serving = threads.submit(worker.serve_one)
-        started = fusee("runs", "start", "doubled", "a", "--input", '{"n": 21}', *data)
-        assert started.exit_code == 0, started.stderr
-        serving.result()
+    with closing(PageWorker(tmp_path / "s")) as worker:
+        starting = start_fusee("runs", "start", "doubled", "a", '{"n": 21}', *data)
+        worker.serve_one()
+        assert starting.wait() == 0
 
     listed = fusee("runs", "list", "--output", "json", *data)
     assert '"completed"' in listed.stdout

@@ -20,12 +20,14 @@ HELLO, PART, LAST = 4, 2, 3
 class PageWorker:
     def __init__(self, path):
         self._socket = socket.socket(socket.AF_UNIX)
+        self._socket.settimeout(300)
         self._socket.connect(str(path))
         self._file = self._socket.makefile("rb")
         self._inbox, self._number, self._ticket, self.leases = [], 0, 0, {}
         self._write(HELLO, ["worker", 1, os.urandom(16), "page", "1", 4, True, [["doubled", "1"]]])
         tag, _, _, _, self._shard_count, _, self._now_us, _, self._stamp, *_ = self._read()
         assert tag == "worker_welcome"
+        self.heartbeat()
         self.leases = self.wait_for("grant")[0]
 
     def close(self):

@@ -89,6 +89,7 @@ class Site:
         worker = await self.connect(**how)
         worker.say_hello(worker_id, takes_shards=takes_shards, workflows=list(code or [V1]))
         worker.welcome = await worker.expect(m.WorkerWelcome)
+        await worker.beat()
         return worker
 
     async def owner(self, *code, **how):
@@ -169,7 +170,7 @@ class ScriptedWorker:
         self.received.append(message)
         if isinstance(message, m.Grant):
             self.leases |= message.leases
-        elif isinstance(message, m.HeartbeatAck):
+        elif isinstance(message, m.HeartbeatAck | m.WorkerWelcome):
             self.stamp = message.stamp
         elif isinstance(message, m.Revoke) and self.releases_at_once:
             self.release(message.shard)

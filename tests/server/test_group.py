@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from fusee import Cluster, Context, Engine, workflow
-from fusee.admin.status.poll import ask
+from fusee.admin.status.poll import NoAnswer, ask
 from fusee.api import requests
 from fusee.io.host.environment import Environment
 from fusee.io.net.tls import Tls
@@ -97,6 +97,7 @@ async def test_a_backup_refuses_workers_and_forwards_the_calls_of_operators(tmp_
         assert (await backup.server.engine.count()).total == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["killed", "closed", "handed over"])
 @in_loop
 async def test_after_a_failover_each_worker_reclaims_its_shards_and_its_runs(tmp_path, how):
@@ -174,17 +175,17 @@ async def test_a_workers_certificate_cannot_manage_the_group(tmp_path):
 
     directory = tmp_path / "tls"
     authority = Authority.at(directory, "fusee")
-    replica = [authority.issue(directory, name) for name in NAMES][0]
+    replica, *_ = (authority.issue(directory, name) for name in NAMES)
     worker = authority.issue(directory, "w", names=[worker_certificate_name("fusee", "w")])
 
     async with servers(tmp_path, certificates=directory) as group:
         address = group.addresses["a"]
 
         as_operator = await ask(address, GetStatus(), tls=Tls(replica), timeout_s=60)
-        as_worker = await ask(address, GetStatus(), tls=Tls(worker), timeout_s=60)
-
         assert isinstance(as_operator, StatusReply)
-        assert "w.fusee.fusee-worker.internal" in as_worker.text
+
+        with pytest.raises(NoAnswer, match=r"w\.fusee\.fusee-worker\.internal"):
+            await ask(address, GetStatus(), tls=Tls(worker), timeout_s=60)
 
 
 async def double(number: int) -> int:
@@ -196,6 +197,7 @@ async def order(ctx: Context) -> int:
     return await ctx.step(double, 21)
 
 
+@pytest.mark.slow
 @in_loop
 async def test_an_embedded_group_opens_as_a_group_of_servers_and_back(tmp_path):
     @asynccontextmanager

@@ -105,7 +105,7 @@ async def test_valid_messages_with_random_damage_never_stop_the_server(tmp_path)
             body[draw.randrange(len(body))] = draw.randrange(256)
 
             worker.writer.write(encode_frame(LAST, bytes(body)))
-            worker.send(m.Heartbeat(1, 0))
+            worker.send(m.Heartbeat(2, worker.stamp))
             await worker.until(lambda w=worker: w.all_of(m.HeartbeatAck | m.SessionEnd))
             await worker.close()
 
@@ -192,7 +192,7 @@ async def test_a_worker_that_sends_heartbeats_but_reads_no_answers_is_cut_off(tm
         deaf.stop_reading()
         for number in range(1, 21):
             if not site.refused:
-                deaf.send(m.Heartbeat(number, 0))
+                deaf.send(m.Heartbeat(number, deaf.stamp))
             await pass_time(LEASE_S / 5, other)
 
         await other.until(lambda: len(other.leases) == 64)

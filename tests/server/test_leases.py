@@ -6,9 +6,7 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee.base.checksum import shard_of
-from fusee.server.session import Peer
 from fusee.wire import worker_messages as m
-from fusee.wire.packets import encode_hello, encode_packets
 from tests.server.scripted import (
     LEASE_S,
     V1,
@@ -21,7 +19,7 @@ from tests.server.scripted import (
     turn,
     with_manual_time,
 )
-from tests.support.aio import let_pass, spin, until
+from tests.support.aio import let_pass, spin
 
 
 @with_manual_time
@@ -94,44 +92,41 @@ async def test_a_silent_worker_keeps_its_shards_for_a_lease_and_then_loses_them(
         assert site.refused == {"silent": 1}
 
 
-@pytest.mark.parametrize("tcp", [False, True])
 @with_manual_time
-async def test_shards_move_at_once_when_a_worker_on_this_host_disconnects(tmp_path, tcp):
-    async with served(tmp_path, listen=f"127.0.0.1:{free_ports(1)[0]}") as site:
-        dead, other = await site.pair(tcp=tcp)
+async def test_shards_move_at_once_when_a_worker_on_the_unix_socket_disconnects(tmp_path):
+    async with served(tmp_path) as site:
+        dead, other = await site.pair()
 
         await dead.close()
 
         await other.until(lambda: len(other.leases) == 64)
 
 
-class Discarding:
-    """The transport of a worker on another host, whose input nobody reads."""
-
-    def write(self, data): ...
-    def pause_reading(self): ...
-    def resume_reading(self): ...
-    def close(self): ...
-    def get_write_buffer_size(self):
-        return 0
-
-
 @with_manual_time
-async def test_a_worker_on_another_host_that_disconnects_keeps_its_shards_for_a_lease(tmp_path):
-    async with served(tmp_path) as site:
-        coordinator = site.server.coordinator
-        far = coordinator.connect(Discarding(), Peer("192.0.2.1:1", is_same_host=False))
-        hello = m.WorkerHello(1, bytes(range(16)), "far", "0", 4, True, [V1])
-        coordinator.on_data(far, encode_hello(hello) + encode_packets([m.Heartbeat(1, 0)]))
-        await until(lambda: len(far.leases) == 64)
+async def test_a_worker_that_disconnects_from_tcp_keeps_its_shards_for_a_lease(tmp_path):
+    async with served(tmp_path, listen=f"127.0.0.1:{free_ports(1)[0]}") as site:
+        lost, other = await site.pair(tcp=True)
 
-        coordinator.on_closed(far)
-        other = await site.join()
+        await lost.close()
         await pass_time(0.8 * LEASE_S, other)
-        assert other.leases == {}
+        assert len(other.leases) == 32
         await pass_time(0.4 * LEASE_S, other)
 
         await other.until(lambda: len(other.leases) == 64)
+
+
+@with_manual_time
+async def test_a_late_hello_of_an_abandoned_connection_frees_no_shard(tmp_path):
+    async with served(tmp_path) as site:
+        acting, other = await site.pair()
+        abandoned = await site.connect()
+
+        abandoned.say_hello(acting.worker_id, takes_shards=True, workflows=[V1])
+        await abandoned.expect(m.WorkerWelcome)
+        await abandoned.close()
+        await pass_time(0.8 * LEASE_S, other)
+
+        assert len(other.leases) == 32
 
 
 @with_manual_time

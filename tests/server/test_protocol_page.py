@@ -70,6 +70,7 @@ async def doubled(ctx: Context, n: int) -> int:
     return await ctx.step(double, n)
 
 
+@pytest.mark.real
 @in_loop
 async def test_a_worker_written_from_the_page_makes_runs_that_python_replays(tmp_path):
     def work(path):
@@ -84,14 +85,14 @@ async def test_a_worker_written_from_the_page_makes_runs_that_python_replays(tmp
             worker.serve_one()
 
     loop, has_run, directory = asyncio.get_running_loop(), asyncio.Event(), tmp_path / "data"
-    async with Server.open(directory, socket=tmp_path / "s", lease=600) as server:
-        async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(asyncio.to_thread(work, server.socket))
-            await has_run.wait()
-            with pytest.raises(UnknownHandler, match="no query"):
-                await server.runtime.client.call(QueryRequest("a", 1, "total", b""))
+    server = Server.open(directory, socket=tmp_path / "s", lease=600)
+    async with server, asyncio.TaskGroup() as tasks:
+        tasks.create_task(asyncio.to_thread(work, server.socket))
+        await has_run.wait()
+        with pytest.raises(UnknownHandler, match="no query"):
+            await server.runtime.client.call(QueryRequest("a", 1, "total", b""))
 
     async with Engine.open(directory, workflows=[doubled]) as engine:
         assert await engine.get(doubled, "a").result() == 42
-    report = await asyncio.to_thread(Replayer([doubled]).replay_dir, directory)
-    assert report.ok, report
+    replays = await asyncio.to_thread(Replayer([doubled]).replay_dir, directory)
+    replays.raise_if_different()
