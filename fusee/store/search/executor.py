@@ -182,11 +182,12 @@ class SearchExecutor:
             keys = _Keys(self._connection, wanted.keys)
             resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
             self._held = _held_runs(held)
-            counts = self._counts(resolved)
+            hidden: Counter[Any] = Counter()
             if self._hides_schedules(resolved):
                 # Subtracting them lets the main count use the same index as without schedules.
                 only = narrowed(resolved, [Compare(_WORKFLOW, "=", SCHEDULE_WORKFLOW)])
-                counts -= self._counts(only)
+                hidden = self._counts(only)
+            counts = self._counts(resolved) - hidden
         if search.group is None:
             return RunCount(counts.total())
         if search.group.name == "status":
