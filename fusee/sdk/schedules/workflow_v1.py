@@ -13,7 +13,7 @@ through continue-as-new. Validators, queries, log lines and recorded computation
 from __future__ import annotations
 
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
@@ -60,11 +60,11 @@ _REPLACING = ("cancel_other", "terminate_other")
 
 
 @workflow(name=SCHEDULE_WORKFLOW, version="1", hold_on=(Exception,))
-async def schedule(ctx: Context, state: State | None = None) -> Any:
+async def schedule(ctx: Context, state: State | None = None) -> None:
     """Start the runs of one schedule. An error, such as a missing time zone, holds it."""
     scheduler = _Scheduler(ctx, state or State(generation=ctx.info.ordinal))
     if await scheduler.run():
-        return ctx.continue_as_new(scheduler.state)
+        return ctx.continue_as_new(scheduler.state)  # type: ignore[return-value]
     return None
 
 
