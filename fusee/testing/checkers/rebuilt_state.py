@@ -45,8 +45,14 @@ def compare(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comp
     return compared
 
 
-def compare_runs(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comparison:
-    """Compare each run of a table with its counterpart rebuilt from the log. Changes no run."""
+def compare_runs(
+    table: RunTable, other: RunTable, over: Container[str] = (), *, has_opened: bool = False
+) -> Comparison:
+    """Compare each run of a table with its counterpart rebuilt from the log. Changes no run.
+
+    `has_opened` means that the engine has just opened. It has then appended the rest of each copy
+    that a reset left incomplete, and those records are not durable yet.
+    """
     other.codec.cipher = table.codec.cipher
     rebuilt = {_key(run): run for run in other.all()}
     # An engine that has just opened may have appended the marker, which is then not durable yet.
