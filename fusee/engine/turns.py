@@ -14,7 +14,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine import control
-from fusee.engine.commands.query import answer_queries, answer_suspended, fail_queries, query
+from fusee.engine.commands.query import (
+    answer_queries,
+    answer_suspended,
+    fail_queries,
+    is_turn_discarded,
+    query,
+)
 from fusee.engine.commands.update import index_of, inherited_updates, run_closed
 from fusee.engine.core import WARNING
 from fusee.engine.encryption import has_no_key, no_key_hold, unreadable_hold
@@ -328,11 +334,12 @@ def _go_live(run: RunState, program: Program, history: History) -> None:
 
 def _finish_view(core: Core, run: RunState, program: Program) -> None:
     """Answer the queries for which a closed run was replayed, and unload it."""
-    if all(isinstance(record, Scheduled) for record in program.machine.out):
+    is_recorded = all(isinstance(record, Scheduled) for record in program.machine.out)
+    if is_recorded and not is_turn_discarded(program):
         answer_queries(core, run)
     else:
         # The code has gone beyond its journal and has seen an outcome, such as a random number or
-        # the receipt of a message, that the run never had.
+        # the receipt of a message, that the run never had. Or it has raised what held the run.
         fail_queries(core, run, f"run {run.key} was closed before its code could record its state")
     run.viewing = False
     unload(core, run)

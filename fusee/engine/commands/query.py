@@ -69,7 +69,8 @@ def answer_suspended(core: Core, run: RunState, program: Program) -> None:
     """Answer the queries for which a paused or delayed run was replayed, and unload it again."""
     control = run.control
     assert control is not None
-    if program.machine.out or core.log.recent_us < control.state.start_us:
+    is_delayed = core.log.recent_us < control.state.start_us
+    if program.machine.out or is_turn_discarded(program) or is_delayed:
         # The code has run further than its journal goes, and that state must not be revealed.
         text = f"run {run.key} has not begun: its start is delayed, or it was paused before it"
         fail_queries(core, run, text)
@@ -79,6 +80,11 @@ def answer_suspended(core: Core, run: RunState, program: Program) -> None:
         unload(core, run)
         run.control = control
         stay_suspended(core, run)
+
+
+def is_turn_discarded(program: Program) -> bool:
+    """Return whether the last turn raised an error that holds the run, and so was not recorded."""
+    return program.ending is not None and bool(program.ending.hold)
 
 
 def fail_queries(core: Core, run: RunState, text: str) -> None:

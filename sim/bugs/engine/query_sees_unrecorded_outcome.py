@@ -1,6 +1,6 @@
 DESCRIPTION = "A closed run answers a query from a turn that it never recorded."
 MODULE = "fusee.engine.turns"
-FRAGMENT = "    if all(isinstance(record, Scheduled) for record in program.machine.out):"
-INSTEAD = "    if True:"
+FRAGMENT = "    if is_recorded and not"
+INSTEAD = "    if not"
 LEVEL = "model"
 SCENARIO = "query_answers_are_recorded_states"

@@ -16,4 +16,9 @@ def play(play: ModelHarness) -> None:
         await play.send(play.calls.control("terminate", "b", 1))
         await play.send(play.calls.query("b", 1))
 
+        # The first turn of this run is discarded, because it raises an error that holds the run.
+        await play.start("c", play.do("mark"), play.do("bug", strict=True))
+        await play.send(play.calls.control("terminate", "c", 1))
+        await play.send(play.calls.query("c", 1))
+
     play.run(story())
