@@ -24,6 +24,8 @@ from sim.protocol.disk import GROUP
 from sim.store_faults import StoreWorld
 
 if TYPE_CHECKING:
+    from random import Random
+
     from fusee.sdk.registry import Registry
     from fusee.testing.world.disk import Disk
     from fusee.testing.world.process import Process
@@ -43,6 +45,11 @@ def founders(count: int) -> tuple[Member, ...]:
         Member(slot, f"m{slot}", f"{host_of(slot)}:{PORT}", bytes([slot + 1]) * 16)
         for slot in range(count)
     )
+
+
+def draw_crossing_us(random: Random) -> int:
+    """Draw how long it takes one thread to hear another: mostly no time, sometimes a while."""
+    return int(random.expovariate(1 / (3_000 if random.random() < 0.02 else 20)))
 
 
 class Machine(StoreWorld):
@@ -169,9 +176,8 @@ class Machine(StoreWorld):
         return self.process is not None and self.process.is_open
 
     def crossing_us(self) -> int:
-        """Draw how long it takes one thread to hear another: mostly no time, sometimes a while."""
-        random = self.random
-        return int(random.expovariate(1 / (3_000 if random.random() < 0.02 else 20)))
+        """Draw how long a callback takes from one of its threads to another."""
+        return draw_crossing_us(self.random)
 
     def decay(self) -> None:
         """Damage the log or lose the run store, if this disk does so.

@@ -79,6 +79,18 @@ def _has_finished_copy(
     return turns[: len(durable)] == durable and len(turns) == 1 + len(other.reset.groups)
 
 
+def compare_in_memory(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comparison:
+    """Like `compare_runs`, for a worker, which has only some of the runs."""
+    other.codec.cipher = table.codec.cipher
+    rebuilt = {_key(run): run for run in other.all()}
+    live = {_key(run): run for run in table.in_memory() if run.workflow_id != ENCRYPTION_MARKER}
+    compared = Comparison(len(live))
+    for key in sorted(live):
+        if key in rebuilt or key not in over:
+            compared.wrong.extend(_difference(key, live[key], rebuilt.get(key)))
+    return compared
+
+
 def _difference(
     key: str, one: RunState | FinishedRun | None, other: RunState | FinishedRun | None
 ) -> Iterator[str]:
