@@ -77,7 +77,8 @@ async def _answer_encrypted(target: AdminTarget, call: bytes) -> Answer:
     cipher = target.cipher
     if cipher is None and target.is_server:
         relayed = messages.encode_message(messages.EncryptedMessage(call))
-        return messages.decode_answer(await target.call(requests.RelayRequest(relayed)))
+        encoded: bytes = await target.call(requests.RelayRequest(relayed))
+        return messages.decode_answer(encoded)
     body = decrypt_call(cipher, call, "the engine")
     assert cipher is not None, "it has decrypted the request"
     try:

@@ -101,7 +101,7 @@ class ServerDispatcher(LocalDispatcher):
             if end.may_have_begun:
                 raise NotPrimary(end.text)
             tries = tries + 1 if end.text == NO_WORKER else 0
-            if tries >= NO_WORKER_TRIES and not isinstance(request, _UNLIMITED):
+            if tries >= NO_WORKER_TRIES and type(request) not in _UNLIMITED:
                 raise Overloaded(NO_WORKER)
 
     def _can_read(self, request: requests.Request[Any]) -> bool:
@@ -154,15 +154,15 @@ class ServerDispatcher(LocalDispatcher):
         self.core.wake()
 
 
-def _with_version(reign: Reign, request: requests.Request[T]) -> requests.Request[T]:
+def _with_version(reign: Reign, request: requests.Request[Any]) -> requests.Request[Any]:
     """Give a start without a version the one that the newest worker with its workflow prefers."""
     if not isinstance(request, requests.StartRequest) or request.version:
         return request
     for worker in reversed(reign.leases.workers.values()):
         versions = [version for name, version in worker.workflows if name == request.workflow]
         if versions:
-            return cast("requests.Request[T]", replace(request, version=versions[-1]))
-    return cast("requests.Request[T]", request)
+            return replace(request, version=versions[-1])
+    return request
 
 
 def _reply_of(encoded: bytes) -> CallReply | Unread:
