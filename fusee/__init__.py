@@ -93,6 +93,7 @@ if TYPE_CHECKING:
         EngineConfig,
         ServerConfig,
         WebConfig,
+        WorkerConfig,
     )
     from fusee.sdk.context import Context
     from fusee.sdk.current import StepContext, current_step
@@ -205,6 +206,7 @@ __all__ = [
     "UpdateRejected",
     "UpgradeRequired",
     "WebConfig",
+    "WorkerConfig",
     "Workflow",
     "WorkflowCancelled",
     "WorkflowError",
@@ -234,6 +236,7 @@ _HOMES = {
         "EngineConfig",
         "ServerConfig",
         "WebConfig",
+        "WorkerConfig",
     ),
     "fusee.sdk.context": ("Context",),
     "fusee.sdk.current": ("StepContext", "current_step"),

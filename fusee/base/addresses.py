@@ -1,9 +1,10 @@
-"""Parse and format the network addresses of replicas."""
+"""Parse and format the network addresses of replicas and servers."""
 
 from __future__ import annotations
 
 import re
 from ipaddress import ip_address
+from typing import NamedTuple
 
 PORT = 7001
 """The default port of a replica."""
@@ -14,6 +15,33 @@ HEALTH_PORT = 7003
 WEB_PORT = 7118
 """The default port of the web UI and the HTTP API."""
 _URL = re.compile(r"(?:fusee|tcp)://([^/]*)/?", re.IGNORECASE)
+_SERVER_URL = re.compile(r"(fusee(?:\+\w+)?):(/.*)", re.IGNORECASE | re.DOTALL)
+_URL_FORMS = "write fusee://HOST[:PORT][,HOST[:PORT]...] or fusee+unix:///path/to/server.sock"
+
+
+class ServerUrl(NamedTuple):
+    """Where a worker or client finds its server."""
+
+    addresses: tuple[str, ...]
+    """One `HOST:PORT` for each server of the group, or the path of a Unix socket."""
+    is_unix: bool
+
+
+def parse_server_url(text: str) -> ServerUrl | None:
+    """Return the addresses in a URL, or None for the path of a directory. Raises ValueError."""
+    url = _SERVER_URL.fullmatch(text.strip())
+    if url is None:
+        return None
+    scheme, rest = url[1].lower(), url[2].removeprefix("//")
+    if not url[2].startswith("//"):
+        raise ValueError(f"{text!r} lacks a slash; {_URL_FORMS}, as a str and not as a Path")
+    if scheme == "fusee+unix" and rest.startswith("/") and not rest.endswith("/"):
+        return ServerUrl((rest,), is_unix=True)
+    rest = rest.removesuffix("/")
+    if scheme != "fusee" or not all(rest.split(",")) or set(rest) & set("/?#"):
+        raise ValueError(f"{text!r} is not the URL of a server; {_URL_FORMS}")
+    hosts = (join_address(*split_address(one, SERVER_PORT)) for one in rest.split(","))
+    return ServerUrl(tuple(dict.fromkeys(hosts)), is_unix=False)
 
 
 def plain_address(text: str) -> str:

@@ -604,7 +604,7 @@ class LocalDispatcher:
         if found is None:
             raise await self._not_found(workflow_id, asked)
         ordinal = asked or found.ordinal
-        if found.closed_status is not None and not request.is_exact:
+        if found.closed_status not in (None, _CONTINUED) and not request.is_exact:
             found = table.follow(workflow_id, found.ordinal) or found  # It may have been reset.
         if request.timeout_s is not None:
             del found

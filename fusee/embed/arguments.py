@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import UNSET
 
+from fusee.base.addresses import parse_server_url
 from fusee.base.errors import ConfigError, EngineError
 from fusee.base.logging import logger
 from fusee.io.encryption.keys import cipher_of, load_keys, read_key_file
@@ -42,6 +43,8 @@ def resolve_config(
     if isinstance(source, EngineConfig) or (source is None and "dir" in given):
         config = replace(source or EngineConfig(), **given)
         check_config(config)
+        if is_server_url(config):
+            return _for_worker(config, cluster, given), None
         return config, _checked_cluster(config, cluster)
     # Imported here: an engine that is given a directory has no use for a TOML parser.
     from fusee.runtime.config_loader import load_config
@@ -51,7 +54,27 @@ def resolve_config(
         LOGGER.warning("%s", warning)
     config = replace(loaded.config, **given)
     check_config(config)
+    if is_server_url(config):
+        return _for_worker(config, cluster, given), None
     return config, _checked_cluster(config, cluster or cluster_of(replace(loaded, config=config)))
+
+
+def is_server_url(config: EngineConfig) -> bool:
+    """Return whether a checked configuration is that of a worker or client."""
+    return parse_server_url(os.fspath(config.dir)) is not None
+
+
+def _for_worker(
+    config: EngineConfig, cluster: Cluster | None, given: dict[str, Any]
+) -> EngineConfig:
+    """Drop the server's tables, which a shared file may have. Refuse them as arguments."""
+    if cluster is not None or given.get("backup") is not None:
+        name = "backup" if cluster is None else "cluster"
+        raise ConfigError(
+            f"{name}= belongs to the process that has the data directory: configure it for"
+            " `fusee server`, and not for an engine that is given the URL of a server"
+        )
+    return replace(config, cluster=None, backup=None)
 
 
 def resolve_cipher(key: KeySource | None, config: EngineConfig) -> Cipher | None:

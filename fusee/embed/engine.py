@@ -19,6 +19,7 @@ from fusee.base.durations import seconds
 from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
+    ConfigError,
     DirectoryLocked,
     EncodeError,
     EngineError,
@@ -27,7 +28,7 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_level
 from fusee.base.names import check_id
-from fusee.embed.arguments import resolve_cipher, resolve_config
+from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config
 from fusee.embed.calls import EngineCalls
 from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
@@ -51,6 +52,7 @@ from fusee.runtime.config import (
     StrPath,
     Wait,
     WebConfig,
+    WorkerConfig,
 )
 from fusee.runtime.lifecycle import OpenBackend, Runtime
 from fusee.runtime.systemd import SystemdNotifier
@@ -121,7 +123,7 @@ class Engine(EngineCalls):
     def open(
         path: StrPath | UnsetType = UNSET,
         *,
-        workflows: Iterable[Workflow[Any, Any]],
+        workflows: Iterable[Workflow[Any, Any]] | UnsetType = UNSET,
         limits: Iterable[Limit | RateLimit] = (),
         config: StrPath | EngineConfig | None = None,
         drain: Duration | UnsetType = UNSET,
@@ -148,6 +150,7 @@ class Engine(EngineCalls):
         key: KeySource | None = None,
         defer_encryption: bool | UnsetType = UNSET,
         backup: StrPath | BackupConfig | UnsetType | None = UNSET,
+        worker: WorkerConfig | UnsetType = UNSET,
     ) -> Engine:
         """Create an engine. It opens its directory when you enter it with `async with` or `with`.
 
@@ -156,8 +159,12 @@ class Engine(EngineCalls):
         and no variable is read unless `config` is given too.
 
         Args:
-            path: The data directory, or ":memory:" for an engine that stores nothing.
-            workflows: The workflows that this engine can start and replay.
+            path: The data directory, or ":memory:" for an engine that stores nothing. The URL of a
+                server, "fusee://host1,host2" or "fusee+unix:///path/to/server.sock", makes the
+                engine one of that server's workers.
+            workflows: The workflows that this engine can start and replay. With the URL of a server
+                they may be left out. The engine is then a client: it executes no runs, and can
+                start any workflow that a worker has.
             limits: Limits to register now, so that they can be listed and changed before a step
                 uses them. Those in the workflows' own modules are found without this.
             config: The configuration file to read, or an `EngineConfig` to use instead of the file
@@ -189,7 +196,8 @@ class Engine(EngineCalls):
             web: Who may use the web UI and the HTTP API, and what they may do.
             wait: With "ready", entering a replica waits without limit until its group answers
                 calls. With "listening" (the default), each call waits instead, and raises
-                `NotInitialised` or `NoQuorum` after 30 s.
+                `NotInitialised` or `NoQuorum` after 30 s. Likewise, "ready" makes a worker or
+                client wait until it is connected, and "listening" makes it try each address once.
             systemd_notify: Report readiness to systemd and feed the watchdog of a `Type=notify`
                 unit.
             accept_unknown_workflows: During a rolling deploy, accept a start of a workflow that
@@ -208,6 +216,7 @@ class Engine(EngineCalls):
                 always needs one.
             defer_encryption: Use `key` only if the group already uses encryption. Set it while you
                 give the key to the replicas of a running group.
+            worker: The name and the certificates with which a worker or client connects.
 
         Raises:
             ValueError: An argument is invalid, or one limit has two different definitions.
@@ -215,6 +224,7 @@ class Engine(EngineCalls):
             DirectoryLocked: On entering: another engine has the directory open.
             DirectoryRefused: On entering: the directory cannot be used; the message says why.
             AcknowledgedDataLost: On entering: the log is corrupt, or committed data is missing.
+            EngineError: On entering: the server refuses this release, user or certificate.
             OSError: On entering: an address cannot be bound.
         """
         settings, cluster = resolve_config(
@@ -242,12 +252,25 @@ class Engine(EngineCalls):
             public_url=public_url,
             defer_encryption=defer_encryption,
             backup=backup,
+            worker=worker,
             accept_unknown_workflows=accept_unknown_workflows,
         )
         environment, opening = Environment(), OpenProgress()
+        registry = Registry(() if workflows is UNSET else workflows, limits)
+        if is_server_url(settings):
+            # Imported here because the other modes need none of it.
+            from fusee.worker.backend import worker_opener
+
+            opener = worker_opener(settings, registry, environment, opening)
+        elif workflows is UNSET:
+            raise TypeError(
+                "Engine.open() needs workflows=[...]; only the client of a server may leave it out"
+            )
+        else:
+            opener = backend_opener(settings, cluster, environment, opening)
         return Engine(
-            backend_opener(settings, cluster, environment, opening),
-            Registry(workflows, limits),
+            opener,
+            registry,
             settings,
             environment=environment,
             opening=opening,
@@ -472,7 +495,7 @@ class Engine(EngineCalls):
         request = StartRequest(
             workflow_id,
             definition.name,
-            definition.version,
+            self._options.version or definition.version,
             payload,
             hash128(request_id.encode()),
             policy.on_conflict,
@@ -518,6 +541,8 @@ class Engine(EngineCalls):
         version = self._options.version or workflow.version
         found = self._registry.find(workflow.name, version)
         if found is None:
+            if self._registry.is_empty and is_server_url(self.config):
+                return workflow  # The worker that gets a client's start checks it.
             self._registry.newest(workflow.name)  # Raises if the name itself is unknown.
             known = ", ".join(self._registry.versions(workflow.name))
             raise UnknownWorkflow(
@@ -537,6 +562,8 @@ def backend_opener(
 ) -> OpenBackend:
     """Return the function that opens the configured directory, standalone or as a replica."""
     path = os.fspath(config.dir)
+    if is_server_url(config):
+        raise ConfigError(f"{path} is the URL of a server, and a data directory is needed here")
     if cluster is None:
         if path == MEMORY:
             return open_memory_backend

@@ -246,6 +246,10 @@ class StepRunner:
             self._heartbeats.flush(attempt)  # The next call of the step can resume from them.
             self._request_stop(attempt, kills=False)
 
+    def is_undisturbed(self, task: StepTask) -> bool:
+        """Return whether the function of a task is running, and has not been asked to stop."""
+        return task in self._attempts and not self._attempts[task].is_stop_requested
+
     def interrupt(self, tasks: Collection[StepTask]) -> list[Attempt]:
         """Like `cut_off`, for those of `tasks` whose functions run. Return their attempts."""
         attempts = [self._attempts[task] for task in tasks if task in self._attempts]

@@ -79,7 +79,7 @@ class OwnerTarget:
     async def call(self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""
         if isinstance(request, StartRequest):
-            request = cast("Request[R]", self._checked_start(request))
+            request = cast("Request[R]", self.checked_start(request))
         is_about_backup = isinstance(
             cast("object", request), BackupRequest | EndRestorePauseRequest
         )
@@ -95,7 +95,7 @@ class OwnerTarget:
             return encode_answer(Refusal(RefusalKind.BAD_FRAME, str(bad)))
         return encode_answer(await answer_request(self, request))
 
-    def _checked_start(self, request: StartRequest) -> StartRequest:
+    def checked_start(self, request: StartRequest) -> StartRequest:
         """Choose the version and check the arguments, which the command cannot do without code."""
         check_id(request.workflow_id, what="workflow ID")
         if self.is_server:

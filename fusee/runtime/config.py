@@ -12,6 +12,7 @@ from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any, Literal
 
+from fusee.base.addresses import parse_server_url
 from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError
 from fusee.base.limits import (
@@ -223,6 +224,26 @@ class ServerConfig:
 
 
 @dataclass(frozen=True, kw_only=True)
+class WorkerConfig:
+    """The `[worker]` table of a configuration: how a worker or client connects to its server."""
+
+    name: str | None = _setting(
+        types.TEXT, "The name that operators see; by default the host name and process ID.", None
+    )
+    certificates: StrPath | None = _setting(
+        types.PATH,
+        "A directory with ca.pem, worker.pem and worker.key, or with ca.crt, tls.crt and tls.key.",
+        None,
+    )
+    cert_file: StrPath | None = _setting(types.PATH, "This worker's certificate (PEM).", None)
+    key_file: StrPath | None = _setting(types.PATH, "That certificate's private key (PEM).", None)
+    ca_file: StrPath | None = _setting(
+        types.PATH, "The server's certificate authority (PEM).", None
+    )
+    plain: bool = _setting(types.BOOLEAN, "Connect to other machines without TLS.", False)
+
+
+@dataclass(frozen=True, kw_only=True)
 class EngineConfig:
     """The settings of an engine; docs/configuration.md describes each one.
 
@@ -230,7 +251,9 @@ class EngineConfig:
     as `config=` to use it instead of the variables and the file.
     """
 
-    dir: StrPath = _setting(types.PATH, 'The data directory, or ":memory:".', ".fusee")
+    dir: StrPath = _setting(
+        types.PATH, 'The data directory, ":memory:", or the URL of a server.', ".fusee"
+    )
     health: str | bool = _setting(
         types.SERVER_ADDRESS, "Where probes and metrics are served; true is 127.0.0.1:7003.", False
     )
@@ -264,7 +287,7 @@ class EngineConfig:
     )
     wait: Wait = _setting(
         types.choice("listening", "ready"),
-        "Whether opening a replica returns when it listens, or when its group answers calls.",
+        "Whether opening a replica or worker returns at once, or when it can get answers to calls.",
         "listening",
     )
     drain: Duration = _setting(
@@ -323,6 +346,8 @@ class EngineConfig:
     """The settings of the web UI and the HTTP API."""
     server: ServerConfig = ServerConfig()
     """The settings of `fusee server`."""
+    worker: WorkerConfig = WorkerConfig()
+    """The settings of an engine whose `dir` is the URL of a server."""
 
 
 TABLES: dict[str, type[Any]] = {
@@ -330,6 +355,7 @@ TABLES: dict[str, type[Any]] = {
     BACKUP: BackupConfig,
     "web": WebConfig,
     "server": ServerConfig,
+    "worker": WorkerConfig,
 }
 """The tables of a file. Each is a field of `EngineConfig`."""
 
@@ -393,6 +419,10 @@ def check_config(config: EngineConfig) -> None:
         value = setting.value_in(config)
         if value is not MISSING:
             setting.check(value)
+    try:
+        parse_server_url(os.fspath(config.dir))
+    except ValueError as error:
+        raise ConfigError(str(error)) from None
     check_backup(config)
 
 
@@ -403,6 +433,8 @@ def check_backup(config: EngineConfig) -> None:
         return
     if os.fspath(config.dir) == MEMORY:
         raise ConfigError("an engine in memory cannot be backed up; give it a directory")
+    if parse_server_url(os.fspath(config.dir)) is not None:
+        return  # Only the server reads this table, from a file that it may share with its workers.
     url = os.fspath(backup.url).removeprefix("file://")
     if "://" not in url and Path(url).resolve().is_relative_to(Path(config.dir).resolve()):
         raise ConfigError(

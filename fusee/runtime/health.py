@@ -55,6 +55,7 @@ class HealthMonitor:
             group_id=opening.group_id.hex(),
             certificate=None if tls is None else _certificate_of(tls),
             stopped=opening.failure,
+            server_trouble=None if opening.server_trouble is None else opening.server_trouble(),
             loop_silent_ms=self._probe.poll() if self._probe is not None else 0.0,
         )
         runtime = self._runtime()

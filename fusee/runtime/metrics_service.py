@@ -86,7 +86,8 @@ class MetricsService(Service):
             measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
             measurements.limits = {}
             return
-        measurements.open_runs = core.table.open_count
+        # A worker knows only the runs in its memory. Its server counts them all.
+        measurements.open_runs = core.table.open_count if core.shards is None else None
         measurements.pending_timers = len(core.timers)
         limits = self._runtime.runner.permits.describe()[:LIMIT_LABELS_MAX]
         measurements.limits = {info.name: _usage_of(info) for info in limits}

@@ -77,6 +77,8 @@ class Vitals(msgspec.Struct, frozen=True, kw_only=True):
     """The state of the backup, if there is one. Only the metrics page shows it."""
     is_paused: bool = False
     """The engine was restored from a backup, and waits for an operator to resume it."""
+    server_trouble: str | None = None
+    """Why a worker or client has no session with its server, or ""; None for other engines."""
 
 
 class Check(StrEnum):
@@ -209,7 +211,7 @@ def _contact(vitals: Vitals, asked: ProbeOptions) -> str:
     """Check how recently the primary was heard from, not merely that one is known (HC-3)."""
     status = vitals.status
     if status is None:
-        return _not_open(vitals)
+        return _not_open(vitals) or vitals.server_trouble or ""
     if status.primary == status.slot:
         return "" if vitals.has_quorum else "is the primary, but has no proof of a quorum"
     heard_ms = status.primary_heard_ms
@@ -234,7 +236,7 @@ def _primary(vitals: Vitals, asked: ProbeOptions) -> str:
     """Require current proof of a quorum, since a deposed primary may not have noticed (HC-4)."""
     status = vitals.status
     if status is None:
-        return _not_open(vitals)
+        return _not_open(vitals) or vitals.server_trouble or ""
     # Test every field: the node keeps running while the fields of `NodeStatus` are read.
     is_its_own = status.primary == status.slot and status.condition is Condition.NORMAL
     if not (is_its_own and status.is_leading):

@@ -19,7 +19,7 @@ from fusee.base.errors import EngineStopped, NoQuorum, NotInitialised
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.base.logging import logger
 from fusee.client.results import within
-from fusee.client.router import CALL_S
+from fusee.client.retries import CALL_S
 
 if TYPE_CHECKING:
     from fusee.runtime.backends.standalone import OpenProgress

@@ -89,6 +89,8 @@ class OpenProgress:
     tls: Tls | None = None
     group_id: bytes = b""
     """Set once the directory belongs to a group."""
+    server_trouble: Callable[[], str] | None = None
+    """On a worker or client, returns why it has no session with its server, or ""."""
 
 
 @dataclass(slots=True)

@@ -1,5 +1,5 @@
 DESCRIPTION = "A signal that is retried after a failover gets a new ID, and counts twice."
-MODULE = "fusee.client.router"
+MODULE = "fusee.client.retries"
 FRAGMENT = "again=replace(request, since=newest)"
 INSTEAD = "again=replace(request, since=newest, signal_id=f'{given}{newest}')"
 LEVEL = "cluster"

@@ -1,5 +1,5 @@
 DESCRIPTION = "A forwarded start gets a new request ID on the primary."
-MODULE = "fusee.client.forwarded_handler"
+MODULE = "fusee.client.request_executor"
 FRAGMENT = "replace(sent, retention_s=retention_s, is_acknowledged=True)"
 INSTEAD = "replace(sent, retention_s=retention_s, request_id=self._local.entropy(16))"
 LEVEL = "cluster"

@@ -1,0 +1,189 @@
+"""The backend of an engine that is a worker or a client of a server."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import socket
+from functools import partial
+from typing import TYPE_CHECKING
+
+from fusee.base.addresses import parse_server_url
+from fusee.base.errors import EngineError
+from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.base.limits import SHARD_COUNT, WORKER_WORKFLOWS_MAX
+from fusee.base.version import __version__
+from fusee.engine.run_table import RunTable
+from fusee.log.archive_hold import ArchiveHold
+from fusee.runtime.backends.standalone import SEAL_SLOW_S
+from fusee.runtime.service import Service
+from fusee.runtime.store_sync.eviction import EvictionScanner
+from fusee.wire.hello import TEXT_MAX
+from fusee.wire.worker_messages import WORKER_FORMAT, WorkerHello
+from fusee.worker.commit_log import RemoteCommitLog
+from fusee.worker.controller import WorkerController
+from fusee.worker.link import ServerLink
+from fusee.worker.run_index import RemoteIndex
+from fusee.worker.sockets import SocketConnector
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.base.clock import Clock
+    from fusee.base.measurements import Measurements
+    from fusee.io.disk.directory import Directory
+    from fusee.io.host.environment import Environment
+    from fusee.io.host.wakeup import Wake
+    from fusee.log.device import Device
+    from fusee.runtime.backends.standalone import OpenProgress
+    from fusee.runtime.config import EngineConfig
+    from fusee.runtime.lifecycle import OpenBackend, Runtime
+    from fusee.sdk.registry import Registry
+    from fusee.worker.transport import Connector
+
+
+def worker_opener(
+    config: EngineConfig, registry: Registry, environment: Environment, opening: OpenProgress
+) -> OpenBackend:
+    """Return the function that connects to the server whose URL is in `config.dir`.
+
+    Raises `ConfigError` or `TlsRefused`.
+    """
+    url = parse_server_url(os.fspath(config.dir))
+    assert url is not None, "the caller has checked it"
+    connector = SocketConnector(url, config.worker)
+    opening.tls = connector.tls
+    return partial(open_worker_backend, connector, registry, config, environment, opening)
+
+
+async def open_worker_backend(
+    connector: Connector,
+    registry: Registry,
+    config: EngineConfig,
+    environment: Environment,
+    opening: OpenProgress,
+    clock: Clock,
+    wake: Wake,
+) -> WorkerBackend:
+    """Try to reach a server, and return the backend of a worker, or without workflows a client.
+
+    Raises `EngineError` if the server can never admit this engine.
+    """
+    hello = _hello_of(registry, config, environment)
+    link = ServerLink(connector, hello, environment)
+    opening.server_trouble = lambda: link.trouble
+    await link.open(waits=config.wait == "ready")
+    opening.group_id = link.group_id
+    return WorkerBackend(link, hello, opening)
+
+
+def _hello_of(registry: Registry, config: EngineConfig, environment: Environment) -> WorkerHello:
+    names = dict.fromkeys(name for name, _ in registry.code)
+    code = [(name, version) for name in names for version in registry.versions(name)]
+    code += registry.runnable[len(code) :]  # The built-in workflows.
+    if len(code) > WORKER_WORKFLOWS_MAX:
+        raise EngineError(f"a worker may have at most {WORKER_WORKFLOWS_MAX:,} workflow versions")
+    name = config.worker.name or f"{socket.gethostname()}:{os.getpid()}"
+    worker_id = environment.entropy(16)
+    return WorkerHello(
+        WORKER_FORMAT, worker_id, name[:TEXT_MAX], __version__, NEWEST_LEVEL, bool(code), code
+    )
+
+
+class WorkerBackend:
+    """The `Backend` of a worker or client. It has no directory; the server has the data."""
+
+    seal_delay_s = SEAL_SLOW_S
+    reports: tuple[str, ...] = ()
+    yield_gil: Callable[[], None] | None = None
+    directory: Directory | None = None
+    device: Device | None = None
+
+    def __init__(self, link: ServerLink, hello: WorkerHello, opening: OpenProgress) -> None:
+        self.link = link
+        self.node = RemoteCommitLog(link)
+        self.index = RemoteIndex(link, asyncio.get_running_loop())
+        self.table = RunTable(SHARD_COUNT, self.index)
+        self.archive_hold = ArchiveHold()
+        self._hello = hello
+        self._opening = opening
+        self._controller: WorkerController | None = None
+
+    def create_controller(self, runtime: Runtime) -> WorkerController:
+        """See `Backend.create_controller`."""
+        self._controller = WorkerController(runtime, self.link, self.node, self.index, self._hello)
+        return self._controller
+
+    def create_services(self, runtime: Runtime) -> list[Service]:
+        """See `Backend.create_services`."""
+        assert self._controller is not None
+        return [WorkerService(runtime, self._controller, self.link, self._opening)]
+
+    def start(self, runtime: Runtime) -> None:
+        """Pass the link's events to the engine. Runs resume when the server grants their shards."""
+        assert self._controller is not None
+        self.link.start(self._controller)
+
+    def measure(self, measurements: Measurements) -> None:
+        """Do nothing: the server measures its log."""
+
+    def status(self) -> None:
+        """Return None: a worker is no replica."""
+
+    def distrust(self, cause: BaseException | None) -> None:
+        """Do nothing: a worker keeps no state that a later engine could read."""
+
+    def release(self) -> None:
+        """Give back the leases, and close the connection."""
+        if self._controller is not None:
+            if self._controller.is_forked:
+                return
+            self._controller.shards.release_rest()
+        self.link.close()
+
+
+class WorkerService(Service):
+    """Takes idle and finished runs out of memory, and does the worker's other background work."""
+
+    eviction: EvictionScanner
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        controller: WorkerController,
+        link: ServerLink,
+        opening: OpenProgress,
+    ) -> None:
+        self._runtime = runtime
+        self._controller = controller
+        self._link = link
+        self._opening = opening
+        self._seen_ticket = 0
+
+    def start(self) -> None:
+        runtime = self._runtime
+        memory_bytes = runtime.config.memory_bytes
+        self.eviction = EvictionScanner(
+            runtime.scheduler, runtime.loop, runtime.environment, memory_bytes, lambda: None
+        )
+
+    def tick(self) -> None:
+        runtime = self._runtime
+        log = runtime.backend.node
+        runtime.core.table.release_finished()
+        runtime.scheduler.parking.release_stored()
+        if log.committed != self._seen_ticket:
+            self._seen_ticket = log.committed
+            self.eviction.schedule()
+        self.eviction.check_budget(log.bytes_flushed)
+        self._controller.holds.check()
+        self._opening.group_id = self._link.group_id
+        if self._opening.tls is not None:
+            self._opening.tls.tick(runtime.environment.clock.wall_us() / 1e6)
+
+    def close(self) -> None:
+        self.eviction.close()
+
+    async def wait_closed(self) -> None:
+        if not self._controller.is_forked:
+            await self._link.wait_closed()

@@ -1,0 +1,198 @@
+"""Connect the parts of a worker, and pass each event of its link to the part that handles it."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.errors import EngineError, NotPrimary
+from fusee.base.limits import SHARD_COUNT
+from fusee.base.logging import logger
+from fusee.engine.commands.restore_pause import PAUSED_TEXT
+from fusee.engine.encryption import NO_KEY, wants_encryption
+from fusee.io.host import fork
+from fusee.wire import worker_messages as messages
+from fusee.worker.detached_steps import DetachedSteps
+from fusee.worker.dispatcher import WorkerDispatcher
+from fusee.worker.holds import HoldReporter
+from fusee.worker.routed_calls import RoutedCallHandler
+from fusee.worker.router import WorkerRouter
+from fusee.worker.shards import ShardOwner
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.base.errors import EngineStopped
+    from fusee.client.local import LocalDispatcher
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.worker.commit_log import RemoteCommitLog
+    from fusee.worker.link import ServerLink
+    from fusee.worker.run_index import RemoteIndex
+
+LOGGER = logger("fusee.worker")
+
+
+class WorkerController:
+    """The `Controller` of a worker or client, and the `SessionListener` of its link."""
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        link: ServerLink,
+        log: RemoteCommitLog,
+        index: RemoteIndex,
+        hello: messages.WorkerHello,
+    ) -> None:
+        self._runtime = runtime
+        self._core = core = runtime.core
+        self._link = link
+        self._log = log
+        self._index = index
+        self._takes_shards = hello.takes_shards
+        self._generation = fork.generation
+        local = WorkerDispatcher(runtime, link, self._check_usable)
+        self.local: LocalDispatcher = local
+        self.router = router = WorkerRouter(local, link, runtime.loop, self._check_usable)
+        self._detached = DetachedSteps(core, runtime.runner, router.forward_outcomes, runtime.loop)
+        self.shards = ShardOwner(runtime, link, log, index, self._detached, local.end_calls)
+        self.holds = HoldReporter(core, link, log)
+        self._routed = routed = RoutedCallHandler(runtime, local, link, index, hello.name)
+        core.table.is_encrypted = False
+        self._handlers: dict[type, Callable[[Any], None]] = {
+            messages.Committed: self._on_committed,
+            messages.HeartbeatAck: self._on_ack,
+            messages.ServerState: self._on_state,
+            messages.Grant: self._on_grant,
+            messages.Revoke: self._on_revoke,
+            messages.Found: self._on_found,
+            messages.ActiveRuns: self._on_found,
+            messages.DueRuns: self._on_found,
+            messages.LookUpFailed: self._on_found,
+            messages.RoutedCall: routed.on_call,
+            messages.AdminCall: routed.on_admin_call,
+            messages.Forget: routed.on_forget,
+            messages.Answer: router.on_answer,
+            messages.Retry: router.on_retry,
+        }
+
+    @property
+    def is_forked(self) -> bool:
+        """Whether this is a child of the process that opened the engine."""
+        return fork.generation != self._generation
+
+    def _check_usable(self) -> None:
+        if self.is_forked:
+            raise EngineError(
+                "this engine was opened before os.fork(), and its connection belongs to the parent"
+                " process; open an engine in each process, after the fork"
+            )
+        self._runtime.check_usable()
+
+    # ------------------------------------------------------------ Controller
+
+    @property
+    def leads(self) -> bool:
+        """Whether the engine has a session."""
+        return self._link.heartbeats is not None
+
+    @property
+    def folded_op(self) -> int:
+        """See `Controller.folded_op`."""
+        return self._log.committed_op
+
+    def after_iteration(self) -> None:
+        """See `Controller.after_iteration`."""
+        self.shards.after_iteration()
+        if self.holds.changed:
+            self.holds.report()
+
+    async def drain(self, drain_s: float) -> None:
+        """Release each shard as soon as its functions have ended, and wait for them (WK-5)."""
+        if self.is_forked:
+            return
+        self._link.stay_disconnected()
+        self._runtime.pump.guarded(self._leave)
+        await self._runtime.runner.idle(drain_s)
+
+    def stop(self, error: EngineStopped) -> None:
+        """See `Controller.stop`."""
+        self._routed.cancel_all()
+        self.local.stop(error)
+        self.router.stop(error)
+        self._detached.stop()
+
+    def _leave(self) -> None:
+        if self._takes_shards:
+            self._link.send(messages.Leave())
+            self.shards.release(self._index.shards, None)
+
+    # ------------------------------------------------------------ SessionListener
+
+    def run(self, work: Callable[[], None]) -> None:
+        """See `SessionListener.run`. An iteration of the pump follows at once."""
+        pump = self._runtime.pump
+        pump.run_after(pump.guarded, work)
+
+    def on_session(self, welcome: messages.WorkerWelcome) -> None:
+        """See `SessionListener.on_session`."""
+        self._runtime.pump.guarded(partial(self._begin_session, welcome))
+
+    def _begin_session(self, welcome: messages.WorkerWelcome) -> None:
+        assert welcome.shard_count == SHARD_COUNT, "one version of the protocol has one count"
+        self._log.begin_session(welcome.op)
+        self._index.applied_op = self._log.committed_op
+        self.shards.begin_session(welcome.lease_ms / 1000)
+        self._on_state(welcome.state)
+        self.router.retry_waiting()
+
+    def on_message(self, message: messages.ToWorker) -> None:
+        """See `SessionListener.on_message`."""
+        if self._log.stopped is None:
+            self._handlers[type(message)](message)
+
+    def on_session_end(self) -> None:
+        """See `SessionListener.on_session_end`."""
+        self.shards.end_session()
+        self._routed.cancel_all()
+        self.local.fail_waiters(NotPrimary("the session with the server has ended"))
+        self.router.on_session_end()
+
+    def on_refused(self, error: Exception) -> None:
+        """See `SessionListener.on_refused`."""
+        self._log.stop(error)
+
+    # ------------------------------------------------------------ messages
+
+    def _on_committed(self, committed: messages.Committed) -> None:
+        self._index.applied_op = committed.op  # Later answers of the server include it.
+        self._log.on_committed(committed)
+
+    def _on_ack(self, ack: messages.HeartbeatAck) -> None:
+        assert self._link.heartbeats is not None
+        self._log.may_act_until_ns = self._link.heartbeats.may_act_until_ns
+
+    def _on_found(self, answer: Any) -> None:
+        self._index.on_answer(answer)
+        self._runtime.scheduler.advance_takeover()
+
+    def _on_state(self, state: messages.ServerState) -> None:
+        core = self._core
+        self._log.on_state(state)
+        core.storage_full = state.is_storage_full
+        if state.is_paused and not core.is_paused and self._takes_shards:
+            LOGGER.warning("%s", PAUSED_TEXT)
+        core.is_paused = state.is_paused
+        core.table.is_encrypted |= state.is_encrypted
+        core.encrypts = core.table.is_encrypted or wants_encryption(core)
+        lacks_key = core.encrypts and core.table.codec.cipher is None
+        if lacks_key and not core.refuses_data and self._takes_shards:
+            LOGGER.warning("%s. Until then, the runs of this worker's shards are held", NO_KEY)
+        core.refuses_data = lacks_key
+
+    def _on_grant(self, grant: messages.Grant) -> None:
+        self._link.clock.correct(grant.now_us)
+        self.shards.gain(grant.leases)
+
+    def _on_revoke(self, revoke: messages.Revoke) -> None:
+        if self._log.leases.get(revoke.shard) == revoke.lease:  # Else it is released already.
+            self.shards.release((revoke.shard,), revoke.grace_ms / 1000)

@@ -1,0 +1,87 @@
+"""Execute requests for a worker's own shards, and wait for the look-ups that they need."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar
+
+from fusee.api.routes import workflow_id_of
+from fusee.base.checksum import shard_of
+from fusee.base.errors import EngineError, NotPrimary
+from fusee.base.limits import SHARD_COUNT
+from fusee.client.local import LocalDispatcher
+from fusee.engine.run_index import IndexMiss
+from fusee.runtime.lifecycle import LOGGER
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection
+
+    from fusee.api.requests import Request
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.worker.link import ServerLink
+
+T = TypeVar("T")
+
+NOT_OWNED = "the shard of this ID has moved to another worker"
+
+
+class WorkerDispatcher(LocalDispatcher):
+    """The `LocalDispatcher` of a worker. Its requests must carry their idempotency keys.
+
+    A request that meets an `IndexMiss` is executed again from its beginning, like one that is
+    retried after a failover. One whose shard is given up raises `NotPrimary`.
+    """
+
+    def __init__(
+        self, runtime: Runtime, link: ServerLink, check_usable: Callable[[], None]
+    ) -> None:
+        environment = runtime.environment
+        super().__init__(
+            runtime.core,
+            runtime.loop,
+            check_usable,
+            LOGGER.warning,
+            runtime.backend.node.stop,
+            environment.entropy,
+            link.confirm,
+            python=environment.python,
+        )
+        self._scopes: defaultdict[int, dict[asyncio.Timeout, None]] = defaultdict(dict)
+        """By shard, a timeout without a deadline around each request, by which it can be ended."""
+
+    async def call(self, request: Request[T]) -> T:
+        """Execute a request on this engine; see `Caller.call`."""
+        workflow_id = workflow_id_of(request)
+        if workflow_id is None:
+            raise EngineError(f"only the server executes a {type(request).__name__}")
+        scope, scopes = asyncio.timeout(None), self._scopes[shard_of(workflow_id, SHARD_COUNT)]
+        try:
+            async with scope:
+                scopes[scope] = None
+                while self.core.owns(workflow_id):
+                    try:
+                        return await super().call(request)
+                    except IndexMiss as raised:
+                        miss = raised.with_traceback(None)
+                    await self.wait_for_index(miss)
+        except TimeoutError:
+            if not scope.expired():
+                raise
+        finally:
+            scopes.pop(scope, None)
+        raise NotPrimary(NOT_OWNED)
+
+    async def wait_for_index(self, miss: IndexMiss) -> None:
+        """Wait for the answer to a look-up. Raises `NotPrimary` for another worker's ID."""
+        self._check_usable()
+        if not self.core.owns(miss.workflow_id):
+            raise NotPrimary(NOT_OWNED)
+        await self._wait(lambda take: miss.when_known(partial(take, None)))
+
+    def end_calls(self, shards: Collection[int]) -> None:
+        """Make the waiting requests of these shards raise `NotPrimary`."""
+        for shard in shards:
+            for scope in self._scopes.pop(shard, ()):
+                scope.reschedule(self._loop.time())

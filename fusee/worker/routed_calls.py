@@ -1,0 +1,138 @@
+"""Answer the calls that the server routes to a worker, for other engines and for operators."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from fusee.api.envelopes import Unread
+from fusee.api.requests import AnyRequest, StartRequest
+from fusee.base.errors import EngineStopped, NotPrimary, Overloaded, UnknownWorkflow
+from fusee.base.limits import ROUTED_ANSWER_BYTES_MAX
+from fusee.client.encryption import encode_message
+from fusee.client.request_executor import RequestExecutor, error_reply
+from fusee.engine.run_index import IndexMiss
+from fusee.runtime.admin_target import OwnerTarget
+from fusee.wire.body import body_decoder
+from fusee.wire.frame import BadFrame
+from fusee.wire.worker_messages import Answer, Retry
+from fusee.worker.dispatcher import NOT_OWNED
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Awaitable, Callable
+
+    from fusee.api.requests import Request
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.wire.calls import CallReply
+    from fusee.wire.worker_messages import AdminCall, Forget, RoutedCall
+    from fusee.worker.dispatcher import WorkerDispatcher
+    from fusee.worker.link import ServerLink
+    from fusee.worker.run_index import RemoteIndex
+
+_decode_request = body_decoder(AnyRequest)
+
+
+class RoutedCallHandler(RequestExecutor):
+    """Runs one task for each call. The server bounds how many there are."""
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        local: WorkerDispatcher,
+        link: ServerLink,
+        index: RemoteIndex,
+        name: str,
+    ) -> None:
+        super().__init__(
+            local,
+            runtime.registry,
+            who=f"the owner of this ID, worker {name}",
+            accepts_unknown_workflows=runtime.config.accept_unknown_workflows,
+        )
+        self._wait_for_index = local.wait_for_index
+        self._loop = runtime.loop
+        self._target = OwnerTarget(runtime)
+        self._link = link
+        self._index = index
+        self._tasks: dict[int, asyncio.Task[None]] = {}
+
+    def on_call(self, call: RoutedCall) -> None:
+        """Begin to execute a call for one of this worker's shards."""
+        if not self._local.core.owns(call.workflow_id):
+            self._link.send(Retry(call.number, False, NOT_OWNED))
+            return
+        if call.state is not None:
+            self._index.add(call.workflow_id, call.state)
+        self._begin(call.number, partial(self._reply_to_routed, call))
+
+    def on_admin_call(self, call: AdminCall) -> None:
+        """Begin to execute an encrypted request of the `fusee` command."""
+        self._begin(call.number, partial(self._target.answer, call.request))
+
+    def on_forget(self, forget: Forget) -> None:
+        """Cancel a call whose origin has stopped waiting for it."""
+        task = self._tasks.pop(forget.number, None)
+        if task is not None:
+            task.cancel()
+
+    def cancel_all(self) -> None:
+        """Cancel all calls, because the session has ended. Their origins send them again."""
+        for task in self._tasks.values():
+            task.cancel()
+        self._tasks = {}
+
+    def _begin(self, number: int, reply: Callable[[], Awaitable[bytes]]) -> None:
+        serving = self._serve(self._tasks, number, reply)
+        self._tasks[number] = self._loop.create_task(serving, name="fusee-call")
+
+    async def _serve(
+        self,
+        tasks: dict[int, asyncio.Task[None]],
+        number: int,
+        reply: Callable[[], Awaitable[bytes]],
+    ) -> None:
+        """`tasks` belongs to the call's session, in which alone its number is valid."""
+        end: Answer | Retry
+        try:
+            data = await reply()
+            if len(data) > ROUTED_ANSWER_BYTES_MAX:
+                raise Overloaded(f"the answer has {len(data):,} bytes, which is too large to send")
+            end = Answer(number, data)
+        except Exception as error:
+            if isinstance(error, NotPrimary | EngineStopped) or self._local.core.closing:
+                end = Retry(number, True, NOT_OWNED)
+            else:
+                end = Answer(number, encode_message(error_reply(error, self._local.format_level)))
+        finally:
+            tasks.pop(number, None)
+        if tasks is self._tasks:
+            self._link.send(end)
+
+    async def _reply_to_routed(self, call: RoutedCall) -> bytes:
+        request: Request[Any] | Unread
+        try:
+            request = _decode_request(call.request)
+        except BadFrame as error:
+            request = Unread(str(error))
+        if call.is_from_operator and isinstance(request, StartRequest):
+            request = self._target.checked_start(request)
+        return encode_message(await self._reply_to(request))
+
+    async def _execute(self, sent: Request[Any] | Unread) -> CallReply:
+        while True:
+            try:
+                return await super()._execute(sent)
+            except IndexMiss as raised:  # The check of a start looks its request ID up.
+                miss = raised
+            await self._wait_for_index(miss)
+
+    def _retention_without_code(self, sent: StartRequest) -> int:
+        if self._accepts_unknown_workflows:
+            return super()._retention_without_code(sent)
+        known = ", ".join(self._registry.versions(sent.workflow)) or "none"
+        raise UnknownWorkflow(
+            f"workflow {sent.workflow}@{sent.version} is not registered with {self._who}"
+            f" (registered versions: {known}), and no other worker can take that ID: start a worker"
+            " that has this version and those of the open runs"
+        )

@@ -1,0 +1,164 @@
+"""Take each call of a worker or client to the engine that executes it (SV-9).
+
+    call ──┬── an ID of this worker's shards ──> WorkerDispatcher
+           ├── any other ID ──> server ──> the owner of its shard
+           └── no ID, as in a list ──> server
+
+`RetryingCaller` repeats a call that ends without an answer, with the same request ID.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from fusee.api.envelopes import Unread
+from fusee.api.routes import code_of, workflow_id_of
+from fusee.base.errors import NoQuorum, OutcomeUnknown, PayloadTooLarge
+from fusee.base.limits import (
+    FORWARDED_CALL_BYTES_MAX,
+    FORWARDED_CALLS_MAX,
+    KIB,
+    WAITING_CALLS_MAX,
+    WIRE_FRAME_BYTES_MAX,
+)
+from fusee.client.encryption import encode_message, forward
+from fusee.client.forwarding import RequestLost, TooManyRequests, value_of
+from fusee.client.retries import CALL_S, REPEAT, RetryingCaller
+from fusee.client.waiters import fail_in_batches
+from fusee.wire.body import body_decoder
+from fusee.wire.calls import CallReply
+from fusee.wire.frame import BadFrame
+from fusee.wire.worker_messages import Call, Forget
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.api.requests import Request
+    from fusee.base.errors import EngineError
+    from fusee.wire.worker_messages import Answer, Code, Retry
+    from fusee.worker.dispatcher import WorkerDispatcher
+    from fusee.worker.link import ServerLink
+
+T = TypeVar("T")
+
+REQUEST_BYTES_MAX = WIRE_FRAME_BYTES_MAX - 8 * KIB
+_decode_reply = body_decoder(CallReply)
+
+
+class WorkerRouter(RetryingCaller):
+    """The `Caller` of a worker or client. Use it on the application's loop."""
+
+    def __init__(
+        self,
+        local: WorkerDispatcher,
+        link: ServerLink,
+        loop: asyncio.AbstractEventLoop,
+        check_usable: Callable[[], None],
+    ) -> None:
+        super().__init__(local, loop, check_usable)
+        self._link = link
+        self._pending: dict[int, asyncio.Future[bytes]] = {}
+        self._last_number = 0
+        self._counts = {False: 0, True: 0}
+        """How many calls are pending with a time limit, and how many without."""
+        self._size_bytes = 0
+        self._retry_text = ""
+        """The server's reason for the last call that it gave back."""
+
+    # ------------------------------------------------------------ events
+
+    def on_answer(self, answer: Answer) -> None:
+        """Complete a call. An answer that nobody waits for is ignored."""
+        future = self._pending.get(answer.number)
+        if future is not None and not future.done():
+            future.set_result(answer.reply)
+            self._local.core.has_answered = True
+
+    def on_retry(self, retry: Retry) -> None:
+        """Send a call again. The server holds it until its shard has an owner."""
+        self._retry_text = retry.text
+        future = self._pending.get(retry.number)
+        if future is not None and not future.done():
+            future.set_exception(RequestLost(retry.may_have_begun))
+            self.retry_waiting()
+
+    def on_session_end(self) -> None:
+        """Have the pending calls wait for the next session."""
+        self._retry_text = ""
+        lost = list(self._pending.values())
+        self._pending.clear()
+        fail_in_batches(self._loop, lost, lambda: RequestLost(may_have_begun=True))
+
+    def stop(self, error: EngineError) -> None:
+        """Fail all calls, because the engine has stopped."""
+        for future in self._pending.values():
+            if not future.done():
+                future.set_exception(error)
+        super().stop(error)
+
+    # ------------------------------------------------------------ RetryingCaller
+
+    def _executes(self, request: Request[Any]) -> bool:
+        workflow_id = workflow_id_of(request)
+        return workflow_id is not None and self._local.core.owns(workflow_id)
+
+    async def _forward(self, request: Request[T], until_s: float | None) -> T:
+        if self._link.heartbeats is None:
+            raise RequestLost(may_have_begun=False)
+        core, workflow_id = self._local.core, workflow_id_of(request)
+        sent = request.at_level(core.log.format_level)
+        send = partial(self._send, workflow_id, code_of(sent), until_s is None)
+        if workflow_id is None:  # The server has no key, and these requests have no user data.
+            return request.result_of(value_of(await send(sent)))
+        return request.result_of(await forward(core, sent, send))
+
+    def _no_answer(self, identity: str) -> EngineError:
+        why = self._link.trouble or self._retry_text or "see `fusee cluster status`"
+        text = f"the call got no answer within {CALL_S:g} s: {why}"
+        if identity:
+            return OutcomeUnknown(f"{text}. It may have been applied; {REPEAT}", identity)
+        return NoQuorum(text)
+
+    # ------------------------------------------------------------ one attempt
+
+    async def _send(
+        self, workflow_id: str | None, code: Code | None, is_unlimited: bool, request: Request[Any]
+    ) -> CallReply | Unread:
+        data = encode_message(request)
+        self._check_room(len(data), is_unlimited=is_unlimited)
+        if self._link.heartbeats is None:
+            raise RequestLost(may_have_begun=False)
+        self._last_number = number = self._last_number + 1
+        future = self._pending[number] = self._loop.create_future()
+        self._counts[is_unlimited] += 1
+        self._size_bytes += len(data)
+        self._link.send(Call(number, workflow_id, data, code))
+        try:
+            encoded = await future
+        except asyncio.CancelledError:
+            if number in self._pending and future.cancelled():
+                self._link.send(Forget(number))
+            raise
+        finally:
+            self._pending.pop(number, None)
+            self._counts[is_unlimited] -= 1
+            self._size_bytes -= len(data)
+        try:
+            reply: CallReply = _decode_reply(encoded)
+        except BadFrame as error:
+            return Unread(str(error))
+        return reply
+
+    def _check_room(self, size_bytes: int, *, is_unlimited: bool) -> None:
+        """Keep within the server's limits for one session, which are those of a replica (CA-4)."""
+        if size_bytes > REQUEST_BYTES_MAX:
+            text = f"the call has {size_bytes:,} bytes, and may have {REQUEST_BYTES_MAX:,}"
+            raise PayloadTooLarge(f"{text}; send less", size_bytes, REQUEST_BYTES_MAX, "call")
+        if self._counts[is_unlimited] >= (
+            WAITING_CALLS_MAX if is_unlimited else FORWARDED_CALLS_MAX
+        ):
+            raise TooManyRequests
+        if self._size_bytes + size_bytes > FORWARDED_CALL_BYTES_MAX:
+            raise TooManyRequests
