@@ -45,7 +45,8 @@ T = TypeVar("T")
 EVENTS_MAX = 2_000_000
 LOG_LINES_KEPT = 200
 SMALL = SegmentSizes(first_bytes=256 * 1024, next_bytes=512 * 1024)
-LOGGERS = tuple(map(logging.getLogger, ("fusee", "fusee.node", "fusee.peers", "fusee.workflow")))
+_LOGGER_SUFFIXES = ("", ".node", ".peers", ".server", ".worker", ".workflow")
+LOGGERS = [logging.getLogger(f"fusee{part}") for part in _LOGGER_SUFFIXES]
 
 
 @dataclass(frozen=True, slots=True)
