@@ -29,12 +29,14 @@ KEYLESS_REQUESTS: frozenset[type] = frozenset(
         requests.CountRunsRequest,
         requests.DeleteRequest,
         requests.EndRestorePauseRequest,
+        requests.JournalPageRequest,
         requests.ListRunsRequest,
         requests.ListLimitsRequest,
         requests.ChangeLimitRequest,
         requests.NewestRequest,
         requests.RelayRequest,
         requests.ShowRequest,
+        requests.StatusCountsRequest,
     }
 )
 """The requests whose results hold no user data, or can be given without it."""
@@ -66,7 +68,7 @@ def without_key(request: Request[R]) -> Request[R]:
     """Return a request in the form that needs no key, or raise `KeyMissing`."""
     if needs_key(request):
         raise KeyMissing(KEY_NEEDED)
-    if isinstance(request, requests.ShowRequest):
+    if isinstance(request, requests.ShowRequest | requests.JournalPageRequest):
         hidden = replace(request, hides_data=True)
         return cast("Request[R]", hidden)
     return request

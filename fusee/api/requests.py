@@ -33,10 +33,12 @@ from fusee.api.run_options import RunOptions
 from fusee.base.errors import EngineError, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import (
+    COUNTED_RUNS,
     FORWARDED_OUTCOMES_MAX,
     HEARTBEAT_DETAILS_BYTES_MAX,
     LIMIT_SIZE_MAX,
     ORDINAL_MAX,
+    PAGE_OPERATIONS_MAX,
     PAGE_RUNS_MAX,
     REASON_CHARS_MAX,
 )
@@ -45,6 +47,7 @@ from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.engine.describe import JournalEntry, RunInfo
 from fusee.engine.list_types import PAGE_RUNS, RunCount, RunPage
+from fusee.engine.page_types import JournalPage, StatusCounts
 from fusee.engine.permits import LimitInfo
 from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.engine.update_index import UpdateReply
@@ -472,6 +475,38 @@ class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
         return self
 
 
+class JournalPageRequest(Request[JournalPage], frozen=True, tag="journal-page"):
+    """Describe a run, with one page of its operations. Needs format level 4 (K-4)."""
+
+    workflow_id: Id
+    ordinal: Ordinal | None
+    first: Annotated[int, Meta(ge=0, le=EVERY_POSITION)]
+    """The position of the first operation. 0, or one beyond the end, asks for the last page."""
+    limit: Annotated[int, Meta(ge=1, le=PAGE_OPERATIONS_MAX)]
+    hides_data: bool = False
+    """Leave out the encrypted data, because the caller has no key."""
+    result_type: ClassVar[Any] = JournalPage
+
+    def at_level(self, format_level: int) -> Self:
+        if format_level < FormatLevel.PAGES:
+            raise UpgradeRequired(level_needed("the page of a run", FormatLevel.PAGES))
+        return self
+
+
+class StatusCountsRequest(Request[StatusCounts], frozen=True, tag="status-counts"):
+    """Count the runs of a query by status and by hold. Needs format level 4 (K-4)."""
+
+    query: str
+    up_to: Annotated[int, Meta(ge=1, le=EVERY_POSITION)] | None = COUNTED_RUNS
+    """Stop after this many runs, or without a condition after this many of each status."""
+    result_type: ClassVar[Any] = StatusCounts
+
+    def at_level(self, format_level: int) -> Self:
+        if format_level < FormatLevel.PAGES:
+            raise UpgradeRequired(level_needed("counting by status", FormatLevel.PAGES))
+        return self
+
+
 ClientRequest = (
     StartRequest
     | SignalRequest
@@ -484,6 +519,8 @@ ClientRequest = (
     | RetryRequest
     | ResultRequest
     | ShowRequest
+    | JournalPageRequest
+    | StatusCountsRequest
     | NewestRequest
     | ListRunsRequest
     | CountRunsRequest

@@ -67,6 +67,8 @@ class FormatLevel(IntEnum):
     """Payloads may be encrypted."""
     SERVER_MODE = 4
     """A server leases shards to workers, and records the leases."""
+    PAGES = 4
+    """The primary answers requests for one page of a journal, and for bounded counts by status."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

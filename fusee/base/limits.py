@@ -283,3 +283,23 @@ DATA_KEY_USES_MAX = 2**28
 """How many messages one data key encrypts. Two get the same random nonce with a chance of 2**-41.
 """
 DATA_KEYS_CACHED_MAX = 256
+
+# Pages of journals, and counts by status. The web UI reads them.
+PAGE_OPERATIONS_MAX = 500
+PAGE_CHARS_MAX = 200_000
+"""Divided by the operations that a page asks for, this is the length of its longest value."""
+PAGE_RUN_VALUE_CHARS_MAX = 50_000
+"""The length to which a page shortens the input and the result of its run."""
+PAGE_ATTEMPTS_MAX = 10
+"""How many of the newest failed attempts of each operation a page has."""
+PAGE_PENDING_MAX = 50
+"""How many pending operations a page lists, besides its own."""
+INDEXED_RUNS_MAX = 32
+INDEXED_BYTES_MAX = 64 * MIB
+"""How many journals have an index in memory, and their size. A single one may be larger."""
+INDEXED_TURNS_AT_ONCE = 2_000
+"""Indexing lets the event loop run after this many turns."""
+INDEX_IDLE_S = 60.0
+"""The indexes are released once no page has been read for this long."""
+COUNTED_RUNS = 1_000
+"""Where a count by status stops, unless the caller asks for exact counts."""

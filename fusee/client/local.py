@@ -24,7 +24,7 @@ from fusee.base.errors import (
     RunStoreDamaged,
 )
 from fusee.base.ids import Ticket
-from fusee.base.limits import PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
+from fusee.base.limits import INDEX_IDLE_S, PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
 from fusee.base.names import check_id
 from fusee.base.version import __version__
 from fusee.client.encryption import check_call
@@ -42,6 +42,7 @@ from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commands.with_start import start_with_message
 from fusee.engine.commit_log import Pressure
 from fusee.engine.encryption import check_readable, without_data
+from fusee.engine.journal_reader import JournalReader
 from fusee.engine.lifecycle import is_loading
 from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import CommandRefusal, not_found
@@ -58,6 +59,7 @@ if TYPE_CHECKING:
     from fusee.engine.commands.delete import Deleted
     from fusee.engine.core import Core
     from fusee.engine.list_types import RunCount, RunPage
+    from fusee.engine.page_types import JournalPage, StatusCounts
     from fusee.engine.permits import LimitInfo
 
 T = TypeVar("T")
@@ -107,6 +109,8 @@ class LocalDispatcher:
         """How many calls are waiting for the log's backpressure to end."""
         self._room: asyncio.Event = asyncio.Event()
         self._python = python
+        self._journals = JournalReader()
+        self._journals_expiry: asyncio.TimerHandle | None = None
         self._handlers: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
             requests.StartRequest: self._start,
             requests.SignalRequest: self._signal,
@@ -123,6 +127,8 @@ class LocalDispatcher:
             requests.RetryRequest: self._retry,
             requests.ResultRequest: self._result,
             requests.ShowRequest: self._show,
+            requests.JournalPageRequest: self._journal_page,
+            requests.StatusCountsRequest: self._status_counts,
             requests.NewestRequest: self._newest,
             requests.ListRunsRequest: self._runs,
             requests.CountRunsRequest: self._count,
@@ -211,6 +217,7 @@ class LocalDispatcher:
                 future.set_exception(error)
         self._waiters.clear()
         self._unobserved.log_all()
+        self._journals.clear()
         self._room.set()
 
     def wake_if_room(self) -> None:
@@ -547,6 +554,29 @@ class LocalDispatcher:
             return info, describe.journal(found, full_inputs=request.full_inputs)
 
         return await self._read_run(request.workflow_id, request.ordinal, read)
+
+    async def _journal_page(self, request: requests.JournalPageRequest) -> JournalPage:
+        workflow_id, ordinal, first, limit, hides_data = astuple(request)
+        core, journals = self.core, self._journals
+        if self._journals_expiry is not None:
+            self._journals_expiry.cancel()
+        self._journals_expiry = self._loop.call_later(INDEX_IDLE_S, journals.clear)
+        while True:
+            self._check_usable()
+            run = journals.find(core.table, workflow_id, ordinal, hides_data=hides_data)
+            if run is None:
+                raise await self._not_found(workflow_id, ordinal)
+            if journals.advance(run, hides_data=hides_data):
+                break
+            await asyncio.sleep(0)
+        limits, now_us = core.journal_limits, core.log.now_us()
+        page = journals.page(run, first, limit, limits, now_us, hides_data=hides_data)
+        await self.committed(run.last_ticket)
+        await self._confirmed()
+        return page
+
+    async def _status_counts(self, request: requests.StatusCountsRequest) -> StatusCounts:
+        return await self._search(lambda search: search.count_statuses(*astuple(request)))
 
     async def _newest(self, request: requests.NewestRequest) -> int:
         return await self._read_run(request.workflow_id, None, lambda found: found.ordinal)

@@ -24,6 +24,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.list_types import HoldReasons, ListRequest, RunCount, RunPage
+    from fusee.engine.page_types import StatusCounts
     from fusee.engine.run_state import FinishedRun
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake
@@ -98,6 +99,12 @@ class SearchService:
         """Count runs. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
         return await self._answer(
             lambda executor, held, now_us: executor.count(request, held, now_us)
+        )
+
+    async def count_statuses(self, query: str, up_to: int | None) -> StatusCounts:
+        """Count runs by status, up to a bound. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
+        return await self._answer(
+            lambda executor, held, now_us: executor.count_statuses(query, up_to, held, now_us)
         )
 
     async def open_code(self) -> list[tuple[int, str, str]]:

@@ -42,6 +42,8 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Sequence
+
     from fusee.engine.program import Wait
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits
@@ -225,7 +227,16 @@ def row(run: RunState | FinishedRun) -> RunListRow:
 def describe(run: RunState | FinishedRun, limits: JournalLimits | None = None) -> RunInfo:
     """Return the description of one run."""
     turns = records_of(run)
-    history = build_history(turns)
+    return describe_history(run, build_history(turns), turns, limits)
+
+
+def describe_history(
+    run: RunState | FinishedRun,
+    history: History,
+    turns: Sequence[Sequence[AnyRecord]],
+    limits: JournalLimits | None,
+) -> RunInfo:
+    """Return the description of a run whose records are decoded already."""
     started = history.started
     held = run.held if isinstance(run, RunState) else None
     unread: dict[str, int] = {}
@@ -245,7 +256,7 @@ def describe(run: RunState | FinishedRun, limits: JournalLimits | None = None) -
         unread_signals=unread,
         newest_unread_signal=_newest_unread(run, history),
         pending=[] if closed else _pending(run, history),
-        error=_failure_text(closed.payload)
+        error=failure_text(closed.payload)
         if closed and closed.payload and _failed(closed)
         else None,
         waits_for_nothing=_waits_for_nothing(run) if isinstance(run, RunState) else None,
@@ -279,27 +290,30 @@ def _newest_unread(run: RunState | FinishedRun, history: History) -> UnreadSigna
 
 
 def _signalled(history: History) -> list[str]:
-    """Return the IDs that have accepted a message from this run.
-
-    Runs below format level 3 record only the name "<signal> to <ID>". The ID is then taken from the
-    name, which gives a wrong result if the signal's own name contains " to ".
-    """
+    """Return the IDs that have accepted a message from this run."""
     outcomes = history.immediate
     if history.has_links:
         outcomes = outcomes | history.undelivered | {c.position: c for c in history.deliveries}
     sent = (
-        record.target or record.name.partition(" to ")[2]
+        receiver
         for position, record in history.scheduled.items()
-        if isinstance(record, Scheduled)
-        and (record.op == OpKind.MESSAGE or _is_queued_signal(record))
+        if (receiver := signalled_by(record)) is not None
         and position in outcomes
         and outcomes[position].outcome == Outcome.VALUE
     )
     return list(dict.fromkeys(sent))[:TREE_RUNS_MAX]
 
 
-def _is_queued_signal(record: Scheduled) -> bool:
-    return isinstance(record, MessageScheduled) and bool(record.signal)
+def signalled_by(record: Scheduled | Immediate) -> str | None:
+    """Return the ID to which an operation sends a signal, or None if it sends none.
+
+    Runs below format level 3 record only the name "<signal> to <ID>". The ID is then taken from the
+    name, which gives a wrong result if the signal's own name contains " to ".
+    """
+    is_queued = isinstance(record, MessageScheduled) and bool(record.signal)
+    if isinstance(record, Scheduled) and (record.op == OpKind.MESSAGE or is_queued):
+        return record.target or record.name.partition(" to ")[2]
+    return None
 
 
 def _code(run: RunState) -> str | None:
@@ -335,7 +349,8 @@ def _failed(closed: Closed) -> bool:
     return closed.status == Status.FAILED
 
 
-def _failure_text(payload: bytes) -> str:
+def failure_text(payload: bytes) -> str:
+    """Return the type and the message of a recorded failure."""
     if type(payload) is Unreadable:
         return payload.text
     kind, message = describe_failure(payload)
@@ -368,7 +383,7 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
                 record.name,
                 failed.attempt + 1 if failed else 1,
                 instant(due_us) if due_us else None,
-                _failure_text(failed.failure) if failed else None,
+                failure_text(failed.failure) if failed else None,
                 codec.label if codec is not None else None,
                 heartbeat_at=instant(beat.at_us) if beat else None,
                 details=text_of(beat.details) if beat and beat.details else None,
@@ -392,6 +407,11 @@ def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[Jo
     `REBUILT_INPUT_BYTES_MAX`. All others are abbreviated; see `JournalEntry.input_base`.
     """
     records = [record for turn in records_of(run) for record in turn]
+    return entries_of(records, full_inputs=full_inputs)
+
+
+def entries_of(records: list[AnyRecord], *, full_inputs: bool) -> list[JournalEntry]:
+    """Return the entries of consecutive operations; `full_inputs` needs all records of the run."""
     completed: dict[int, Completed] = {}
     errors: dict[int, list[str]] = {}
     delivered: set[int] = set()
@@ -405,7 +425,7 @@ def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[Jo
             case Delivered():
                 delivered.add(record.position)
             case AttemptFailed():
-                errors.setdefault(record.position, []).append(_failure_text(record.failure))
+                errors.setdefault(record.position, []).append(failure_text(record.failure))
             case SignalReceived():
                 signals[record.number] = record
             case _:
@@ -416,8 +436,8 @@ def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[Jo
         _entry(r, completed, delivered, errors, signals, delta_texts) for r in operations.values()
     ]
     for marker in records:
-        if isinstance(marker, Patched) and marker.position <= len(entries):
-            patches = entries[marker.position - 1].patches
+        if isinstance(marker, Patched) and marker.position in operations:
+            patches = entries[marker.position - entries[0].position].patches
             if marker.patch_id not in patches:
                 patches.append(marker.patch_id)
     if CANCEL_POSITION in delivered:
@@ -513,7 +533,7 @@ def _due_text(record: Scheduled) -> str:
 def _outcome_text(done: Completed, signals: dict[int, SignalReceived]) -> str:
     match Outcome(done.outcome):
         case Outcome.FAILURE:
-            return _failure_text(done.payload)
+            return failure_text(done.payload)
         case Outcome.SIGNAL:
             return text_of(signals[done.number].payload)
         case Outcome.TIMED_OUT:

@@ -44,7 +44,7 @@ def link_fields(ordinal: int, history: History, turns: Sequence[Sequence[AnyReco
         fields["parent"], fields["parent_ordinal"] = parent.workflow_id, parent.ordinal
     if history.has_links:
         children: dict[tuple[str, int], ChildInfo] = {}
-        for child in _children(history, turns):
+        for child in children_in(history, turns):
             children.setdefault((child.id, child.ordinal), child)
         fields["children"] = list(children.values())[:TREE_RUNS_MAX]
         fields["child_count"] = len(children)
@@ -56,7 +56,8 @@ def link_fields(ordinal: int, history: History, turns: Sequence[Sequence[AnyReco
     return fields
 
 
-def _children(history: History, turns: Sequence[Sequence[AnyRecord]]) -> Iterator[ChildInfo]:
+def children_in(history: History, turns: Sequence[Sequence[AnyRecord]]) -> Iterator[ChildInfo]:
+    """Yield the children that these turns have started, attached or inherited."""
     for record in (record for records in turns for record in records):
         if isinstance(record, ChildrenInherited):
             for link in record.children:

@@ -135,14 +135,15 @@ def build_history(turns: Iterable[Sequence[AnyRecord]]) -> History:
                     raise DamagedJournal(f"a journal begins with {record!r}")
                 history = History(record)
             else:
-                _add(history, record)
+                add_record(history, record)
     if history is None:
         raise DamagedJournal("a journal without records")
     history.delivery_count = len(history.deliveries)
     return history
 
 
-def _add(history: History, record: AnyRecord) -> None:
+def add_record(history: History, record: AnyRecord) -> None:
+    """Add the next record of a run. Raises `DamagedJournal` if it contradicts the earlier ones."""
     if history.closed is not None:
         raise DamagedJournal(f"{record!r} after the end of the run")
     match record:

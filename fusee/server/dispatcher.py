@@ -110,7 +110,9 @@ class ServerDispatcher(LocalDispatcher):
             find = self.core.table.find if request.is_exact else self.core.table.follow
             run = find(request.workflow_id, request.ordinal)
             return run is None or run.closed_status is not None
-        return isinstance(request, requests.ShowRequest | requests.NewestRequest)
+        return isinstance(
+            request, requests.ShowRequest | requests.JournalPageRequest | requests.NewestRequest
+        )
 
     async def _relay(self, message: bytes) -> bytes:
         """Have a worker answer an encrypted request of the command line."""

@@ -23,10 +23,11 @@ from fusee.base.errors import BadQuery, RunStoreDamaged
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.describe import RunListRow, RunStatus
 from fusee.engine.list_types import NO_CODE, RunCount, RunPage
+from fusee.engine.page_types import StatusCounts
 from fusee.engine.projection.fold import RunRow as StoredRow
 from fusee.engine.run_table import HIDDEN_IDS
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
-from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
+from fusee.record.schedules import SCHEDULE, SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
 from fusee.search.expressions import All, Compare, IsNull, QueryField, narrowed
 from fusee.search.parser import parse
@@ -64,6 +65,7 @@ _COLUMNS = Sql(", ".join(f"runs.{name}" for name in (*StoredRow.__struct_fields_
 _WORDS = {number: RunStatus(word) for word, number in STATUSES.items()}
 _ID_COLUMN = StoredRow.__struct_fields__.index("id")
 _WORKFLOW = QueryField("workflow")
+_STATUS = QueryField("status")
 _GROUPS = {
     "status": "runs.status",
     "workflow": "runs.workflow",
@@ -193,6 +195,55 @@ class SearchExecutor:
         if search.group.name == "status":
             return RunCount(counts.total(), {str(_WORDS[key]): n for key, n in counts.items()})
         return RunCount(counts.total(), dict(counts))
+
+    def count_statuses(
+        self, query: str, up_to: int | None, held: HoldReasons, now_us: int
+    ) -> StatusCounts:
+        """Count the newest `up_to` runs of a list's query by status and hold. Raises `BadQuery`.
+
+        Without a condition, the bound applies to each status, and every hold that the engine knows
+        is counted.
+        """
+        search = parse(query)
+        statuses: Counter[str] = Counter()
+        reasons: Counter[str] = Counter()
+        partial: list[str] = []
+        with self._read_transaction():
+            resolved = resolve(search, query, _Keys(self._connection, {}), tuple(STATUSES), now_us)
+            self._held = _held_runs(held)
+            parts = [(resolved, list(STATUSES))]
+            if resolved.where is None:
+                parts = [(narrowed(resolved, [Compare(_STATUS, "=", w)]), [w]) for w in STATUSES]
+            for part, words in parts:
+                groups = self._newest_by_status(part, up_to)
+                for status, reason, count in groups:
+                    statuses[str(_WORDS[status])] += count
+                    if reason is not None:
+                        reasons[reason] += count
+                if sum(count for _, _, count in groups) == up_to:
+                    partial += words
+        if resolved.where is None:
+            reasons |= Counter(
+                reason
+                for (run, _), reason in held.items()
+                if not run.startswith(SCHEDULE_ID_PREFIX)
+            )
+        return StatusCounts(dict(statuses), dict(reasons), partial)
+
+    def _newest_by_status(
+        self, search: Search, up_to: int | None
+    ) -> list[tuple[int, str | None, int]]:
+        """Return status, hold reason and count of each group among the newest matching runs."""
+        start = self._start(search.where)
+        tests = [Compare(QueryField("id"), "!=", hidden) for hidden in HIDDEN_IDS]
+        if self._hides_schedules(search):
+            tests.append(Compare(_WORKFLOW, "!=", SCHEDULE_WORKFLOW))
+        newest = _by_number(narrowed(search, tests).where, start, None, is_descending=True)
+        pattern = (
+            f"SELECT runs.status, iif(runs.status = 0, {WHY_HELD}, NULL), count(*)"
+            " FROM ({} LIMIT {}) AS runs GROUP BY 1, 2"
+        )
+        return self._execute(sql(pattern, newest, parameter(up_to or -1)))
 
     def open_code(self) -> list[tuple[int, str, str]]:
         """Return each combination of shard, workflow and version among the open runs."""

@@ -1,0 +1,332 @@
+"""An index of one journal, from which a page can be read without decoding the other turns.
+
+The index reads each turn once. It remembers which turns concern each operation, and keeps only
+those records that a description of the run still needs.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections import deque
+from itertools import islice
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.durations import instant
+from fusee.base.limits import (
+    PAGE_ATTEMPTS_MAX,
+    PAGE_CHARS_MAX,
+    PAGE_PENDING_MAX,
+    PAGE_RUN_VALUE_CHARS_MAX,
+    TREE_RUNS_MAX,
+)
+from fusee.engine.control_info import EVENTS_MAX
+from fusee.engine.describe import (
+    describe_history,
+    entries_of,
+    failure_text,
+    signalled_by,
+    text_of,
+)
+from fusee.engine.link_info import ChildInfo, children_in
+from fusee.engine.page_types import FailedAttempt, JournalPage, PageOperation
+from fusee.journal.history import add_record, build_history
+from fusee.journal.links import Links
+from fusee.record.group import encode_journal
+from fusee.record.kinds import (
+    CANCEL_POSITION,
+    AttemptFailed,
+    ChildStarted,
+    Completed,
+    Controlled,
+    Delivered,
+    Described,
+    Drawn,
+    OpKind,
+    Outcome,
+    Patched,
+    Scheduled,
+    SignalReceived,
+    Status,
+)
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.engine.describe import RunInfo
+    from fusee.engine.run_state import RunState
+    from fusee.journal.history import History
+    from fusee.journal.machine import JournalLimits
+    from fusee.record.encryption.turns import TurnCodec
+    from fusee.record.kinds import AnyRecord
+
+_SIGNAL, _STEP, _UPDATE = Outcome.SIGNAL, OpKind.STEP, OpKind.UPDATE
+_OF_OPERATION = (Scheduled, Drawn, Described, Completed, Delivered, AttemptFailed, Patched)
+
+
+class JournalIndex:
+    """Indexes the turns of one run, in order."""
+
+    def __init__(self, head: bytes, ordinal: int, codec: TurnCodec, first_turn: bytes) -> None:
+        self.turns: list[bytes | memoryview] = [first_turn]
+        """The encoded turns. `advance` indexes those that `append` has added."""
+        self.stored_bytes = len(first_turn)
+        self._head = head
+        self._codec = codec
+        self._indexed = 1
+        started, *records = codec.decode(head, first_turn)
+        self._history = build_history([[started]])
+        """Has only the operations whose outcome the code has not received."""
+        self._called_in = array("L")
+        self._ended_in = array("L")
+        """For each position from 1, the turn of the call, and that of the outcome or 0."""
+        self._other_turns: dict[int, list[int]] = {}
+        self._failed_in: dict[int, deque[int]] = {}
+        self._signal_turns: dict[int, int] = {}
+        self._cancelled_after: int | None = None
+        self._size_bytes = 0
+        self._attributes = dict(self._history.started.attributes)
+        self._controls: deque[Controlled] = deque(maxlen=EVENTS_MAX)
+        self._patches: dict[str, None] = {}
+        self._signalled: dict[str, None] = {}
+        self._links = Links(ordinal)
+        self._children: dict[tuple[str, int], ChildInfo] = {}
+        self._add_turns(0, [records])
+
+    def is_prefix_of(self, turns: Sequence[bytes | memoryview]) -> bool:
+        """Return whether the index still fits a run, which may have lost uncommitted turns."""
+        return len(self.turns) <= len(turns) and self.turns[-1] == turns[len(self.turns) - 1]
+
+    def append(self, turns: Sequence[bytes | memoryview]) -> None:
+        """Take the turns that the index lacks from the complete list of a run's turns."""
+        added = turns[len(self.turns) :]
+        self.turns += added
+        self.stored_bytes += sum(map(len, added))
+
+    def advance(self, turns_max: int) -> bool:
+        """Index further turns, and return whether all are indexed. Raises `DamagedJournal`."""
+        turns = self.turns[self._indexed : self._indexed + turns_max]
+        if turns:
+            self._add_turns(self._indexed, self._decode(turns))
+            self._indexed += len(turns)
+        return self._indexed == len(self.turns)
+
+    def _decode(self, turns: Sequence[bytes | memoryview]) -> list[list[AnyRecord]]:
+        return self._codec.decode_journal(self._head, encode_journal(turns))
+
+    def _add_turns(self, first: int, turns: list[list[AnyRecord]]) -> None:
+        history, called_in, ended_in = self._history, self._called_in, self._ended_in
+        scheduled = history.scheduled
+        for turn, records in enumerate(turns, first):
+            for record in records:
+                # Nearly all records of a long journal take one of the first two branches.
+                if (
+                    type(record) is Scheduled
+                    and record.op == _STEP
+                    and record.position == history.position_last + 1
+                ):
+                    history.position_last = record.position
+                    scheduled[record.position] = record
+                    called_in.append(turn)
+                    ended_in.append(0)
+                    self._size_bytes += len(record.input)
+                elif (
+                    type(record) is Completed
+                    and record.delivered
+                    and record.attempt == 1
+                    and (call := scheduled.get(record.position)) is not None
+                    and call.op == _STEP
+                    and not history.heartbeats
+                ):
+                    del scheduled[record.position]
+                    ended_in[record.position - 1] = turn
+                    self._size_bytes += len(record.payload)
+                else:
+                    add_record(history, record)
+                    self._add_record(turn, record)
+        if history.has_links:
+            for child in children_in(history, turns):
+                self._children.setdefault((child.id, child.ordinal), child)
+            for records in turns:
+                self._links.add(records)
+        self._forget_delivered()
+
+    def _add_record(self, turn: int, record: AnyRecord) -> None:
+        match record:
+            case Scheduled() | Drawn() | Described():
+                self._add_call(turn, record)
+            case Completed():
+                self._add_outcome(turn, record)
+            case Delivered() if record.position == CANCEL_POSITION:
+                self._cancelled_after = max(1, self._history.position_last)
+                self._other_turns.setdefault(self._cancelled_after, []).append(turn)
+            case Delivered() | ChildStarted():
+                self._other_turns.setdefault(record.position, []).append(turn)
+            case Patched():
+                self._other_turns.setdefault(record.position, []).append(turn)
+                self._patches[record.patch_id] = None
+            case AttemptFailed():
+                turns = self._failed_in.setdefault(record.position, deque(maxlen=PAGE_ATTEMPTS_MAX))
+                turns.append(turn)
+            case SignalReceived():
+                self._signal_turns[record.number] = turn
+            case Controlled():
+                self._controls.append(record)
+            case _:
+                pass
+
+    def _add_call(self, turn: int, record: Scheduled | Drawn | Described) -> None:
+        self._called_in.append(turn)
+        self._ended_in.append(0)
+        self._size_bytes += record.size_bytes
+        if not isinstance(record, Scheduled):
+            del self._history.scheduled[record.position]
+        if isinstance(record, Described):
+            changed = self._attributes | record.changes
+            self._attributes = {name: one for name, one in changed.items() if one is not None}
+
+    def _add_outcome(self, turn: int, record: Completed) -> None:
+        position = record.position
+        self._ended_in[position - 1] = turn
+        if record.outcome == _SIGNAL:
+            self._other_turns.setdefault(position, []).append(self._signal_turns[record.number])
+        elif record.outcome == Outcome.VALUE and len(self._signalled) < TREE_RUNS_MAX:
+            receiver = signalled_by(self._history.scheduled[position])
+            if receiver is not None:
+                self._signalled[receiver] = None
+
+    def _forget_delivered(self) -> None:
+        history = self._history
+        for done in history.deliveries:
+            call = history.scheduled.get(done.position)
+            if call is None or call.op == _UPDATE:  # An update's entry here is only its beginning.
+                continue
+            signal = history.signals.pop(done.number, None) if done.outcome == _SIGNAL else None
+            self._size_bytes += len((signal or done).payload)
+            self._forget(done.position)
+        for done in history.immediate.values():
+            if history.scheduled[done.position].op == _UPDATE:
+                self._size_bytes += len(done.payload)
+            self._forget(done.position)
+        history.deliveries.clear()
+        history.immediate.clear()
+        history.patches.clear()
+
+    def _forget(self, position: int) -> None:
+        history = self._history
+        for records in (history.scheduled, history.attempts, history.heartbeats):
+            records.pop(position, None)
+        history.completions.pop(position, None)
+
+    # ------------------------------------------------------------ reading
+
+    def page(
+        self, run: RunState, first: int, limit: int, limits: JournalLimits | None, now_us: int
+    ) -> JournalPage:
+        """Return `limit` operations from the position `first`, or the last ones if that is 0."""
+        history = self._history
+        last = history.position_last
+        if not 1 <= first <= last:
+            first = max(1, last - limit + 1)
+        positions = range(first, min(first + limit, max(last, 1) + 1))
+        shown = self._open_part(run, positions)
+        closed = history.closed
+        result = None
+        if closed is not None and closed.status == Status.COMPLETED:
+            result = _shortened(text_of(closed.payload), PAGE_RUN_VALUE_CHARS_MAX)
+        return JournalPage(
+            self._describe(run, shown, limits),
+            instant(now_us),
+            first,
+            self._operations(positions, PAGE_CHARS_MAX // limit),
+            _shortened(text_of(history.started.input), PAGE_RUN_VALUE_CHARS_MAX),
+            result,
+            self._attributes,
+            has_more_pending=closed is None and _has_more_pending(run, history, shown),
+        )
+
+    def _open_part(self, run: RunState, page: range) -> History:
+        """Return the history with a bounded choice of the operations that may be pending."""
+        history, each = self._history, PAGE_PENDING_MAX // 2
+        calls = history.scheduled
+        awaited = calls if run.program is None else run.program.pending
+        chosen = {*page, *islice(awaited, each), *islice(reversed(calls), each)}
+        scheduled = {
+            position: calls[position]
+            for position in sorted(chosen)
+            if position in calls and position not in history.undelivered
+        }
+        return replace(history, scheduled=scheduled, undelivered={}, has_links=False)
+
+    def _describe(self, run: RunState, history: History, limits: JournalLimits | None) -> RunInfo:
+        info = describe_history(run, history, [list(self._controls)], limits)
+        open_links = self._links.children.values() if history.closed is None else ()
+        return replace(
+            info,
+            journal_bytes=self._size_bytes,
+            patches=list(self._patches),
+            signalled=list(self._signalled),
+            children=list(islice(self._children.values(), TREE_RUNS_MAX)),
+            child_count=len(self._children),
+            open_children=len({link.workflow_id for link in open_links}),
+        )
+
+    def _records(self, positions: range) -> list[AnyRecord]:
+        """Return the records of some operations, and the signals that they have received."""
+        window = slice(positions.start - 1, positions.stop - 1)
+        numbers = {*self._called_in[window], *filter(None, self._ended_in[window])}
+        for position in positions:
+            numbers.update(self._other_turns.get(position, ()), self._failed_in.get(position, ()))
+        wanted = {*positions, *([CANCEL_POSITION] if self._cancelled_after in positions else [])}
+        return [
+            record
+            for records in self._decode([self.turns[number] for number in sorted(numbers)])
+            for record in records
+            if isinstance(record, SignalReceived)
+            or (isinstance(record, (*_OF_OPERATION, ChildStarted)) and record.position in wanted)
+        ]
+
+    def _operations(self, positions: range, chars_max: int) -> list[PageOperation]:
+        records = self._records(positions)
+        failures: dict[int, list[FailedAttempt]] = {}
+        for record in records:
+            if isinstance(record, AttemptFailed):
+                error = _shortened(failure_text(record.failure), chars_max // 4)
+                failures.setdefault(record.position, []).append(
+                    FailedAttempt(
+                        record.attempt, instant(record.at_us), instant(record.due_us), error
+                    )
+                )
+        targets = {
+            record.position: record.target
+            for record in records
+            if isinstance(record, Scheduled) and record.op != _UPDATE
+        }
+        ordinals = {one.position: one.ordinal for one in records if isinstance(one, ChildStarted)}
+        operations: list[PageOperation] = []
+        for entry in entries_of(records, full_inputs=False):
+            position, outcome = entry.position, entry.outcome
+            failed = failures.get(position, [])[-PAGE_ATTEMPTS_MAX:]
+            short = replace(
+                entry,
+                input=_shortened(entry.input, chars_max),
+                outcome=None if outcome is None else _shortened(outcome, chars_max),
+                attempts=failed[-1].number + 1 if failed and outcome is None else entry.attempts,
+                errors=[],
+            )
+            target = targets.get(position, "")
+            operations.append(PageOperation(short, failed, target, ordinals.get(position)))
+        return operations
+
+
+def _has_more_pending(run: RunState, history: History, shown: History) -> bool:
+    if run.program is not None:
+        return len(run.program.pending) > len(shown.scheduled)
+    return len(history.scheduled) - len(history.undelivered) > len(shown.scheduled)
+
+
+def _shortened(text: str, chars_max: int) -> str:
+    if len(text) <= chars_max:
+        return text
+    return f"{text[:chars_max]}… ({len(text) - chars_max:,} more characters)"
