@@ -156,6 +156,10 @@ class RunTable:
         latest = self.latest(workflow_id)
         return self._absent[1] if latest is None else latest.ordinal
 
+    def note_unused(self, workflow_id: str) -> None:
+        """Spare the next `add` its look-up, because the caller knows that the ID was never used."""
+        self._absent = workflow_id, 0
+
     def remembered(self, workflow_id: str) -> RunState | FinishedRun | None:
         """Return the newest run of an ID if it is in memory."""
         return self._latest.get(workflow_id)

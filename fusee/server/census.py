@@ -14,6 +14,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
+from fusee.io.host.background import StillWorking
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -91,7 +92,10 @@ class CodeCensus:
             began_s, earlier, self._started = self._loop.time(), self._started, set()
             # If the store is busy or unreadable, or there is no thread, the last answer stays.
             with suppress(FuseeError, RuntimeError, sqlite3.Error):
-                stored = await self._query()
+                try:
+                    stored = await self._query()
+                except StillWorking:  # It was cancelled, and its thread ends by itself.
+                    return
                 self._running.clear()
                 for shard, workflow, version in (*stored, *earlier, *self._started):
                     self._running[shard].add((workflow, version))

@@ -54,7 +54,7 @@ class Reign:
         self._census = CodeCensus(runtime.loop, self._query_open_code, self._request_plan)
         self.log = SharedLog(core, fold, self._census.note_start, runtime.backend.node.stop)
         self.leases = LeaseTable(core, self.log, self._census, clock, timing, self)
-        self.router = CallRouter(core.table, self.leases, clock)
+        self.router = CallRouter(core.table, self.log, self.leases, clock)
         self._holds = HeldRuns(core)
         self._heartbeats: dict[Session, int] = {}
         """The newest heartbeat of each session that waits for the next confirmation."""
@@ -195,6 +195,7 @@ class Reign:
         try:
             if isinstance(asked, messages.LookUp):
                 state = lookups.look_up(table, asked)
+                self.log.note_state(asked.workflow_id, state)
                 session.send(messages.Found(number, state), lookups.size_of(state))
             elif isinstance(asked, messages.ListActive):
                 active = lookups.active_runs(table, asked.shards)

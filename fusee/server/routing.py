@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
     from fusee.server.leases import LeaseTable
     from fusee.server.session import Session
+    from fusee.server.shared_log import SharedLog
     from fusee.wire.worker_messages import Call, Code
 
 QUEUED_NS_MAX = 2_000_000_000
@@ -69,8 +70,9 @@ class PendingCall:
 class CallRouter:
     """The calls of one reign."""
 
-    def __init__(self, table: RunTable, leases: LeaseTable, clock: Clock) -> None:
+    def __init__(self, table: RunTable, log: SharedLog, leases: LeaseTable, clock: Clock) -> None:
         self._table = table
+        self._log = log
         self._leases = leases
         self._clock = clock
         self._queues: dict[int, dict[PendingCall, None]] = {}
@@ -191,6 +193,7 @@ class CallRouter:
             state = state_for_call(self._table, call.workflow_id)
         except RunStoreDamaged:
             state = None  # The owner's look-up reports it, unless the owner has the run.
+        self._log.note_state(call.workflow_id, state)
         self._dequeue(call)
         number, is_from_operator = self._assign(call, owner), callable(call.origin)
         routed = RoutedCall(number, call.workflow_id, call.request, state, is_from_operator)

@@ -35,7 +35,7 @@ from fusee.server.session import SessionError
 from fusee.wire.worker_messages import Committed, EndReason
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
@@ -43,10 +43,11 @@ if TYPE_CHECKING:
     from fusee.record.group import Group
     from fusee.record.kinds import StoredRecord
     from fusee.server.session import Session
-    from fusee.wire.worker_messages import Append, Code
+    from fusee.wire.worker_messages import Append, Code, IdState
 
 TICKET_BYTES_MAX = BATCH_BYTES_MAX - 4 * KIB
 """The groups of one ticket must fit in one batch, with its header and its table of sections."""
+UNUSED_IDS_MAX = 10_000
 _FINAL_STATUSES = frozenset(Status) - {Status.RUNNING}
 
 Head = tuple[int, int, bool]
@@ -77,6 +78,8 @@ class SharedLog:
         self._on_start = on_start
         self._heads: dict[str, Head] = {}
         """The IDs with an uncommitted start or end."""
+        self._unused: set[str] = set()
+        """IDs that a look-up has found unused, and that have had no group since."""
 
     def append(self, session: Session, message: Append) -> None:
         """Append a worker's groups, and tell it when they commit.
@@ -108,6 +111,13 @@ class SharedLog:
         """Return the last ordinal of an ID, including uncommitted starts."""
         return (self._heads.get(workflow_id) or self._committed_head(workflow_id))[1]
 
+    def note_state(self, workflow_id: str, state: IdState | None) -> None:
+        """Remember an unused ID that was looked up, because its start usually follows."""
+        if state is not None and not state.last_ordinal and workflow_id not in self._heads:
+            if len(self._unused) >= UNUSED_IDS_MAX:
+                self._unused.clear()
+            self._unused.add(workflow_id)
+
     def _append(
         self,
         groups: list[tuple[int, int, bytes]],
@@ -137,7 +147,7 @@ class SharedLog:
         decoded, changed, session, ticket = done
         op = self._fold.op = self._core.log.committed_op
         try:
-            self._fold.apply_groups(decoded)
+            self._fold.apply_groups(self._noting_first_runs(decoded) if changed else decoded)
         except Exception as error:
             self._on_failure(error)
             return
@@ -147,6 +157,13 @@ class SharedLog:
                 del heads[workflow_id]
         if session is not None:
             session.send(Committed(ticket, op))
+
+    def _noting_first_runs(self, groups: list[Group]) -> Iterator[Group]:
+        """Yield checked groups, and spare the table a second look-up for each new ID."""
+        for group in groups:
+            if group.marks & STARTS and group.ordinal == 1:
+                self._core.table.note_unused(group.workflow_id)
+            yield group
 
     # ------------------------------------------------------------ checks
 
@@ -183,6 +200,9 @@ class SharedLog:
 
     def _committed_head(self, workflow_id: str) -> Head:
         table = self._core.table
+        if workflow_id in self._unused:
+            self._unused.remove(workflow_id)
+            return shard_of(workflow_id, table.shard_count), 0, False
         run = table.latest(workflow_id)
         if type(run) is RunState:
             return run.shard, run.ordinal, True  # The fold compacts a run at its end.

@@ -171,3 +171,17 @@ async def test_what_the_store_has_not_applied_wins_over_its_rows(tmp_path):
         assert [due[2] for due in await worker.due(100)] == ["same", "parks", "postponed"]
         assert [due[2] for due in await worker.due(100, runs_max=1)] == ["same"]
         assert await worker.active() == [("woken", 1)]
+
+
+@pytest.mark.parametrize("is_looked_up_first", [True, False])
+@with_manual_time
+async def test_an_id_that_was_found_unused_can_be_started_only_once(tmp_path, is_looked_up_first):
+    async with served(tmp_path) as site:
+        worker = await site.owner()
+        messages = [m.LookUp(1, "a"), worker.appending(start("a"))]
+        worker.send(*(messages if is_looked_up_first else messages[::-1]))
+        await worker.expect(m.Committed)
+
+        worker.send(worker.appending(start("a")))
+
+        assert await worker.end_reason() == "bad_append"
