@@ -42,6 +42,11 @@ def pytest_addoption(parser: pytest.Parser) -> None:
         help="engines take each run out of memory after each turn, and replay it",
     )
     parser.addoption(
+        "--server",
+        action="store_true",
+        help="engines are workers, each with a server of its own",
+    )
+    parser.addoption(
         "--loop",
         choices=["asyncio", "uvloop"],
         help="use only this event loop, in child processes too; by default applications use "
@@ -60,6 +65,10 @@ def pytest_configure(config: pytest.Config) -> None:
         from tests.support.eviction_loop import EvictionLoop
 
         sitecustomize.set_loop_factory(EvictionLoop)
+    if config.getoption("server"):
+        from tests.support import server_mode
+
+        server_mode.install()
     if library := config.getoption("loop"):
         if config.getoption("evict"):
             raise pytest.UsageError("--evict has its own event loop; leave out --loop")

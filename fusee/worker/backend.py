@@ -108,6 +108,7 @@ class WorkerBackend:
         self._hello = hello
         self._opening = opening
         self._controller: WorkerController | None = None
+        self._has_started = False
 
     def create_controller(self, runtime: Runtime) -> WorkerController:
         """See `Backend.create_controller`."""
@@ -123,6 +124,7 @@ class WorkerBackend:
         """Pass the link's events to the engine. Runs resume when the server grants their shards."""
         assert self._controller is not None
         self.link.start(self._controller)
+        self._has_started = True
 
     def measure(self, measurements: Measurements) -> None:
         """Do nothing: the server measures its log."""
@@ -135,11 +137,11 @@ class WorkerBackend:
 
     def release(self) -> None:
         """Give back the leases, and close the connection."""
-        if self._controller is not None:
-            if self._controller.is_forked:
-                return
+        if self._controller is None or not self._has_started:
+            self.link.close()
+        elif not self._controller.is_forked:
             self._controller.shards.release_rest()
-        self.link.close()
+            self.link.finish()
 
 
 class WorkerService(Service):

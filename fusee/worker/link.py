@@ -9,13 +9,21 @@ shards or calls; its listener gets the messages of each session in order.
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.errors import EngineError
 from fusee.base.logging import logger
 from fusee.wire.frame import BadFrame
 from fusee.wire.packets import encode_hello, encode_packets, worker_decoder
-from fusee.wire.worker_messages import FINAL_REASONS, EndReason, HeartbeatAck, SessionEnd
+from fusee.wire.worker_messages import (
+    FINAL_REASONS,
+    EndReason,
+    Grant,
+    HeartbeatAck,
+    Released,
+    SessionEnd,
+)
 from fusee.worker.heartbeats import Heartbeats, ServerClock
 from fusee.worker.transport import ConnectFailed
 
@@ -86,6 +94,19 @@ class _Stream:
             self.on_event()
 
 
+def _close_after_ack(stream: _Stream, number: int) -> None:
+    try:
+        while (packet := stream.decoder.take()) is not None:
+            for message in packet:
+                if type(message) is Grant:  # It has crossed the worker's `Leave`.
+                    stream.connection.write(encode_packets([Released(message.leases)]))
+                elif type(message) is HeartbeatAck and message.number >= number:
+                    stream.connection.close()
+                    return
+    except BadFrame:
+        stream.connection.abort()
+
+
 class ServerLink:
     """The connection of one worker or client. Use it on the application's loop."""
 
@@ -142,17 +163,31 @@ class ServerLink:
             self.close()
 
     def close(self) -> None:
-        """Send what is queued and close the connection, without telling the listener."""
+        """Close the connection, without telling the listener."""
         if self._task is not None:
             self._task.cancel()
-        self.flush()
         stream = self._detach("the engine is closed")
         if stream is not None:
             self._closing = stream
             stream.connection.close()
 
+    def finish(self) -> None:
+        """Like `close`, but first let the server read what is queued. Call `wait_closed` next.
+
+        A server whose write fails drops its unread input, and the leases would have to lapse.
+        """
+        heartbeats, stream = self.heartbeats, self._stream
+        if heartbeats is None or stream is None or stream.closed.done():
+            self.close()
+            return
+        last = heartbeats.take()
+        self.send_now(last)
+        self.stay_disconnected()
+        self._closing = self._detach("the engine is closed")
+        stream.on_event = partial(_close_after_ack, stream, last.number)
+
     async def wait_closed(self) -> None:
-        """Wait a short time for what `close` has begun."""
+        """Wait a short time for what `close` or `finish` has begun."""
         if self._task is not None:
             await asyncio.wait((self._task,))
         if self._closing is not None:

@@ -178,11 +178,14 @@ class World:
         quiet = 0
         while quiet < 5:
             await asyncio.sleep(0)
-            core, pump = self.engine.runtime.core, self.engine.runtime.pump
-            due_us = core.timers.next_due_us()
-            has_work = core.ready or (due_us is not None and due_us <= self.clock.now_us)
-            may_turn = not core.draining and not core.log.is_full
-            quiet = 0 if (has_work and may_turn) or pump._scheduled else quiet + 1
+            quiet = 0 if self.is_busy() else quiet + 1
+
+    def is_busy(self) -> bool:
+        core, pump = self.engine.runtime.core, self.engine.runtime.pump
+        due_us = core.timers.next_due_us()
+        has_work = core.ready or (due_us is not None and due_us <= self.clock.now_us)
+        may_turn = not core.draining and not core.log.is_full
+        return bool(has_work and may_turn) or pump._scheduled
 
     def advance(self, seconds: float) -> None:
         """Let time pass."""
@@ -229,12 +232,23 @@ async def opened(
     """Open an engine on what a log holds; its clock begins where the log ends."""
     if clock is None:
         clock = ManualClock(max([MORNING_US, *(r.at_us for _, r in records_in(log))]))
-    world = World(clock, storage or MemoryLog(), [list(t) for t in log])
-    world.engine = Engine(
-        world.assemble,
-        Registry(workflows),
-        EngineConfig(drain=drain, sync_threads=sync_threads, async_steps=async_steps),
-        environment=environment,
-    )
+    config = EngineConfig(drain=drain, sync_threads=sync_threads, async_steps=async_steps)
+    copy = [list(ticket) for ticket in log]
+    async with open_world(clock, storage, copy, Registry(workflows), config, environment) as world:
+        yield world
+
+
+@asynccontextmanager
+async def open_world(
+    clock: ManualClock,
+    storage: MemoryLog | None,
+    log: Log,
+    registry: Registry,
+    config: EngineConfig,
+    environment: Environment | None,
+) -> AsyncIterator[World]:
+    """Open a standalone engine. `pytest --server` replaces this function."""
+    world = World(clock, storage or MemoryLog(), log)
+    world.engine = Engine(world.assemble, registry, config, environment=environment)
     async with world.engine:
         yield world

@@ -1,0 +1,148 @@
+"""What `pytest --server` changes: each engine of a test becomes a worker with a server of its own.
+
+The server runs on the test's event loop and has the engine's directory. It closes with the engine,
+so a test that reopens a directory also restarts the server.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+import tempfile
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from functools import partial
+from itertools import groupby
+from operator import itemgetter
+from pathlib import Path
+from typing import Any
+
+import pytest
+from msgspec import UNSET
+
+from fusee.embed.engine import Engine
+from fusee.io.host.environment import Environment
+from fusee.runtime.backends.standalone import OpenProgress
+from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
+from fusee.server import Server
+from fusee.wire.worker_messages import Append
+from fusee.worker.backend import open_worker_backend
+from tests.support import memory_worlds
+from tests.support.memory_worlds import Log, ManualClock, World, groups_of
+from tests.support.pipes import Pipes
+
+LEASE_S = 600.0
+"""No pause of the machine ends a session."""
+MANUAL_LEASE_S = 200 * 365 * 86_400.0
+"""Nor does a test that moves its clock."""
+_open_engine = Engine.open
+
+
+def install() -> None:
+    """Make `Engine.open` and `memory_worlds.opened` return workers."""
+    Engine.open = staticmethod(open_with_server)
+    memory_worlds.open_world = open_served_world
+
+
+# ---------------------------------------------------------------- Engine.open
+
+
+class EngineWithServer(Engine):
+    """A worker that opens its server before itself, and closes it afterwards."""
+
+    server: Server
+
+    async def __aenter__(self) -> Any:
+        if self._state.runtime is not None:
+            return await super().__aenter__()
+        self.server.socket.parent.mkdir(mode=0o700, exist_ok=True)
+        try:
+            await self.server.__aenter__()
+            await super().__aenter__()
+        except BaseException:
+            await self._close_server()
+            raise
+        while len(self.runtime.core.shards) < 64:
+            await asyncio.sleep(0.001)
+        return self
+
+    async def close(self, drain: Any = None) -> None:
+        try:
+            await super().close(drain)
+        finally:
+            await self._close_server()
+
+    async def _close_server(self) -> None:
+        await self.server.close()
+        shutil.rmtree(self.server.socket.parent, ignore_errors=True)
+
+
+def open_with_server(path: Any = UNSET, **settings: Any) -> Engine:
+    if str(path).startswith("fusee"):
+        return _open_engine(path, **settings)
+    if path is UNSET or settings.keys() & {"cluster", "config", "backup"}:
+        pytest.skip("--server: the test configures the process that has the directory")
+    if not settings.get("workflows"):
+        pytest.skip("--server: an engine without workflows is a client, and needs a worker")
+    with tempfile.TemporaryDirectory() as sockets:
+        server = Server.open(path, socket=Path(sockets, "server.sock"), lease=LEASE_S)
+    engine: Any = _open_engine(server.url, **settings)
+    engine.__class__, engine.server = EngineWithServer, server
+    return engine
+
+
+# ---------------------------------------------------------------- memory worlds
+
+
+class ServedWorld(World):
+    """A world whose log is that of a server in memory. `log` has what the worker has sent."""
+
+    pipes: Pipes
+    server: Server
+
+    def is_busy(self) -> bool:
+        return super().is_busy() or self.pipes.in_transit > 0 or self.server.runtime.pump._scheduled
+
+    def record(self, message: object) -> None:
+        if isinstance(message, Append):
+            tickets = groupby(message.groups, itemgetter(0))
+            self.log += ([group for _, _, group in groups] for _, groups in tickets)
+
+
+@asynccontextmanager
+async def open_served_world(
+    clock: ManualClock,
+    storage: object,
+    log: Log,
+    registry: Registry,
+    config: EngineConfig,
+    environment: Environment | None,
+) -> AsyncIterator[World]:
+    if storage is not None:
+        pytest.skip("--server: the test controls the writes of a standalone log")
+    if registry.is_empty:
+        pytest.skip("--server: an engine without workflows is a client, and needs a worker")
+    world = ServedWorld(clock, None, log)
+    manual = replace(environment or Environment(), clock=clock)
+    with tempfile.TemporaryDirectory() as sockets:
+        socket = Path(sockets, "server.sock")
+        server = Server.open(":memory:", socket=socket, lease=MANUAL_LEASE_S, environment=manual)
+        async with server as world.server:
+            _append_log(server, log)
+            world.pipes = Pipes(lambda: server, world.record)
+            opener = partial(
+                open_worker_backend, world.pipes, registry, config, manual, OpenProgress()
+            )
+            world.engine = Engine(opener, registry, config, environment=environment)
+            async with world.engine:
+                while len(world.core.shards) < 64:
+                    await asyncio.sleep(0)
+                yield world
+
+
+def _append_log(server: Server, log: Sequence[Sequence[bytes]]) -> None:
+    for ticket in log:
+        for data, group in zip(ticket, groups_of(ticket), strict=True):
+            server.coordinator.reign.log.append_own(group.workflow_id, [data])
