@@ -33,6 +33,7 @@ MODULES = {
     "runs": "fusee.cli.runs.commands",
     "server": "fusee.cli.server",
     "schedule": "fusee.cli.schedule.commands",
+    "ui": "fusee.cli.ui.command",
 }
 """The module of each subcommand. Only the one that runs is imported.
 

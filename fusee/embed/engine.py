@@ -397,6 +397,14 @@ class Engine(EngineCalls):
     # ------------------------------------------------------------ web
 
     @functools.cached_property
+    def ui(self) -> AsgiApp:
+        """The web UI as an ASGI application: `app.mount("/fusee", engine.ui)`.
+
+        It needs the extra `web`. The settings in `web` decide who may use it, and what they may do.
+        """
+        return self.frontend.mounted_ui()
+
+    @functools.cached_property
     def api(self) -> AsgiApp:
         """The HTTP API as an ASGI application: `app.mount("/fusee", engine.api)`.
 
@@ -409,7 +417,7 @@ class Engine(EngineCalls):
         """The engine's web applications, for the command line and tests. Not a public API."""
         state = self._state
         if state.frontend is None:
-            state.frontend = create_frontend(self.config, lambda: state.runtime)
+            state.frontend = create_frontend(self.config, lambda: state.runtime, self._opening)
         return state.frontend
 
     async def _close_frontend(self) -> None:

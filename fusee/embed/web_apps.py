@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, MutableMapping
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
+    from fusee.runtime.backends.standalone import OpenProgress
     from fusee.runtime.config import EngineConfig
     from fusee.runtime.lifecycle import Runtime
     from fusee.web.frontend import WebFrontend
@@ -17,7 +18,9 @@ AsgiApp = Callable[
 ]
 
 
-def create_frontend(config: EngineConfig, runtime_of: Callable[[], Runtime | None]) -> WebFrontend:
+def create_frontend(
+    config: EngineConfig, runtime_of: Callable[[], Runtime | None], opening: OpenProgress
+) -> WebFrontend:
     """Return the web applications of an engine. Raises `ConfigError` without the extra `web`."""
     from fusee.web import require_installed
 
@@ -25,4 +28,4 @@ def create_frontend(config: EngineConfig, runtime_of: Callable[[], Runtime | Non
     from fusee.web.frontend import WebFrontend
     from fusee.web.target import EngineTarget
 
-    return WebFrontend(EngineTarget(runtime_of, decrypts=config.web.decrypt), config)
+    return WebFrontend(EngineTarget(runtime_of, opening, decrypts=config.web.decrypt), config)

@@ -10,7 +10,7 @@ import asyncio
 import socket
 import ssl
 from threading import Thread
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import uvicorn
 
@@ -64,6 +64,7 @@ class WebServer:
         )
         settings.load()
         settings.ssl = tls
+        _disable_access_log(settings)
         self._server = uvicorn.Server(settings)
         listener = _listen(*address)
         self.url = f"http{'s' if tls else ''}://{join_address(host, listener.getsockname()[1])}"
@@ -88,6 +89,21 @@ class WebServer:
             if not self._thread.is_alive():
                 return
             await asyncio.sleep(_POLL_S)
+
+
+def _disable_access_log(settings: uvicorn.Config) -> None:
+    """Keep URLs out of the log: they may have completion tokens, and an open page polls.
+
+    uvicorn's own setting changes a logger that the application's server uses too.
+    """
+    create_protocol: Any = settings.http_protocol_class
+
+    def create_quiet_protocol(**arguments: Any) -> Any:
+        protocol = create_protocol(**arguments)
+        protocol.access_log = False
+        return protocol
+
+    vars(settings)["http_protocol_class"] = create_quiet_protocol
 
 
 def _listen(host: str, port: int) -> socket.socket:

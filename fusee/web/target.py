@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from fusee.api.encryption import needs_key, without_key
 from fusee.api.requests import (
     Caller,
     CompleteRequest,
+    ControlRequest,
     HeartbeatRequest,
+    ResetRequest,
+    RetryRequest,
     SignalRequest,
     StartRequest,
 )
+from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import EngineStopped, KeyMissing
 from fusee.runtime.admin_target import OwnerTarget
 
@@ -20,17 +24,31 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.api.requests import Request
+    from fusee.io.net.tls import Tls
+    from fusee.runtime.backends.standalone import OpenProgress
     from fusee.runtime.lifecycle import Runtime
 
 R = TypeVar("R")
 
-_WRITE_ONLY_REQUESTS = (StartRequest, SignalRequest, CompleteRequest, HeartbeatRequest)
-"""These requests send user data, and get none back."""
+_WRITE_ONLY_REQUESTS = (
+    StartRequest,
+    SignalRequest,
+    CompleteRequest,
+    HeartbeatRequest,
+    ControlRequest,
+    ResetRequest,
+    RetryRequest,
+)
+
+
+def returns_no_data(request: Request[Any]) -> bool:
+    """Return whether a request may need the key, but gets no user data back."""
+    return type(request) in _WRITE_ONLY_REQUESTS
 
 
 def without_decryption(request: Request[R]) -> Request[R]:
     """Return a request in a form whose result has no user data, or raise `KeyMissing`."""
-    if type(request) in _WRITE_ONLY_REQUESTS:
+    if returns_no_data(request):
         return request
     if needs_key(request):
         raise KeyMissing(
@@ -39,14 +57,29 @@ def without_decryption(request: Request[R]) -> Request[R]:
     return without_key(request)
 
 
+class GroupAddress(NamedTuple):
+    """How to poll the replicas of a group. `group_id` is empty if only the seeds identify it."""
+
+    seeds: tuple[str, ...]
+    tls: Tls | None
+    group_id: bytes
+
+
 class WebTarget(Caller, Protocol):
     """An engine, a directory or a group. It may be called from any event loop."""
+
+    def group(self) -> GroupAddress | None:
+        """Return where the replicas are, or None for a standalone engine."""
+        ...
 
 
 class EngineTarget:
     """An engine in this process. Requests run on the engine's loop, whichever loop sends them."""
 
-    def __init__(self, runtime_of: Callable[[], Runtime | None], *, decrypts: bool) -> None:
+    def __init__(
+        self, runtime_of: Callable[[], Runtime | None], opening: OpenProgress, *, decrypts: bool
+    ) -> None:
+        self._opening = opening
         self._runtime_of = runtime_of
         self._decrypts = decrypts
 
@@ -54,6 +87,14 @@ class EngineTarget:
     def format_level(self) -> int:
         """See `Caller.format_level`."""
         return self._runtime().client.format_level
+
+    def group(self) -> GroupAddress | None:
+        """See `WebTarget.group`."""
+        opening = self._opening
+        if opening.cluster is None:
+            return None
+        seeds = (join_address(*split_address(one)) for one in opening.cluster.replicas.values())
+        return GroupAddress(tuple(seeds), opening.tls, opening.group_id)
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""

@@ -31,6 +31,8 @@ def start_fusee():
     started = []
 
     def start(*arguments, cwd=ROOT, **options):
+        if arguments[:1] == ("dev",):  # Leave the web UI's default port to the developer.
+            arguments = ("dev", "--ui-port", "0", *arguments[1:])
         options = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True, **options}
         process = subprocess.Popen(
             [sys.executable, "-m", "fusee.cli", *map(str, arguments)],

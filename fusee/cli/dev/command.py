@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import dataclasses
 import logging
 import os
 import sys
@@ -14,10 +15,13 @@ import click
 import msgspec
 
 import fusee
+from fusee.base.addresses import WEB_PORT
 from fusee.cli.app_loader import load_workflows
 from fusee.cli.dev.reload import run_reloading
+from fusee.cli.dev.web_ui import serve_ui
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
+from fusee.cli.host_config import config_defaults
 from fusee.cli.key_option import key_file, key_option
 from fusee.cli.options import Seconds, dir_option, output_option
 from fusee.cli.output import JSON, TABLE, print_json, print_tsv
@@ -45,6 +49,8 @@ class StartupBanner(msgspec.Struct, frozen=True):
     open_runs: int
     held_runs: int
     pid: int
+    ui: str | None
+    """The URL of the web UI, if it runs."""
 
 
 @click.command()
@@ -66,6 +72,20 @@ class StartupBanner(msgspec.Struct, frozen=True):
     is_flag=True,
     help="Restart whenever a Python file under the working directory changes.",
 )
+@click.option(
+    "--ui-port",
+    type=click.IntRange(0, 65535),
+    default=WEB_PORT,
+    show_default=True,
+    metavar="PORT",
+    help="The port of the web UI on 127.0.0.1. If it is 0 or taken, a free one is used.",
+)
+@click.option(
+    "--ui-actions",
+    is_flag=True,
+    help="Let the web UI signal, cancel, terminate, reset and retry. [default: web.actions]",
+)
+@click.option("--no-ui", is_flag=True, help="Do not serve the web UI.")
 @click.option("--stop-fd", type=int, hidden=True, help="The pipe for stop requests of --reload.")
 @output_option
 @click.pass_context
@@ -75,6 +95,9 @@ def dev(
     directory: Path,
     drain_s: float,
     reloads: bool,
+    ui_port: int,
+    ui_actions: bool,
+    no_ui: bool,
     stop_fd: int | None,
     output: str,
 ) -> None:
@@ -86,21 +109,26 @@ def dev(
     keys = key_file()
     if reloads:
         arguments = ["--dir", str(directory), "--drain", str(drain_s), "--output", output, "--"]
+        flags = {"--ui-actions": ui_actions, "--no-ui": no_ui}
+        arguments[:0] = ["--ui-port", str(ui_port), *(flag for flag in flags if flags[flag])]
         if keys is not None:
             arguments = ["--key-file", str(keys), *arguments]
         ctx.exit(run_reloading(arguments, target, drain_s))
     workflows = load_workflows(target)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
+    web = config_defaults().web
+    web = dataclasses.replace(web, actions=ui_actions or web.actions)
     try:
         engine = Engine.open(
-            directory, workflows=workflows, drain=drain_s, on_stop="exit", key=keys
+            directory, workflows=workflows, drain=drain_s, on_stop="exit", key=keys, web=web
         )
     except ValueError as error:  # Two workflows have the same name and version.
         raise click.UsageError(str(error)) from None
 
     async def report_open(asked: asyncio.Event) -> None:
+        ui = None if no_ui else serve_ui(engine, ui_port)
         await _wait_for_replay(engine.runtime, asked)
-        _print_banner(_startup_banner(engine.runtime, directory, workflows), output)
+        _print_banner(_startup_banner(engine.runtime, directory, workflows, ui), output)
 
     if asyncio.run(run_until_stopped(engine, report_open, stop_fd)):
         ctx.exit(ExitCode.INTERRUPTED)
@@ -123,7 +151,7 @@ def _is_replaying(run: RunState) -> bool:
 
 
 def _startup_banner(
-    runtime: Runtime, directory: Path, workflows: list[Workflow[Any, Any]]
+    runtime: Runtime, directory: Path, workflows: list[Workflow[Any, Any]], ui: str | None
 ) -> StartupBanner:
     runs = runtime.core.table.open_runs()
     device = runtime.backend.device
@@ -137,6 +165,7 @@ def _startup_banner(
         open_runs=runtime.core.table.open_count,
         held_runs=sum(run.held is not None for run in runs),
         pid=os.getpid(),
+        ui=ui,
     )
 
 
@@ -150,10 +179,12 @@ def _print_banner(opened: StartupBanner, output: str) -> None:
         print_json(opened)
     elif output != TABLE:
         values = msgspec.to_builtins(opened)
-        cells = [str(v) for v in {**values, "workflows": " ".join(opened.workflows)}.values()]
+        texts = {**values, "workflows": " ".join(opened.workflows), "ui": opened.ui or ""}
+        cells = [str(value) for value in texts.values()]
         print_tsv([name.upper() for name in values], [cells])
     else:
-        click.echo(f"fusee {opened.version}  local {opened.directory} ({opened.method})")
+        ui = f"  web UI {opened.ui}" if opened.ui else ""
+        click.echo(f"fusee {opened.version}  local {opened.directory} ({opened.method}){ui}")
         slow = " — a slow disk; expect better timings on a server (fusee disk-check)"
         is_slow = opened.flush_p50_us > SLOW_FLUSH_US
         click.echo(f"flush p50 {p50_text(opened.flush_p50_us)}{slow if is_slow else ''}")

@@ -1,0 +1,1 @@
+"""`fusee ui`: serve the web UI for a directory or a group."""

@@ -1,0 +1,162 @@
+"""The ASGI application of the web UI."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from functools import cache, partial
+from http import HTTPStatus
+from importlib.resources import files
+from typing import TYPE_CHECKING
+from urllib.parse import parse_qsl
+
+import jinja2
+from starlette.applications import Starlette
+from starlette.exceptions import HTTPException
+from starlette.responses import PlainTextResponse, RedirectResponse, Response
+from starlette.routing import Route
+
+from fusee.base.checksum import hash128
+from fusee.base.durations import instant
+from fusee.base.logging import logger
+from fusee.base.version import __version__
+from fusee.record.failure.recorded import text_of
+from fusee.web.access import AccessDenied
+from fusee.web.errors import INTERNAL_ERROR, status_of
+from fusee.web.guard import RequestGuard
+from fusee.web.ui import actions, csrf, formats, operations, runs
+from fusee.web.ui.page import Page, PageCall
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from starlette.requests import Request
+    from starlette.types import ASGIApp
+
+    from fusee.runtime.config import WebConfig
+    from fusee.web.access import AccessPolicy
+    from fusee.web.target import WebTarget
+
+    PageFunction = Callable[[PageCall], Awaitable[Page]]
+
+LOGGER = logger("fusee.web")
+FORM_FIELDS_MAX = 20
+PAGES: dict[str, PageFunction] = {
+    "/": runs.list_page,
+    "/run": runs.run_page,
+    "/action": actions.confirmation_page,
+    "/schedules": operations.schedules_page,
+    "/schedule": operations.schedule_page,
+    "/limits": operations.limits_page,
+    "/cluster": operations.cluster_page,
+}
+STATIC_TYPES = {"ui.css": "text/css", "ui.js": "text/javascript", "icon.svg": "image/svg+xml"}
+
+
+def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASGIApp:
+    """Return the application that serves the pages."""
+
+    def call_of(request: Request) -> PageCall:
+        return PageCall(target, request.query_params, config.actions)
+
+    async def show(function: PageFunction, request: Request) -> Response:
+        try:
+            return _render(request, await function(call_of(request)))
+        except Exception as error:
+            return _render(request, _error_page(request, error))
+
+    async def act(request: Request) -> Response:
+        try:
+            body = (await request.body()).decode()
+            form = dict(parse_qsl(body, max_num_fields=FORM_FIELDS_MAX, errors="strict"))
+            csrf.check_token(request, form)
+            outcome = await actions.execute(call_of(request), form)
+        except Exception as error:
+            outcome = _error_page(request, error)
+        if isinstance(outcome, str):
+            return RedirectResponse(outcome, HTTPStatus.SEE_OTHER)
+        return _render(request, outcome)
+
+    routes = [Route(path, partial(show, function)) for path, function in PAGES.items()]
+    routes.append(Route("/action", act, methods=["POST"]))
+    routes += (Route(f"/static/{name}", partial(_static_file, name)) for name in STATIC_TYPES)
+    app = Starlette(routes=routes, exception_handlers={HTTPException: _routing_error})
+    app.router.redirect_slashes = False
+    return RequestGuard(app, policy, _refusal)
+
+
+@cache
+def _static_bytes(name: str) -> bytes:
+    return files("fusee.web.ui").joinpath("static", name).read_bytes()
+
+
+async def _static_file(name: str, _: Request) -> Response:
+    # Pages refer to the file with a hash of its contents, so a browser may keep it.
+    headers = {"cache-control": "private, max-age=86400"}
+    return Response(_static_bytes(name), headers=headers, media_type=STATIC_TYPES[name])
+
+
+@cache
+def _templates() -> jinja2.Environment:
+    environment = jinja2.Environment(
+        loader=jinja2.PackageLoader("fusee.web.ui"),
+        autoescape=True,
+        undefined=jinja2.StrictUndefined,
+        auto_reload=False,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    shared: dict[str, object] = {
+        "link": formats.link,
+        "equals": formats.equals,
+        "timedelta": timedelta,
+        "version": __version__,
+        "static_hash": hash128(b"".join(map(_static_bytes, STATIC_TYPES))).hex()[:8],
+    }
+    filters = (
+        *(formats.duration, formats.indented, formats.number, formats.plain),
+        *(formats.size, formats.timestamp, formats.tone, instant),
+    )
+    vars(environment)["globals"].update(shared)
+    vars(environment)["filters"].update({one.__name__: one for one in filters})
+    return environment
+
+
+def _render(request: Request, page: Page) -> Response:
+    path = request.scope["path"].removeprefix(request.scope.get("root_path", ""))
+    token = csrf.token_for(request) if page.template == "action.html" else ""
+    text = (
+        _templates()
+        .get_template(page.template)
+        .render(page.values, csrf=token, root="../" * (path.count("/") - 1) or "./")
+    )
+    # An error's text may have a lone surrogate.
+    response = Response(text.encode(errors="backslashreplace"), page.status, media_type="text/html")
+    if token:
+        csrf.set_cookie(request, response, token)
+    return response
+
+
+def _error_page(request: Request, error: Exception) -> Page:
+    status = error.status if isinstance(error, AccessDenied) else status_of(error)
+    message = text_of(error)
+    if status == INTERNAL_ERROR:
+        LOGGER.error("the page %s failed", request.scope["path"], exc_info=error)
+        message = "this is a bug in Fusee; please report the traceback in the server's log"
+    return _message_page(status, message)
+
+
+def _message_page(status: int, message: str) -> Page:
+    values = {"status": status, "heading": HTTPStatus(status).phrase, "message": message}
+    return Page("error.html", values, status)
+
+
+async def _routing_error(request: Request, error: Exception) -> Response:
+    assert isinstance(error, HTTPException), error
+    response = _render(request, _message_page(error.status_code, "there is no such page"))
+    response.headers.update(error.headers or {})
+    return response
+
+
+def _refusal(denied: AccessDenied) -> Response:
+    """Return plain text, because the guard would also refuse the stylesheet."""
+    return PlainTextResponse(f"{denied}\n", denied.status)

@@ -1,0 +1,75 @@
+"""The pages of schedules, of limits and of the cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import uuid
+from typing import TYPE_CHECKING
+
+from fusee.admin.status.evaluate import evaluate_group
+from fusee.admin.status.poll import NoAnswer, ask, poll_group
+from fusee.admin.status.replies import NoReply, group_of
+from fusee.admin.status.view_history import changes_of
+from fusee.api.requests import ListLimitsRequest
+from fusee.base.errors import EngineError, KeyMissing, ScheduleNotFound
+from fusee.client.schedules import ScheduleClient
+from fusee.web.ui.page import Page
+from fusee.wire.admin_messages import GetViewHistory, ViewHistoryReply
+
+if TYPE_CHECKING:
+    from fusee.admin.status.group_view import ReplicaView
+    from fusee.io.net.tls import Tls
+    from fusee.web.ui.page import PageCall
+    from fusee.wire.admin_messages import ViewBegun
+
+
+def _schedules(call: PageCall) -> ScheduleClient:
+    return ScheduleClient(call.target, lambda: uuid.uuid4().hex)
+
+
+async def schedules_page(call: PageCall) -> Page:
+    """Return the list of schedules."""
+    return Page("schedules.html", {"rows": await _schedules(call).rows()})
+
+
+async def schedule_page(call: PageCall) -> Page:
+    """Return one schedule. If its description cannot be read, return what the list knows."""
+    name, client = call.parameters.get("name", ""), _schedules(call)
+    try:
+        info = await client.describe(name)
+    except (KeyMissing, EngineError) as error:
+        row = next((row for row in await client.rows() if row.name == name), None)
+        if row is None:
+            raise ScheduleNotFound(f"there is no schedule {name!r}") from None
+        return Page("schedule.html", {"row": row, "info": None, "problem": str(error)})
+    return Page("schedule.html", {"row": info, "info": info, "problem": None})
+
+
+async def limits_page(call: PageCall) -> Page:
+    """Return the list of limits."""
+    return Page("limits.html", {"limits": await call.target.call(ListLimitsRequest())})
+
+
+async def cluster_page(call: PageCall) -> Page:
+    """Poll the replicas, and return the state and the history of their group."""
+    group = call.target.group()
+    if group is None:
+        return Page("cluster.html", {"view": None})
+    asked = await poll_group(group.seeds, group.tls)
+    view = evaluate_group(asked, (), group.group_id or group_of(asked, group.seeds))
+    if view is None:
+        reasons = "".join(f"\n{one.text}" for one in asked if isinstance(one, NoReply))
+        raise EngineError(f"no replica answers{reasons}")
+    members = [one for one in view.replicas if one.is_reachable and view.is_initialised]
+    histories = await asyncio.gather(*(_history_of(one, group.tls) for one in members))
+    changes = changes_of({one.slot: views for one, views in zip(members, histories, strict=True)})
+    names = {one.slot: one.name for one in view.replicas}
+    return Page("cluster.html", {"view": view, "changes": changes, "names": names})
+
+
+async def _history_of(replica: ReplicaView, tls: Tls | None) -> tuple[ViewBegun, ...]:
+    try:
+        answer = await ask(replica.address, GetViewHistory(), tls)
+    except NoAnswer:
+        return ()  # The other replicas know the same views.
+    return answer.views if isinstance(answer, ViewHistoryReply) else ()

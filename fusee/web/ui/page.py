@@ -1,0 +1,46 @@
+"""What a page's function receives and returns."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.limits import ORDINAL_MAX
+from fusee.base.names import check_id
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from fusee.web.target import WebTarget
+
+
+@dataclass(frozen=True)
+class PageCall:
+    """One request for a page. `parameters` are those of its query string."""
+
+    target: WebTarget
+    parameters: Mapping[str, str]
+    allows_actions: bool
+
+    def number(self, name: str, highest: int) -> int | None:
+        """Return a parameter that counts from 1, or None if it is absent. Raises `ValueError`."""
+        text = self.parameters.get(name, "").strip()
+        if not text:
+            return None
+        if not (text.isdecimal() and len(text) <= 20 and 1 <= int(text) <= highest):
+            raise ValueError(f"{name}={text[:40]!r}: give a whole number from 1 to {highest:,}")
+        return int(text)
+
+    def run(self) -> tuple[str, int | None]:
+        """Return the workflow ID and the ordinal that the request names. Raises `ValueError`."""
+        workflow_id = check_id(self.parameters.get("id", ""), what="workflow ID")
+        return workflow_id, self.number("run", ORDINAL_MAX)
+
+
+@dataclass(frozen=True)
+class Page:
+    """A template, the values for it, and the HTTP status of the response."""
+
+    template: str
+    values: dict[str, Any] = field(default_factory=dict[str, Any])
+    status: int = 200
