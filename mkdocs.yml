@@ -97,6 +97,7 @@ nav:
       - docs/deployment.md
       - docs/containers.md
       - docs/encryption.md
+      - docs/web-ui.md
       - docs/http-api.md
       - docs/web-access.md
   - Operate:
