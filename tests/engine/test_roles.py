@@ -116,7 +116,7 @@ def continue_run(core: Core, workflow_id: str) -> None:
     signals_of(core, run)
     facts = run.facts()
     continue_as_new.start_next_run(
-        core, run, Started("w", "1", b"next", facts.request_id, facts.at_us), ()
+        core, run, Started("w", "1", b"next", facts.request_id, facts.at_us), (), ()
     )
     closed(core, run)
 
