@@ -37,6 +37,7 @@ from fusee.base.limits import (
     FORWARDED_OUTCOMES_MAX,
     HEARTBEAT_DETAILS_BYTES_MAX,
     LIMIT_SIZE_MAX,
+    MESSAGES_PER_CALL_MAX,
     ORDINAL_MAX,
     PAGE_OPERATIONS_MAX,
     PAGE_RUNS_MAX,
@@ -47,6 +48,7 @@ from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.engine.describe import JournalEntry, RunInfo
 from fusee.engine.list_types import PAGE_RUNS, RunCount, RunPage
+from fusee.engine.outbox.messages import AnyMessage, Receipt
 from fusee.engine.page_types import JournalPage, StatusCounts
 from fusee.engine.permits import LimitInfo
 from fusee.engine.reset_types import Reapply, ResetResult
@@ -404,6 +406,19 @@ class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):
     result_type: ClassVar[Any] = None
 
 
+class MessagesRequest(Request[list[Receipt]], frozen=True, tag="messages"):
+    """Deliver messages from the outbox of a run, in order. Only workers send this (SV-10).
+
+    The result has the receipts of the first messages. The others were not delivered.
+    """
+
+    workflow_id: Id
+    messages: Annotated[list[AnyMessage], Meta(min_length=1, max_length=MESSAGES_PER_CALL_MAX)]
+    is_repeat: bool = False
+    """Whether any of them may have been delivered before."""
+    result_type: ClassVar[Any] = list[Receipt]
+
+
 class EncryptedRequest(Request[bytes], frozen=True, tag="encrypted"):
     """Another request, encrypted; the reply is a `ValueReply` with its encrypted reply (EN-6).
 
@@ -531,4 +546,4 @@ ClientRequest = (
     | BackupRequest
     | EndRestorePauseRequest
 )
-AnyRequest = ClientRequest | OutcomesRequest | EncryptedRequest | RelayRequest
+AnyRequest = ClientRequest | OutcomesRequest | MessagesRequest | EncryptedRequest | RelayRequest

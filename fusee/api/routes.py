@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from fusee.api import requests
+from fusee.engine.outbox.messages import StartChild
 
 if TYPE_CHECKING:
     from fusee.api.requests import Request
@@ -28,4 +29,8 @@ def code_of(request: Request[Any]) -> Code | None:
     """Return the workflow version that the owner needs for a request that starts a run (SV-8)."""
     if isinstance(request, requests.StartRequest):
         return request.workflow, request.version
+    if isinstance(request, requests.MessagesRequest):
+        first = request.messages[0]  # A start is alone in its request.
+        if isinstance(first, StartChild) and not first.call.is_lookup:
+            return first.call.workflow, first.call.version
     return None

@@ -106,6 +106,14 @@ WAITERS_MAX = 10_000
 """How many operations of other runs may wait for the end of one run."""
 MESSAGES_PER_TURN_MAX = 32
 """How many messages of one outbox are delivered before other runs get a turn."""
+CHANNELS_PER_SHARD_MAX = 8
+"""How many calls with messages a worker has in flight to one shard. For all shards together, this
+leaves half of `FORWARDED_CALLS_MAX` to the application."""
+MESSAGES_PER_CALL_MAX = 128
+MESSAGE_CALL_BYTES = 1 * MIB
+"""A worker sends consecutive signals to one ID in one call, up to this number and size."""
+MESSAGE_BYTES_IN_FLIGHT_MAX = 4 * MIB
+"""A worker begins no further call with messages while this much is in flight."""
 OPERATIONS_MAX = 100_000
 JOURNAL_BYTES_MAX = 256 * MIB
 """The total size of the inputs and outcomes in one run's journal."""

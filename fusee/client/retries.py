@@ -17,6 +17,7 @@ from msgspec.structs import replace
 from fusee.api.requests import (
     ControlRequest,
     DeleteRequest,
+    MessagesRequest,
     NewestRequest,
     OutcomesRequest,
     ResetRequest,
@@ -49,6 +50,7 @@ from fusee.wire.calls import StartReply
 if TYPE_CHECKING:
     from fusee.api.requests import Request
     from fusee.client.local import LocalDispatcher
+    from fusee.engine.outbox.messages import Receipt
     from fusee.engine.reset_types import ResetResult
     from fusee.engine.update_index import UpdateReply
     from fusee.wire.calls import StartMessage, StepOutcome
@@ -87,6 +89,7 @@ class RetryingCaller(ABC):
             ResetRequest: self._reset,
             RetryRequest: self._reset,
             ResultRequest: self._result,
+            MessagesRequest: self._messages,
         }
         """The requests that need preparation before they can be retried safely."""
 
@@ -190,6 +193,9 @@ class RetryingCaller(ABC):
     def _control(self, request: ControlRequest) -> Coroutine[Any, Any, ControlResult]:
         request = replace(request, request_id=request.request_id or self._local.entropy(16))
         return self._execute(request, again=replace(request, is_retry=True))
+
+    def _messages(self, request: MessagesRequest) -> Coroutine[Any, Any, list[Receipt]]:
+        return self._execute(request, again=replace(request, is_repeat=True))
 
     async def _delete(self, request: DeleteRequest) -> Deleted:
         if request.ordinal is None:

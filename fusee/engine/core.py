@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import ShardId, Ticket
     from fusee.engine.commit_log import CommitLog
     from fusee.engine.meter import Meter
+    from fusee.engine.outbox.remote import RemoteOutbox
     from fusee.engine.permits import PermitTable
     from fusee.engine.program import PendingOp, Program, RandomSource
     from fusee.engine.run_index import IndexMiss
@@ -105,6 +106,7 @@ class Core:
         "ready",
         "refuses_data",
         "reign_began_us",
+        "remote",
         "say",
         "shards",
         "starting",
@@ -148,6 +150,8 @@ class Core:
         """Called when a run has been held."""
         self.shards: set[int] | None = None
         """The shards whose runs a worker executes now; None outside server mode. See `owns`."""
+        self.remote: RemoteOutbox | None = None
+        """Takes all messages between runs on a worker; None in any other engine."""
         self.table = table
         self.gate = Gate()
         self.timers = Timers()

@@ -112,7 +112,7 @@ def load(core: Core, run: RunState) -> None:
             return
         if history.has_links and run.closed_status is None:
             links = links_of(run)
-            links.is_due = bool(links.unsent or links.unchecked)
+            links.is_due = links.has_unposted
         if history.control is not None:
             run.control = RunControl(history.control)
             if not run.viewing and not control.may_load(core, run):
@@ -264,7 +264,7 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
         if machine.uses_outbox:
             links = links_of(run)
             links.add(records)
-            links.is_due |= bool(links.unsent)
+            links.is_due |= links.has_unposted
         if run.outbox:
             ticket = append_with_messages(core, run, records, marks)
         else:

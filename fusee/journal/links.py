@@ -31,6 +31,7 @@ if TYPE_CHECKING:
 LinkKey = tuple[int, int]
 """The ordinal of the run that called `ctx.child`, and the position of the call. The key stays the
 same when a later run of the ID takes over the child."""
+_STOPPING = (ClosePolicy.TERMINATE, ClosePolicy.CANCEL)
 
 
 class ChildLimits(NamedTuple):
@@ -50,9 +51,13 @@ class Links:
         "closing",
         "id_bytes",
         "is_due",
+        "loaded_to",
         "longest_gap_us",
         "ordinal",
+        "posted_count",
+        "posted_to",
         "refusals",
+        "reserved",
         "started_count",
         "unchecked",
         "unsent",
@@ -77,8 +82,17 @@ class Links:
         """For a closed run, the receivers that its outbox has not reached yet."""
         self.is_due = False
         """The outbox has work, which comes before the run's next turn."""
+        self.loaded_to = 0
+        """Unsent messages up to this position were read from the journal. A worker may have
+        delivered them without committing their receipts (OB-10)."""
+        self.posted_to = 0
+        self.posted_count = 0
+        """On a worker: the last position that was put into a channel, and how many of the run's
+        messages are in channels now."""
+        self.reserved: dict[int, int] = {}
+        """By position, the size of the ID of each start that is in a channel (CH-6)."""
         self.id_bytes = 0
-        """The total size of the IDs in `children`."""
+        """The total size of the IDs in `children` and `reserved`."""
         self.started_count = 0
         self.longest_gap_us = 0
         """The longest time that the run has waited between two results of its children."""
@@ -101,7 +115,24 @@ class Links:
             elif type(record) is WaiterAdded:
                 self.waiters[record.waiter] = None
 
+    @property
+    def has_unposted(self) -> bool:
+        """Whether the outbox has a message that is not on its way yet."""
+        return bool(self.unchecked) or next(reversed(self.unsent), 0) > self.posted_to
+
+    def holds(self, origin: int, position: int) -> bool:
+        """Return whether this call of `ctx.child` is open, with or without its receipt."""
+        call = self.unsent.get(position)
+        is_starting = type(call) is ChildScheduled and call.origin == origin
+        return is_starting or (origin, position) in self.children
+
+    def reserve(self, call: ChildScheduled) -> None:
+        """Count a start against the limits on children until it has its receipt."""
+        self.reserved[call.position] = size_bytes = len(call.target.encode())
+        self.id_bytes += size_bytes
+
     def _start(self, record: ChildStarted) -> None:
+        self.id_bytes -= self.reserved.pop(record.position, 0)
         call = self.unsent.pop(record.position)
         assert isinstance(call, ChildScheduled), "only a child is started"
         policy = call.close_policy if record.is_new else ClosePolicy.UNOWNED
@@ -119,6 +150,7 @@ class Links:
             self._last_result_us = record.at_us
         elif type(self.unsent.pop(record.position, None)) is ChildScheduled:
             self.refusals[record.position] = record.payload
+            self.id_bytes -= self.reserved.pop(record.position, 0)
 
     def _insert(self, link: ChildLink, *, is_copied: bool) -> None:
         self.children[link.origin, link.position] = link
@@ -143,5 +175,8 @@ class Links:
         if parent is not None:
             yield parent
         for link in self.children.values():
-            if link.close_policy in (ClosePolicy.TERMINATE, ClosePolicy.CANCEL):
+            if link.close_policy in _STOPPING:
                 yield link
+        for call in self.unsent.values():  # A worker may have delivered these starts (OB-3).
+            if type(call) is ChildScheduled and call.close_policy in _STOPPING:
+                yield ChildLink(call.origin, call.position, call.target, 0, call.close_policy)

@@ -80,6 +80,10 @@ class Loader:
         except UnknownWorkflow:
             return None
 
+    def is_worker(self) -> bool:
+        """Return whether the runs of other IDs may be in other processes."""
+        return self._core_of().remote is not None
+
     def stage(
         self, run: RunState, position: int, target_id: str, name: str, payload: bytes
     ) -> None:

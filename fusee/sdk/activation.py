@@ -107,6 +107,10 @@ class RunServices(Protocol):
         """Return the format level that the group has committed."""
         ...
 
+    def is_worker(self) -> bool:
+        """Return whether the runs of other IDs may be in other processes."""
+        ...
+
     def stage(
         self, run: RunState, position: int, target_id: str, name: str, payload: bytes
     ) -> None:
@@ -541,7 +545,7 @@ class Activation:
 
     def call_message(self, target_id: str, name: str, payload: bytes) -> Op[None]:
         """Send a signal to another run. Without an outbox, its outcome is known in this turn."""
-        if self.machine.uses_outbox:  # It must not overtake an earlier message (OB-2).
+        if self._signals_through_outbox():
             return send_signal(self, target_id, name, payload)
         position = self._schedule(
             OpKind.MESSAGE, f"{name} to {target_id}", payload, 0, 0, target_id
@@ -563,6 +567,15 @@ class Activation:
         else:
             op.arrive(OpResult(position, Outcome.FAILURE, recorded.payload))
         return op
+
+    def _signals_through_outbox(self) -> bool:
+        """Return whether the next signal is queued. A replay follows the journal (OB-12)."""
+        machine = self.machine
+        if machine.uses_outbox:
+            return True  # It must not overtake an earlier message (OB-2).
+        history = machine.history
+        recorded = None if history is None else history.scheduled.get(machine.next_position)
+        return self._services.is_worker() if recorded is None else recorded.op == OpKind.SEND
 
     def call_continue(
         self, args: tuple[Any, ...], kwargs: dict[str, Any], version: str | None

@@ -15,6 +15,7 @@ from fusee.wire import worker_messages as messages
 from fusee.worker.detached_steps import DetachedSteps
 from fusee.worker.dispatcher import WorkerDispatcher
 from fusee.worker.holds import HoldReporter
+from fusee.worker.message_sender import MessageSender
 from fusee.worker.routed_calls import RoutedCallHandler
 from fusee.worker.router import WorkerRouter
 from fusee.worker.shards import ShardOwner
@@ -54,7 +55,12 @@ class WorkerController:
         self.local: LocalDispatcher = local
         self.router = router = WorkerRouter(local, link, runtime.loop, self._check_usable)
         self._detached = DetachedSteps(core, runtime.runner, router.forward_outcomes, runtime.loop)
-        self.shards = ShardOwner(runtime, link, log, index, self._detached, local.end_calls)
+        self._messages = MessageSender(
+            core, runtime.loop, router.call, local.with_runs, runtime.backend.node.stop
+        )
+        self.shards = ShardOwner(
+            runtime, link, log, index, self._detached, self._messages.drop, local.end_calls
+        )
         self.holds = HoldReporter(core, link, log)
         self._routed = routed = RoutedCallHandler(runtime, local, link, index, hello.name)
         core.table.is_encrypted = False
@@ -120,6 +126,7 @@ class WorkerController:
         self.local.stop(error)
         self.router.stop(error)
         self._detached.stop()
+        self._messages.drop(range(SHARD_COUNT))
 
     def _leave(self) -> None:
         if self._takes_shards:

@@ -7,18 +7,25 @@ from collections import defaultdict
 from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
+from msgspec.structs import replace
+
+from fusee.api.requests import MessagesRequest
 from fusee.api.routes import workflow_id_of
 from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.limits import SHARD_COUNT
 from fusee.client.local import LocalDispatcher
+from fusee.engine.outbox.dispatch import when_sent
+from fusee.engine.outbox.receiver import receive_all
 from fusee.engine.run_index import IndexMiss
 from fusee.runtime.lifecycle import LOGGER
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from fusee.api.requests import Request
+    from fusee.api.requests import DeleteRequest, Request
+    from fusee.engine.commands.delete import Deleted
+    from fusee.engine.outbox.messages import Receipt
     from fusee.runtime.lifecycle import Runtime
     from fusee.worker.link import ServerLink
 
@@ -50,6 +57,7 @@ class WorkerDispatcher(LocalDispatcher):
         )
         self._scopes: defaultdict[int, dict[asyncio.Timeout, None]] = defaultdict(dict)
         """By shard, a timeout without a deadline around each request, by which it can be ended."""
+        self._handlers[MessagesRequest] = self._receive
 
     async def call(self, request: Request[T]) -> T:
         """Execute a request on this engine; see `Caller.call`."""
@@ -79,6 +87,38 @@ class WorkerDispatcher(LocalDispatcher):
         if not self.core.owns(miss.workflow_id):
             raise NotPrimary(NOT_OWNED)
         await self._wait(lambda take: miss.when_known(partial(take, None)))
+
+    async def with_runs(self, work: Callable[[], T]) -> T:
+        """Call `work`, and call it again each time that a look-up that it missed is answered."""
+        while True:
+            try:
+                return work()
+            except IndexMiss as raised:
+                miss = raised.with_traceback(None)
+            await self.wait_for_index(miss)
+
+    async def _receive(self, request: MessagesRequest) -> list[Receipt]:
+        """Apply the messages of another run. Their receipts leave once that is committed."""
+        await self._admit()
+        log = self.core.log
+        log.now_us()
+        before = log.appended
+        receipts = await self._call_or_refuse(
+            receive_all, self.core, request.workflow_id, request.messages, request.is_repeat
+        )
+        ticket = log.appended
+        await self.committed(ticket)
+        if ticket == before:  # No append has shown that this worker still has the lease (SV-13).
+            await self._confirmed()
+        return receipts
+
+    async def _delete(self, request: DeleteRequest) -> Deleted:
+        """Delete a run once the messages of its end have been delivered (OB-4)."""
+        run = self.core.table.find(request.workflow_id, request.ordinal)
+        if run is not None and run.closed_status is not None:
+            request = replace(request, ordinal=run.ordinal)
+            await self._wait(partial(when_sent, self.core, run))
+        return await super()._delete(request)
 
     def end_calls(self, shards: Collection[int]) -> None:
         """Make the waiting requests of these shards raise `NotPrimary`."""

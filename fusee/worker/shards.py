@@ -67,9 +67,13 @@ class ShardOwner:
         log: RemoteCommitLog,
         index: RemoteIndex,
         detached: DetachedSteps,
+        on_removed: Callable[[Collection[int]], None],
         on_gone: Callable[[Collection[int]], None],
     ) -> None:
-        """`on_gone` is called with shards for which nothing more will commit here."""
+        """`on_removed` is called with shards whose runs leave the table.
+
+        `on_gone` is called with shards for which nothing more will commit here.
+        """
         self._core = core = runtime.core
         self._scheduler = runtime.scheduler
         self._runner = runtime.runner
@@ -79,6 +83,7 @@ class ShardOwner:
         self._log = log
         self._index = index
         self._detached = detached
+        self._on_removed = on_removed
         self._on_gone = on_gone
         self._parker = runtime.scheduler.parking = RemoteParker(core, index)
         self._loader = ShardLoader(
@@ -253,6 +258,7 @@ class ShardOwner:
     # ------------------------------------------------------------ both
 
     def _remove(self, shards: Collection[int]) -> list[RunState]:
+        self._on_removed(shards)
         self._index.remove_shards(shards)
         self._parker.remove_shards(shards)
         return list(dict.fromkeys(self._core.table.remove_shards(shards)))

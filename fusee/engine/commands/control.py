@@ -91,12 +91,16 @@ def _open_run(core: Core, workflow_id: str, ordinal: int | None) -> RunState:
 
 
 def _find_request(core: Core, workflow_id: str, request_id: bytes) -> RunState | FinishedRun | None:
-    """Return the run that has recorded a request. The ID is random, so a byte search suffices."""
+    """Return the run that has recorded a request."""
     last = core.table.last_ordinal(workflow_id)
     for ordinal in range(last, max(0, last - RETRY_RUNS_MAX), -1):
         run = core.table.find(workflow_id, ordinal)
-        if run is not None:
-            parts = [run.journal] if isinstance(run, FinishedRun) else run.groups
-            if any(request_id in bytes(part) for part in parts):
-                return run
+        if run is not None and has_request(run, request_id):
+            return run
     return None
+
+
+def has_request(run: RunState | FinishedRun, request_id: bytes) -> bool:
+    """Return whether a run has recorded a request. The ID is random, so a byte search suffices."""
+    parts = [run.journal] if isinstance(run, FinishedRun) else run.groups
+    return any(request_id in bytes(part) for part in parts)

@@ -176,7 +176,7 @@ def _conflict(
         case "use_existing":
             return StartAdmission(run, run.last_ticket, False, _input_differs(facts, started))
         case "terminate_existing":
-            if core.storage_full and not along:
+            if core.storage_full and started.parent is None:
                 raise _storage_full(core)
             return _replace(core, run, started, following, along)
         case "fail":
@@ -195,7 +195,7 @@ def _begin(
     following: Sequence[AnyRecord],
     along: Sequence[Part],
 ) -> StartAdmission:
-    if core.storage_full and not along:
+    if core.storage_full and started.parent is None:
         raise _storage_full(core)
     run = core.table.add(workflow_id, started)
     if along:

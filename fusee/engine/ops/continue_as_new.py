@@ -61,7 +61,7 @@ def start_next_run(
     now_us = core.log.now_us()
     numbers = sorted({*unseen, *(signal.number for signal in signals.all_unread())})
     left = [signals.received[number] for number in numbers]
-    known = _known_after(run, set(numbers))
+    known = _known_after(run, set(numbers), with_messages=core.remote is not None)
     continues = Continues(now_us, run.first_ordinal, len(left), known, tuple(sorted(unseen)))
     core.table.close(run, Status.CONTINUED)
     if (parent := run.facts().parent) is not None:
@@ -157,17 +157,17 @@ def _copy_signals(core: Core, run: RunState, missing: Sequence[SignalReceived]) 
 # ---------------------------------------------------------------- repeated signals
 
 
-def _known_after(run: RunState, unread: Container[int]) -> bytes:
+def _known_after(run: RunState, unread: Container[int], *, with_messages: bool) -> bytes:
     """Return digests of the newest read signals, so that the next run can deduplicate them (SG-3).
 
-    Messages from other runs are left out: they are atomic with their sender and never repeated.
+    Only a worker needs those from other runs. Elsewhere they are atomic with their sender.
     """
     signals = run.signals
     assert signals is not None
     read = [
         _mark(signal.signal_id.encode()) + _mark(signal.payload)
         for number, signal in signals.received.items()
-        if number not in unread and not signal.sender
+        if number not in unread and (with_messages or not signal.sender)
     ]
     before = run.continues.known if run.continues is not None else b""
     return b"".join((before, *read))[-SIGNALS_KNOWN_MAX * _KNOWN_BYTES :]

@@ -6,8 +6,11 @@ cause there and no receipt yet (OB-1), so it survives whatever the journal survi
     links       read a run's `journal.links.Links`: its children, waiters and unsent messages
     run_end     note that a run has closed with messages
     results     record outcomes in the run that waits for them
-    requests    deliver what the code of an open run has asked for
-    closing     deliver what the end of a run causes: its result, and its close policies
+    messages    the messages and their receipts
+    receiver    apply a message to its receiver, in this engine or from another worker
+    requests    send what the code of an open run has asked for, and record the receipts
+    closing     send what the end of a run causes: its result, and its close policies
+    remote      order and bound the messages of a worker, which are calls through the server
     dispatch    give each outbox bounded turns, and resume outboxes after a restart or failover
 
 The rules are in docs/internals/children.md.

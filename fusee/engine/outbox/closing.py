@@ -1,4 +1,4 @@
-"""Deliver the messages that the end of a run causes: its result, and its close policies.
+"""The sender's side of the messages that the end of a run causes: its result and close policies.
 
 A closed journal takes no receipts. Instead, each of these messages changes its receiver so that a
 repetition has no effect (OB-5): the waiter no longer waits, or the child has ended or is cancelled.
@@ -8,75 +8,60 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.errors import RunNotFound
-from fusee.engine.commands.cancel import cancel
-from fusee.engine.commands.terminate import terminate
 from fusee.engine.outbox.links import links_of
-from fusee.engine.outbox.results import end_link, record_in, refusal, result_of
-from fusee.engine.run_state import RunState
-from fusee.record.kinds import ClosePolicy, Status, WaiterAdded
+from fusee.engine.outbox.messages import ChildResult, ClosePolicyDue
+from fusee.engine.outbox.receiver import (
+    Delivery,
+    current_run,
+    is_parent,
+    receive,
+    waiting_run,
+    watch,
+)
+from fusee.record.kinds import ClosePolicy, OpRef
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.run_state import FinishedRun
-    from fusee.record.kinds import ChildLink, OpRef
+    from fusee.engine.run_state import RunState
+    from fusee.record.kinds import ChildLink
+
+_DELIVERY = Delivery(is_repeat=False)
 
 
-def current_run(core: Core, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
-    """Return the run that has taken a run's place through continue-as-new or reset, or itself."""
-    newest = core.table.newest_of_chain(workflow_id, ordinal)
-    return None if newest is None or newest.closed_status is Status.CONTINUED else newest
+def send_to(core: Core, run: RunState, receiver: OpRef | ChildLink) -> None:
+    """Deliver one message of a closed run within this engine."""
+    message: ChildResult | ClosePolicyDue | None = None
+    if not isinstance(receiver, OpRef):
+        message = close_policy_for(core, run, receiver)
+    elif waiting_run(core, receiver) is not None:
+        message = result_for(core, run, receiver, is_waiting=True)
+    if message is not None:
+        receive(core, receiver.workflow_id, message, _DELIVERY)
 
 
-def send_result(core: Core, run: RunState, waiter: OpRef) -> None:
-    """Give the result of a closed run to an operation that waits for it, if it still does."""
-    receiver = core.table.latest_open(waiter.workflow_id)
-    key = waiter.ordinal, waiter.position
-    if receiver is None or key not in links_of(receiver).children:
-        return
+def result_for(core: Core, run: RunState, waiter: OpRef, *, is_waiting: bool) -> ChildResult | None:
+    """Return the message with the result of a closed run, or pass its waiter to its successor.
+
+    Only a call that `is_waiting` is passed on, or a long chain would collect waiters for ever. If
+    that is not known yet, the message asks for it.
+    """
     is_final = core.table.remembered(run.workflow_id) is run
     current = run if is_final else current_run(core, run.workflow_id, run.ordinal)
-    settle(core, receiver, waiter, current)
+    is_own = is_parent(waiter, run)
+    ordinal = run.first_ordinal if is_own else run.ordinal
+    if current is not None and current.closed_status is None and not (is_own or is_waiting):
+        return ChildResult(waiter, ordinal, is_own, None)
+    outcome = watch(core, run.workflow_id, waiter, current)
+    return None if outcome is None else ChildResult(waiter, ordinal, is_own, outcome)
 
 
-def settle(core: Core, run: RunState, waiter: OpRef, child: RunState | FinishedRun | None) -> None:
-    """Record a child's result in `run` if it has one, or make sure that its end will send it."""
-    key = waiter.ordinal, waiter.position
-    if child is None:
-        name = links_of(run).children[key].workflow_id
-        error = RunNotFound(f"child {name!r} is gone: it was deleted, or its retention was over")
-        end_link(core, run, key, refusal(core, waiter.position, error))
-    elif not isinstance(child, RunState) or not child.is_open:
-        end_link(core, run, key, result_of(core, waiter.position, child))
-    elif not is_parent(waiter, child) and waiter not in links_of(child).waiters:
-        record_in(core, child, WaiterAdded(waiter, core.log.recent_us))
-
-
-def is_parent(call: OpRef, child: RunState | FinishedRun) -> bool:
-    """Return whether a run was started by this call of `ctx.child`."""
-    parent = child.facts().parent
-    return parent is not None and (
-        (parent.workflow_id, parent.ordinal, parent.position)
-        == (call.workflow_id, call.ordinal, call.position)
-    )
-
-
-def apply_close_policy(core: Core, parent: RunState, link: ChildLink) -> None:
-    """Terminate or cancel an open child of a closed run (CH-3)."""
-    key = link.origin, link.position
+def close_policy_for(core: Core, parent: RunState, link: ChildLink) -> ClosePolicyDue | None:
+    """Return the message that stops a child of a closed run, or None if it must go on (CH-3)."""
     successor = core.table.remembered(parent.workflow_id)
     if successor is None or successor.ordinal != parent.ordinal:
         successor = core.table.latest_open(parent.workflow_id)
-        if successor is not None and key in links_of(successor).children:
-            return  # A reset has re-attached the child (CH-5).
-    child = core.table.latest_open(link.workflow_id)
-    origin = None if child is None else child.facts().parent
-    if child is None or origin is None:
-        return
-    if (origin.workflow_id, origin.ordinal, origin.position) != (parent.workflow_id, *key):
-        return  # The child has ended, and another run has its ID.
-    reason = f"its parent {parent.key} has ended"
-    if link.close_policy == ClosePolicy.TERMINATE:
-        terminate(core, child, reason)
-    else:
-        cancel(core, child, reason)
+        if successor is not None and links_of(successor).holds(link.origin, link.position):
+            return None  # A reset has re-attached the child (CH-5).
+    call = OpRef(parent.workflow_id, link.origin, link.position)
+    terminates = link.close_policy == ClosePolicy.TERMINATE
+    return ClosePolicyDue(call, terminates, f"its parent {parent.key} has ended")

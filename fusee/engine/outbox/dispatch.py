@@ -18,19 +18,18 @@ from fusee.engine.core import WARNING
 from fusee.engine.encryption import KEY_MISSING, NO_KEY, check_readable, has_no_key
 from fusee.engine.lifecycle import hold
 from fusee.engine.lookup import CommandRefusal
-from fusee.engine.outbox.closing import apply_close_policy, send_result
+from fusee.engine.outbox.closing import send_to
 from fusee.engine.outbox.links import leaves_messages, links_of
 from fusee.engine.outbox.requests import check_reattached, send_request
-from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.turns import close_if_ended
 from fusee.record.group import encode_outbox_end, split_journal
-from fusee.record.kinds import OpRef
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.engine.core import Core
     from fusee.journal.links import Links
-    from fusee.record.kinds import ChildLink
 
 
 def send_some(core: Core, run: RunState, links: Links) -> int:
@@ -49,9 +48,6 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
             _send_requests(core, run, links)
         if run.closed_status is not None and links.is_due:
             _send_closing(core, run, links)
-    except IndexMiss as miss:
-        core.queue_when_known(run, miss)
-        return 0
     except (PayloadError, RunStoreDamaged) as error:
         # A result cannot be decrypted or read. Nothing was appended for this message (OB-8).
         links.is_due = False
@@ -72,22 +68,25 @@ def _send_requests(core: Core, run: RunState, links: Links) -> None:
     if earlier is not None and earlier.links is not None and earlier.links.is_due:
         send_some(core, earlier, earlier.links)  # Its close policies may free the IDs (OB-6).
         return
-    if links.unchecked:
+    if core.remote is not None:
+        core.remote.post_requests(run, links)
+    elif links.unchecked:
         for _ in range(min(MESSAGES_PER_TURN_MAX, len(links.unchecked))):
             check_reattached(core, run, links.unchecked[-1])
             links.unchecked.pop()
         return
-    for message in list(islice(links.unsent.values(), MESSAGES_PER_TURN_MAX)):
-        check_readable(run, [message])
-        send_request(core, run, message)
-        if core.log.is_full:
-            break
-    if links.unsent:
-        return
+    else:
+        for message in list(islice(links.unsent.values(), MESSAGES_PER_TURN_MAX)):
+            check_readable(run, [message])
+            send_request(core, run, message)
+            if core.log.is_full:
+                break
+        if links.unsent:
+            return
     links.is_due = False
     if run.program is None or run.program.machine.history is not None:
         core.queue(run)  # The outbox has taken the turn that would have loaded the run.
-    else:
+    elif not links.posted_count:
         close_if_ended(core, run, run.program)
 
 
@@ -96,46 +95,66 @@ def _send_closing(core: Core, run: RunState, links: Links) -> None:
     assert run.closed_status is not None
     if links.closing is None:
         links.closing = links.receivers(run.facts().parent, run.closed_status)
+    if core.remote is not None:
+        core.remote.post_closing(run, links)
+        if links.posted_count:
+            links.is_due = False  # The last receipt sets it again.
+            return
     for _ in range(MESSAGES_PER_TURN_MAX):
         receiver = next(links.closing, None)
         if receiver is None:
-            links.is_due = False
-            core.table.sending.pop((run.workflow_id, run.ordinal), None)
-            core.log.append(run.shard, encode_outbox_end(run.workflow_id, run.ordinal))
+            _end_outbox(core, run, links)
             return
-        try:
-            _send_to(core, run, receiver)
-        except IndexMiss:
-            links.closing = iter([receiver, *links.closing])
-            raise
+        send_to(core, run, receiver)
         if core.log.is_full:
             return
 
 
-def _send_to(core: Core, run: RunState, receiver: OpRef | ChildLink) -> None:
-    if isinstance(receiver, OpRef):
-        send_result(core, run, receiver)
+def _end_outbox(core: Core, run: RunState, links: Links) -> None:
+    key = run.workflow_id, run.ordinal
+    links.is_due = False
+    core.table.sending.pop(key, None)
+    ticket = core.log.append(run.shard, encode_outbox_end(*key))
+    if core.remote is not None:
+        for action in core.remote.awaited.pop(key, ()):
+            core.gate.when(ticket, action, None)
+
+
+def is_sending(core: Core, closed: RunState | FinishedRun) -> bool:
+    """Return whether the outbox of a closed run may still have messages."""
+    key = closed.workflow_id, closed.ordinal
+    if key in core.table.sending:
+        return True
+    row = core.table.index.row(*key)  # The engine may not have read it since it opened.
+    return row is not None and bool(row.status and row.awake)
+
+
+def when_sent(core: Core, closed: RunState | FinishedRun, action: Callable[[None], object]) -> None:
+    """On a worker, call `action` once all messages of a closed run have their receipts."""
+    assert core.remote is not None, "any other engine uses `send_before_deletion`"
+    key = closed.workflow_id, closed.ordinal
+    if core.table.sending.get(key) is None and is_sending(core, closed):
+        resume_outbox(core, *key)
+    if key in core.table.sending:
+        core.remote.awaited.setdefault(key, []).append(action)
     else:
-        apply_close_policy(core, run, receiver)
+        action(None)
 
 
 def send_before_deletion(core: Core, closed: RunState | FinishedRun) -> None:
     """Deliver all that is left in the outbox of a closed run, whose journal is about to go.
 
-    Raises `CommandRefusal` if that needs a missing key.
+    Raises `CommandRefusal` if that needs a missing key. A worker uses `when_sent` instead.
     """
-    key = closed.workflow_id, closed.ordinal
-    if key not in core.table.sending:
-        row = core.table.index.row(*key)  # The engine may not have read it since it opened.
-        if row is None or not row.status or not row.awake:
-            return
+    if core.remote is not None or not is_sending(core, closed):
+        return
     run = _sender_of(core, closed)
     assert run.closed_status is not None
     for receiver in links_of(run).receivers(run.facts().parent, run.closed_status):
         if has_no_key(core):
             raise CommandRefusal(KeyMissing(NO_KEY), core.log.appended)
         try:
-            _send_to(core, run, receiver)
+            send_to(core, run, receiver)
         except PayloadError as error:
             raise CommandRefusal(error, core.log.appended) from None
 

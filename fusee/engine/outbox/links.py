@@ -32,6 +32,7 @@ def read_links(run: RunState | FinishedRun) -> Links:
             links.add(records)
     except (msgspec.MsgspecError, UnicodeDecodeError, KeyError):
         links.unsent.clear()
+    links.loaded_to = next(reversed(links.unsent), 0)
     return links
 
 
@@ -55,6 +56,7 @@ def closing_marks(run: RunState) -> int:
 
 def has_unsent(run: RunState, records: Iterable[AnyRecord]) -> bool:
     """Return whether the outbox of a run, or the records of its current turn, hold a message."""
-    return bool(links_of(run).unsent) or any(
+    links = links_of(run)
+    return bool(links.unsent or links.posted_count) or any(
         type(record) is ChildScheduled or type(record) is MessageScheduled for record in records
     )

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.base.errors import WorkflowCancelled, WorkflowTerminated, WorkflowTimedOut
 from fusee.engine.encryption import check_readable
 from fusee.engine.outbox.links import links_of
@@ -19,9 +21,10 @@ if TYPE_CHECKING:
     from fusee.record.kinds import AnyRecord
 
 
-def receipt(core: Core, position: int) -> Completed:
-    """Return the outcome of a message that its receiver has accepted."""
-    return Completed(position, Outcome.VALUE, core.log.recent_us, b"", False)
+def arrived(core: Core, outcome: Completed) -> Completed:
+    """Return an outcome with this engine's time: another worker may have built it."""
+    now_us = core.log.recent_us
+    return outcome if outcome.at_us == now_us else replace(outcome, at_us=now_us)
 
 
 def refusal(core: Core, position: int, error: FuseeError) -> Completed:
@@ -60,7 +63,7 @@ def result_of(core: Core, position: int, child: RunState | FinishedRun) -> Compl
 def end_link(core: Core, run: RunState, key: LinkKey, outcome: Completed) -> None:
     """Record the end of a child. An inherited child has no operation that takes its outcome."""
     if links_of(run).awaited.get(key[1]) == key:
-        record_in(core, run, outcome)
+        record_in(core, run, arrived(core, outcome))
     else:
         record_in(core, run, ChildEnded(*key, core.log.recent_us))
 

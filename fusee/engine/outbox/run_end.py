@@ -5,7 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.outbox.links import leaves_messages, links_of
-from fusee.engine.run_index import IndexMiss
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -17,10 +16,9 @@ def is_awaited_by_run(core: Core, run: RunState) -> bool:
     parent = run.facts().parent
     if run.links is not None and run.links.waiters:
         return True
-    try:
-        return parent is not None and core.table.latest_open(parent.workflow_id) is not None
-    except IndexMiss:
-        return True  # The parent is parked, or on another worker. Most parents are still open.
+    if core.remote is not None:
+        return parent is not None  # The receipt of the result will say if the parent has ended.
+    return parent is not None and core.table.latest_open(parent.workflow_id) is not None
 
 
 def note_closed(core: Core, run: RunState) -> None:

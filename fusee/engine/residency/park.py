@@ -223,7 +223,7 @@ class RunParker:
         core, control = self._core, run.control
         if control is None or run.program is not None or run.held is not None or core.draining:
             return
-        if run.in_flight or run.queued:
+        if run.in_flight or run.queued or _is_sending(run):
             self.wants_pass = True
         elif control.state.is_suspended(core.log.recent_us):
             self.park(run)
@@ -273,7 +273,7 @@ class RunParker:
         if run.parked_op > core.table.index.applied_op:
             self.wants_pass = True
             return False
-        if run.program is not None or run.queued or run.queries:
+        if run.program is not None or run.queued or run.queries or _is_sending(run):
             return False
         if run.updates is not None and run.updates.is_busy:
             return False
@@ -305,11 +305,16 @@ class RunParker:
             self._schedule_prefetch(stored[-1].due_us)
 
 
+def _is_sending(run: RunState) -> bool:
+    """Return whether a worker waits for receipts. Nobody would repeat a parked run's messages."""
+    return run.links is not None and run.links.posted_count > 0
+
+
 def can_park(run: RunState, now_us: int) -> bool:
     """Return whether a run may be parked: only a future timer or a message can advance it."""
     program = run.program
     assert program is not None
-    if run.queued or run.inbox or run.in_flight or run.queries:
+    if run.queued or run.inbox or run.in_flight or run.queries or _is_sending(run):
         return False
     if program.ending is not None and not program.cancelled_children:
         return False

@@ -172,7 +172,9 @@ class Child(Op[R]):
         position = machine.schedule(OpKind.CANCEL, self.id, b"", target=self.id)
         if position is not None:
             reason = msg if isinstance(msg, str) else ""
-            _add_message(activation, OpKind.CANCEL, self.id, position, "", self.position, reason)
+            _add_message(
+                activation, OpKind.CANCEL, self.id, self.id, position, "", self.position, reason
+            )
         return True
 
     def arrive(self, arrival: OpResult) -> None:
@@ -339,13 +341,16 @@ def send_message(
 ) -> Op[None]:
     """Record a message for the outbox, and return the handle of its receipt."""
     position = activation.number_call(kind, name, payload, target_id)
-    return _add_message(activation, kind, name, position, signal, child, reason, terminates)
+    return _add_message(
+        activation, kind, name, target_id, position, signal, child, reason, terminates
+    )
 
 
 def _add_message(
     activation: Activation,
     kind: OpKind,
     name: str,
+    target_id: str,
     position: int,
     signal: str,
     child: int,
@@ -361,7 +366,7 @@ def _add_message(
                 name,
                 plain.at_us,
                 plain.input,
-                target=plain.target,
+                target=target_id,
                 origin=machine.facts.ordinal,
                 signal=signal,
                 child=child,

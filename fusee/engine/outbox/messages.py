@@ -1,0 +1,107 @@
+"""The messages that one run sends to the runs of another ID, and their receipts.
+
+A message holds all that its receiver needs to know about the sender, and a receipt all that the
+sender needs to know about the receiver. The two may therefore be in different processes (SV-10).
+
+Between workers these are sent as msgpack arrays. Tags are never reused, and fields are only
+appended, with a default.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from fusee.record.kinds import ChildScheduled, Completed, OpRef
+
+
+class Message(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Base class of the messages. `sender` names the operation that the message belongs to."""
+
+    sender: OpRef
+
+
+class StartChild(Message, frozen=True, tag="start"):
+    """Start a child, or attach the call to an existing run. `sender.depth` is the child's depth."""
+
+    call: ChildScheduled
+    trace_context: dict[str, str]
+
+
+class SendSignal(Message, frozen=True, tag="signal"):
+    """Record a signal."""
+
+    at_us: int
+    """When the code sent it. A repeat is not looked for in runs that had ended by then."""
+    child: int | None
+    """The ordinal of a run in the chain that is meant, or 0 if that chain has ended. None means
+    the open run of the ID."""
+    name: str
+    payload: bytes
+
+
+class StopRun(Message, frozen=True, tag="stop"):
+    """Cancel or terminate a run. `at_us` and `child` are as in `SendSignal`."""
+
+    at_us: int
+    child: int | None
+    reason: str
+    terminates: bool
+    owner: OpRef | None = None
+    """A child is stopped only if this call has started it. Otherwise the receipt has `parent`."""
+
+
+class WatchChild(Message, frozen=True, tag="watch"):
+    """Return the result of a child that a reset has re-attached, or send it at its end (CH-5)."""
+
+    child: int
+
+
+class ClosePolicyDue(Message, frozen=True, tag="close"):
+    """Terminate or cancel the open run that the sender's call has started (CH-3)."""
+
+    terminates: bool
+    reason: str
+
+
+class ChildResult(msgspec.Struct, frozen=True, array_like=True, gc=False, tag="result"):
+    """The end of a run, for the call `waiter`. Without `outcome`, it asks if that still waits."""
+
+    waiter: OpRef
+    ordinal: int
+    is_own: bool
+    """These two are as in the `Receipt` of the call's start, which this message may overtake."""
+    outcome: Completed | None
+
+
+AnyMessage = StartChild | SendSignal | StopRun | WatchChild | ClosePolicyDue | ChildResult
+
+
+class Receipt(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The receiver's answer to one message."""
+
+    failure: bytes = b""
+    """The encoded error if the message was refused. It then had no effect."""
+    ordinal: int = 0
+    """For a start, the run that the call now waits for."""
+    is_own: bool = False
+    """For a start, whether this call has started that run."""
+    outcome: Completed | None = None
+    """For a start or a watch, the result of a run that has ended."""
+    is_interim: bool = False
+    """The message had no effect, and the sender must decide what follows it."""
+    parent: OpRef | None = None
+    """In the interim receipt of a `StopRun`, the call that has started the run."""
+    is_unwanted: bool = False
+    """For a result, that no operation waits for it."""
+
+
+ACCEPTED = Receipt()
+
+
+def size_of(message: AnyMessage) -> int:
+    """Return the size of the user data in a message."""
+    if isinstance(message, StartChild):
+        return len(message.call.input) + len(message.call.memo)
+    if isinstance(message, ChildResult) and message.outcome is not None:
+        return len(message.outcome.payload)
+    return len(message.payload) if isinstance(message, SendSignal) else 0

@@ -1,0 +1,382 @@
+"""Apply a message to the runs of its receiver's ID. This code reads no run of the sender.
+
+A sender in the same engine appends its receipt under the receiver's ticket (OB-2). A sender on a
+worker cannot, so it repeats the message until it has committed the receipt, and says when a message
+may be a repeat. The receiver then looks for the first delivery in its ID's recent runs (OB-10).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.checksum import hash128
+from fusee.base.errors import (
+    AlreadyFinished,
+    AlreadyRunning,
+    Backlogged,
+    DecodeError,
+    FuseeError,
+    KeyMissing,
+    RunNotFound,
+    RunStoreDamaged,
+    WorkflowFinished,
+)
+from fusee.base.limits import WAITERS_MAX
+from fusee.base.version import __version__
+from fusee.engine.commands.cancel import begin_cancel, cancel, finish_cancel
+from fusee.engine.commands.control import has_request
+from fusee.engine.commands.signal import RUNS_SINCE_MAX, was_received
+from fusee.engine.commands.start import StartPolicy, start
+from fusee.engine.commands.terminate import begin_termination, finish_termination, terminate
+from fusee.engine.core import WARNING
+from fusee.engine.lookup import CommandRefusal, find_open, not_found
+from fusee.engine.ops.continue_as_new import was_read_before
+from fusee.engine.ops.wait import next_signal, offer, signals_of
+from fusee.engine.outbox.links import links_of, read_links
+from fusee.engine.outbox.messages import (
+    ACCEPTED,
+    ChildResult,
+    Receipt,
+    SendSignal,
+    StartChild,
+    StopRun,
+    WatchChild,
+)
+from fusee.engine.outbox.results import end_link, note_recorded, record_in, refusal, result_of
+from fusee.engine.run_index import IndexMiss
+from fusee.engine.run_state import RunState
+from fusee.journal.links import Links
+from fusee.record.failure.encode import encode_failure
+from fusee.record.kinds import ChildStarted, Configured, Started, Status, WaiterAdded
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator, Sequence
+
+    from fusee.engine.core import Core
+    from fusee.engine.outbox.messages import AnyMessage, ClosePolicyDue
+    from fusee.engine.run_state import FinishedRun
+    from fusee.engine.turn_split import Part
+    from fusee.record.kinds import AnyRecord, Completed, OpRef
+
+CLOCK_MARGIN_US = 60_000_000
+"""The search for a first delivery allows for this difference between the clocks of two workers."""
+
+
+class Delivery:
+    """How a message arrives. This class is for a sender that records its receipt later."""
+
+    __slots__ = ("is_repeat",)
+
+    is_atomic = False
+    """Whether the sender's receipt shares the receiver's ticket, so that no repeat can follow."""
+
+    def __init__(self, *, is_repeat: bool) -> None:
+        self.is_repeat = is_repeat
+        """The message may have been delivered before."""
+
+    def parts(self, receipt: Receipt) -> Sequence[Part]:
+        """Return the sender's groups that must share a ticket with the receiver's."""
+        return ()
+
+    def on_appended(self) -> None:
+        """Note that the groups from the last call of `parts` were appended."""
+
+
+def receive_all(
+    core: Core, workflow_id: str, messages: Sequence[AnyMessage], is_repeat: bool
+) -> list[Receipt]:
+    """Apply messages from a worker's outbox in order, and return the receipts of the first ones.
+
+    This stops after a refusal. Until the sender has committed it, a repeat of the refused message
+    may still be accepted, and no later message may have taken effect by then (OB-9).
+    """
+    delivery = Delivery(is_repeat=is_repeat)
+    receipts: list[Receipt] = []
+    for message in messages:
+        try:
+            receipts.append(receive(core, workflow_id, message, delivery))
+        except IndexMiss:
+            if not receipts:
+                raise
+            break  # The request must not be executed again from its first message.
+        except (KeyMissing, DecodeError) as error:
+            raise CommandRefusal(error, core.log.appended) from None
+        if receipts[-1].failure or core.log.is_full:
+            break
+    core.wake()
+    return receipts
+
+
+def receive(core: Core, workflow_id: str, message: AnyMessage, delivery: Delivery) -> Receipt:
+    """Apply one message. Raises, and changes nothing, if stored data cannot be read (OB-8)."""
+    try:
+        return _apply(core, workflow_id, message, delivery)
+    except CommandRefusal as refused:
+        return refused_with(refused.error)
+    except (KeyMissing, DecodeError, RunStoreDamaged):
+        raise  # A problem of this engine must not become the operation's outcome.
+    except FuseeError as error:
+        return refused_with(error)
+
+
+def refused_with(error: FuseeError) -> Receipt:
+    """Return the receipt that gives the sending code this error."""
+    if isinstance(error, AlreadyRunning | AlreadyFinished):
+        # Workflow code gets no handle of the other run, and has its options in `ctx`.
+        error = type(error)(str(error).replace("engine.options", "ctx.options"))
+    return Receipt(encode_failure(error))
+
+
+def _apply(core: Core, workflow_id: str, message: AnyMessage, delivery: Delivery) -> Receipt:
+    if isinstance(message, StartChild):
+        return _start_child(core, workflow_id, message, delivery)
+    if isinstance(message, ChildResult):
+        return _take_result(core, message)
+    if isinstance(message, SendSignal):
+        return _signal(core, workflow_id, message, delivery)
+    if isinstance(message, StopRun):
+        return _stop(core, workflow_id, message, delivery)
+    if isinstance(message, WatchChild):
+        child = current_run(core, workflow_id, message.child)
+        return Receipt(outcome=watch(core, workflow_id, message.sender, child))
+    _apply_close_policy(core, workflow_id, message)
+    return ACCEPTED
+
+
+def _append(core: Core, part: Part, receipt: Receipt, delivery: Delivery) -> None:
+    # The receiver's group comes last, as `finish_cancel` expects, also if a run cancels itself.
+    core.append_together([*delivery.parts(receipt), part])
+    delivery.on_appended()
+
+
+def _runs_since(core: Core, workflow_id: str, at_us: int) -> Iterator[RunState | FinishedRun]:
+    """Yield the kept runs of an ID that may have been open at or after a time, newest first."""
+    last = core.table.last_ordinal(workflow_id)
+    for ordinal in range(last, max(0, last - RUNS_SINCE_MAX), -1):
+        run = core.table.find(workflow_id, ordinal)
+        if run is not None:
+            yield run
+            if run.facts().at_us < at_us - CLOCK_MARGIN_US:
+                return
+
+
+def current_run(core: Core, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
+    """Return the run that has taken a run's place through continue-as-new or reset, or itself."""
+    newest = core.table.newest_of_chain(workflow_id, ordinal)
+    return None if newest is None or newest.closed_status is Status.CONTINUED else newest
+
+
+def is_parent(call: OpRef, child: RunState | FinishedRun) -> bool:
+    """Return whether a run was started by this call of `ctx.child`."""
+    parent = child.facts().parent
+    return parent is not None and (
+        (parent.workflow_id, parent.ordinal, parent.position)
+        == (call.workflow_id, call.ordinal, call.position)
+    )
+
+
+def _request_id(kind: str, sender: OpRef) -> bytes:
+    return hash128(f"{kind}\0{sender.workflow_id}/{sender.ordinal}/{sender.position}".encode())
+
+
+# ---------------------------------------------------------------- children
+
+
+def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: Delivery) -> Receipt:
+    """Start a child, or attach the call to the existing run that its options select."""
+    call = message.call
+    if delivery.is_repeat and (attached := _attached_before(core, workflow_id, message)):
+        return _attach(core, message, attached, delivery)
+    if call.is_lookup:
+        return _attach(core, message, _earlier_child(core, workflow_id, message.sender), delivery)
+    now_us = core.log.recent_us
+    started = Started(
+        call.workflow,
+        call.version,
+        call.input,
+        _request_id("child", message.sender),  # A repeat finds its child by this (ID-2).
+        now_us,
+        call.python,
+        __version__,
+        call.retention_s,
+        call.attributes,
+        message.trace_context,
+        core.log.format_level,
+        parent=message.sender,
+    )
+    options: list[AnyRecord] = []
+    if call.start_us or call.deadline_us or call.memo:
+        options.append(
+            Configured(now_us, call.start_us, call.deadline_us, call.grace_us, call.memo)
+        )
+    receipt = Receipt(ordinal=core.table.last_ordinal(workflow_id) + 1, is_own=True)
+    policy = StartPolicy(call.on_conflict, call.reuse)
+    admitted = start(core, workflow_id, started, policy, options, delivery.parts(receipt))
+    child = admitted.run
+    if child.ordinal != receipt.ordinal:
+        return _attach(core, message, child, delivery)
+    assert isinstance(child, RunState), "a new run is in memory"
+    child.links = Links(child.ordinal)
+    delivery.on_appended()
+    if admitted.warning:
+        core.gate.when(child.last_ticket, core.say, [(WARNING, admitted.warning)])
+    return receipt
+
+
+def _attached_before(
+    core: Core, workflow_id: str, message: StartChild
+) -> RunState | FinishedRun | None:
+    """Return the run to whose waiters an earlier delivery has added the call, if there is one."""
+    call, waiter = message.call, replace(message.sender, depth=0)
+    if call.is_lookup or call.on_conflict == "use_existing":
+        for run in _runs_since(core, workflow_id, call.at_us):
+            if waiter in (links_of(run) if isinstance(run, RunState) else read_links(run)).waiters:
+                return run
+    return None
+
+
+def _earlier_child(core: Core, workflow_id: str, caller: OpRef) -> RunState | FinishedRun:
+    """Return the newest run of an ID, which a run of the caller's ID must have started."""
+    child = core.table.latest(workflow_id)
+    if child is None:
+        raise not_found(core.table, workflow_id, None)
+    parent = child.facts().parent
+    if parent is None or parent.workflow_id != caller.workflow_id:
+        text = f"run {workflow_id}/{child.ordinal} is no child of {caller.workflow_id!r}"
+        raise RunNotFound(text)
+    return child
+
+
+def _attach(
+    core: Core, message: StartChild, found: RunState | FinishedRun, delivery: Delivery
+) -> Receipt:
+    """Make a call wait for a run that exists already (CH-1)."""
+    call, workflow = message.call, found.facts().workflow
+    if workflow != call.workflow:
+        raise RunNotFound(
+            f"run {found.workflow_id}/{found.ordinal} runs {workflow!r}, not {call.workflow!r}"
+        )
+    waiter = replace(message.sender, depth=0)
+    receipt = Receipt(ordinal=found.ordinal, is_own=is_parent(waiter, found))
+    child = current_run(core, found.workflow_id, found.ordinal)
+    if child is None:
+        raise not_found(core.table, found.workflow_id, found.ordinal)
+    if not isinstance(child, RunState) or not child.is_open:
+        return replace(receipt, outcome=result_of(core, call.position, child))
+    if receipt.is_own or waiter in links_of(child).waiters:
+        return receipt
+    if len(links_of(child).waiters) >= WAITERS_MAX:
+        raise Backlogged(f"{WAITERS_MAX:,} operations already wait for the end of run {child.key}")
+    added = WaiterAdded(waiter, core.log.recent_us)
+    _append(core, (child, [added], 0), receipt, delivery)
+    note_recorded(core, child, added)
+    return receipt
+
+
+def watch(
+    core: Core, workflow_id: str, waiter: OpRef, child: RunState | FinishedRun | None
+) -> Completed | None:
+    """Return a child's result if it has one. Otherwise make sure that its end will send it."""
+    if child is None:
+        text = f"child {workflow_id!r} is gone: it was deleted, or its retention was over"
+        return refusal(core, waiter.position, RunNotFound(text))
+    if not isinstance(child, RunState) or not child.is_open:
+        return result_of(core, waiter.position, child)
+    if not is_parent(waiter, child) and waiter not in links_of(child).waiters:
+        record_in(core, child, WaiterAdded(waiter, core.log.recent_us))
+    return None
+
+
+def waiting_run(core: Core, waiter: OpRef) -> RunState | None:
+    """Return the open run that still waits for the child of this call, or None."""
+    run = core.table.latest_open(waiter.workflow_id)
+    return run if run is not None and links_of(run).holds(waiter.ordinal, waiter.position) else None
+
+
+def _take_result(core: Core, message: ChildResult) -> Receipt:
+    """Record the end of a run for an operation that still waits for it (OB-5)."""
+    run = waiting_run(core, message.waiter)
+    if run is None:
+        return Receipt(is_unwanted=True)
+    if message.outcome is None:
+        return Receipt(is_interim=True)
+    key, now_us = (message.waiter.ordinal, message.waiter.position), core.log.recent_us
+    if key not in links_of(run).children:
+        # The result has overtaken the receipt of the start, so it serves as that too (OB-11).
+        record_in(core, run, ChildStarted(key[1], message.ordinal, now_us, message.is_own))
+    end_link(core, run, key, message.outcome)
+    return ACCEPTED
+
+
+def _apply_close_policy(core: Core, workflow_id: str, message: ClosePolicyDue) -> None:
+    child = core.table.latest_open(workflow_id)
+    if child is None or not is_parent(message.sender, child):
+        return  # The child has ended, and another run may have its ID.
+    if message.terminates:
+        terminate(core, child, message.reason)
+    else:
+        cancel(core, child, message.reason)
+
+
+# ---------------------------------------------------------------- signals and cancellations
+
+
+def _open_child(core: Core, workflow_id: str, ordinal: int) -> RunState | None:
+    child = current_run(core, workflow_id, ordinal) if ordinal else None
+    return child if isinstance(child, RunState) and child.is_open else None
+
+
+def _signal(core: Core, workflow_id: str, message: SendSignal, delivery: Delivery) -> Receipt:
+    sender = f"{message.sender.workflow_id}/{message.sender.ordinal}"
+    signal_id = f"{sender}/{message.sender.position}"
+    if delivery.is_repeat and any(
+        _has_signal(core, run, signal_id, message.payload)
+        for run in _runs_since(core, workflow_id, message.at_us)
+    ):
+        return ACCEPTED
+    if message.child is None:
+        run = find_open(core, workflow_id, None)
+    elif (child := _open_child(core, workflow_id, message.child)) is not None:
+        run = child
+    else:
+        raise WorkflowFinished(f"the child {workflow_id!r} has finished; it takes no messages")
+    signals = signals_of(core, run)
+    if signal_id not in signals.ids:
+        record = next_signal(core, run, signals, message.name, signal_id, message.payload, sender)
+        signals.add(record)
+        _append(core, (run, [record], 0), ACCEPTED, delivery)
+        offer(core, run, message.name)
+    return ACCEPTED
+
+
+def _has_signal(core: Core, run: RunState | FinishedRun, signal_id: str, payload: bytes) -> bool:
+    if isinstance(run, RunState) and run.is_open:
+        is_known = signal_id in signals_of(core, run).ids
+        return is_known or was_read_before(run, signal_id, payload) is not None
+    return was_received(run, signal_id, payload) is not None
+
+
+def _stop(core: Core, workflow_id: str, message: StopRun, delivery: Delivery) -> Receipt:
+    request_id = _request_id("stop", message.sender)
+    if message.child is None:
+        earlier = _runs_since(core, workflow_id, message.at_us) if delivery.is_repeat else ()
+        if any(has_request(run, request_id) for run in earlier):
+            return ACCEPTED
+        run = find_open(core, workflow_id, None)
+    elif (child := _open_child(core, workflow_id, message.child)) is None:
+        return ACCEPTED
+    elif message.owner is None or not is_parent(message.owner, child):
+        return Receipt(is_interim=True, parent=child.facts().parent)
+    else:
+        run = child
+    recorded_id = b"" if delivery.is_atomic else request_id
+    if message.terminates:
+        end = begin_termination(core, run, message.reason, request_id=recorded_id)
+        _append(core, end, ACCEPTED, delivery)
+        finish_termination(core, run)
+    elif (part := begin_cancel(core, run, message.reason, recorded_id)) is not None:
+        _append(core, part, ACCEPTED, delivery)
+        finish_cancel(core, run)
+    return ACCEPTED
