@@ -432,6 +432,13 @@ class RelayRequest(Request[bytes], frozen=True, tag="relay"):
     """Have a worker answer an encrypted request of the `fusee` command. Only servers take this."""
 
     message: bytes
+    is_retry: bool = False
+    """An earlier attempt may have been executed. The server then refuses this one: it cannot read
+    the message, so it cannot make sure that a second attempt concerns the same run."""
+
+    @property
+    def identity(self) -> str:
+        return "relay"
 
     def answer_of(self, result: bytes) -> CallReply:
         return ValueReply(result)

@@ -20,6 +20,7 @@ from fusee.api.requests import (
     MessagesRequest,
     NewestRequest,
     OutcomesRequest,
+    RelayRequest,
     ResetRequest,
     ResultRequest,
     RetryRequest,
@@ -89,6 +90,7 @@ class RetryingCaller(ABC):
             ResetRequest: self._reset,
             RetryRequest: self._reset,
             ResultRequest: self._result,
+            RelayRequest: self._relay,
             MessagesRequest: self._messages,
         }
         """The requests that need preparation before they can be retried safely."""
@@ -196,6 +198,9 @@ class RetryingCaller(ABC):
 
     def _messages(self, request: MessagesRequest) -> Coroutine[Any, Any, list[Receipt]]:
         return self._execute(request, again=replace(request, is_repeat=True))
+
+    def _relay(self, request: RelayRequest) -> Coroutine[Any, Any, bytes]:
+        return self._execute(request, again=replace(request, is_retry=True))
 
     async def _delete(self, request: DeleteRequest) -> Deleted:
         if request.ordinal is None:

@@ -226,7 +226,6 @@ class Coordinator:
         session.takes_shards = hello.takes_shards
         if hello.takes_shards:
             session.decoder.packet_bytes_max = WORKER_PACKET_BYTES_MAX
-            LOGGER.info("worker %s of release %s has joined", session.name, session.version)
         log = self._core.log
         welcome = WorkerWelcome(
             WORKER_FORMAT,

@@ -17,7 +17,7 @@ from fusee.api.encryption import without_key
 from fusee.api.envelopes import Unread
 from fusee.api.routes import code_of, workflow_id_of
 from fusee.base.checksum import shard_of
-from fusee.base.errors import KeyMissing, NotPrimary, Overloaded
+from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.forwarding import value_of
 from fusee.client.local import LocalDispatcher
 from fusee.engine.commands.restore_pause import PAUSE_ID, means_paused, resume_groups
@@ -72,7 +72,7 @@ class ServerDispatcher(LocalDispatcher):
     def call(self, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
         """Execute a request here or on a worker. Raises `NotPrimary` if it must be sent again."""
         if isinstance(request, requests.RelayRequest):
-            return cast("Coroutine[Any, Any, T]", self._relay(request.message))
+            return cast("Coroutine[Any, Any, T]", self._relay(request))
         workflow_id = workflow_id_of(request)
         if workflow_id is None:
             return super().call(request)
@@ -114,12 +114,16 @@ class ServerDispatcher(LocalDispatcher):
             request, requests.ShowRequest | requests.JournalPageRequest | requests.NewestRequest
         )
 
-    async def _relay(self, message: bytes) -> bytes:
+    async def _relay(self, request: requests.RelayRequest) -> bytes:
         """Have a worker answer an encrypted request of the command line."""
-        end = await self._ask(self._reign(), None, message, None)
-        if isinstance(end, Retry):
-            raise NotPrimary(end.text)
-        return end.reply
+        if not request.is_retry:
+            end = await self._ask(self._reign(), None, request.message, None)
+            if isinstance(end, Answer):
+                return end.reply
+            if not end.may_have_begun:
+                raise KeyMissing(f"a worker has declined the encrypted request: {end.text}")
+        text = "the worker or the primary was lost before it answered; check the run, and try again"
+        raise OutcomeUnknown(text, request.identity)
 
     async def _ask(
         self, reign: Reign, workflow_id: str | None, request: bytes, code: tuple[str, str] | None

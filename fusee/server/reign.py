@@ -7,6 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import Overloaded, RunStoreDamaged
+from fusee.base.logging import logger
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.encryption import has_marker
 from fusee.server import lookups
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
     Confirm = Callable[[Callable[[bool], object]], None]
     Handlers = dict[type, Callable[[Session, Any], None]]
 
+LOGGER = logger("fusee.server")
 _LISTED_RUN_BYTES = 50
 """The estimated size of one run in a list of active or due runs."""
 
@@ -157,6 +159,7 @@ class Reign:
             if not heartbeat.stamp:
                 raise SessionError(EndReason.BAD_MESSAGE, "a heartbeat must follow the welcome")
             session.has_joined = True
+            LOGGER.info("worker %s of release %s has joined", session.name, session.version)
             self.leases.join(session)
             self._publish_code()
         self._heartbeats[session] = heartbeat.number

@@ -251,6 +251,20 @@ async def test_with_encryption_the_server_relays_ciphertext_and_refuses_plain_da
 
 
 @with_manual_time
+async def test_a_relayed_command_is_not_repeated_when_its_worker_dies(tmp_path):
+    async with served(tmp_path) as site:
+        dying = await site.owner()
+        question = admin.encode_message(admin.EncryptedMessage(b"delete the newest run"))
+        asking = asyncio.create_task(OwnerTarget(site.server.runtime).answer(question))
+        await dying.expect(m.AdminCall)
+        await site.join()
+
+        await dying.close()
+
+        assert admin.decode_answer(await asking).kind == admin.RefusalKind.OUTCOME_UNKNOWN
+
+
+@with_manual_time
 async def test_workers_learn_of_the_pause_of_a_restored_directory_and_of_its_end(tmp_path):
     async with served(tmp_path, tmp_path / "data") as site:
         site.server.coordinator.reign.log.append_own(PAUSE_ID, pause_groups(0, 1))
