@@ -28,6 +28,7 @@ from fusee.record.kinds import (
     Delivered,
     Heartbeat,
     Immediate,
+    MessageScheduled,
     OpKind,
     Outcome,
     Patched,
@@ -70,19 +71,27 @@ def cut_at(records: Sequence[AnyRecord], position: int) -> int:
 def cut_of_retry(records: Sequence[AnyRecord]) -> int:
     """Return the cut of a retry: before the first outcome from outside after the code's last call.
 
-    No `Scheduled` record follows that cut, so every key keeps its recorded input (RE-4). Neither
-    does the result of an update, which its caller may have seen.
+    No call with a key follows that cut, so every key keeps its recorded input (RE-4). Neither does
+    the result of an update, which its caller may have seen.
+
+    The cancellation of a child does not count as a call. It has no key, and `ctx.map` and
+    `TaskGroup` send it because of the very failure that the retry is meant to take back.
     """
     kinds: dict[int, int] = {}
     cut: int | None = None
     for index, record in enumerate(records):
         if isinstance(record, Scheduled):
-            kinds[record.position], cut = record.op, None
+            kinds[record.position] = record.op
+            cut = cut if _cancels_child(record) else None
         elif isinstance(record, Completed) and kinds[record.position] == OpKind.UPDATE:
             cut = None if record.outcome == Outcome.VALUE else cut
         elif cut is None and kinds.get(_delivered_position(record)) in _ENDS_OUTSIDE:
             cut = index
     return len(records) if cut is None else cut
+
+
+def _cancels_child(call: Scheduled) -> bool:
+    return isinstance(call, MessageScheduled) and call.op == OpKind.CANCEL and call.child != 0
 
 
 def next_position(records: Sequence[AnyRecord]) -> int:

@@ -345,7 +345,9 @@ def _repeated(records: Sequence[AnyRecord], prefix: Prefix, plan: Reset) -> list
     """Return the operations that run again. For a reset, only those with effects."""
     records = records[: plan.source_records]
     outcomes = {r.position: r.outcome for r in records if isinstance(r, Completed)}
-    dropped = (record for record in records[plan.cut :] if isinstance(record, Scheduled))
+    # A retry drops only cancellations of children, and the code need not send those again.
+    later = () if plan.is_retry else records[plan.cut :]
+    dropped = (record for record in later if isinstance(record, Scheduled))
     operations: list[RepeatedOperation] = []
     for call in (*prefix.unfinished, *dropped):
         has_effects = OP_TRAITS[call.op].has_effects and not call.flags & SCHEDULED_READ_ONLY

@@ -29,7 +29,11 @@ def check_copy(source: RunModel, reset: Reset, run: RunModel) -> None:
     for position, op in source.operations.items():
         copy = run.operations.get(position)
         if position >= reset.position:
-            require(not reset.is_retry, f"the retry drops {op.name}, whose key may have been used")
+            cancels_child = op.kind == "cancel" and op.details["child"] is not None
+            require(
+                not reset.is_retry or cancels_child,
+                f"the retry drops {op.name}, whose key may have been used",
+            )
             continue
         require(copy and copy.is_copy, f"the copy lacks {op.name}")
         if op.kind in ("step", "completion", "child") and op.end and not op.end.result.error:

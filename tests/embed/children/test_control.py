@@ -115,3 +115,53 @@ def test_a_replaced_parent_terminates_its_children_before_their_ids_are_started_
         assert (await sim.engine.get(waiter, "p-69").describe()).ordinal == 2
 
     check(scenario, parent, seeds=0)
+
+
+@pytest.mark.parametrize("style", ["map", "group", "gather"])
+def test_a_failed_batch_is_recovered_without_new_keys(style: str) -> None:
+    is_broken, keys = [True], set[tuple[int, str]]()
+
+    async def pay(item: int) -> int:
+        keys.add((item, fusee.current_step().key))
+        await asyncio.sleep(60 * item)
+        if item == 2 and is_broken:
+            raise ValueError("bad deploy")
+        return item
+
+    @fusee.workflow
+    async def payout(ctx: Context, item: int) -> int:
+        return await ctx.step(pay, item)
+
+    @fusee.workflow
+    async def batch(ctx: Context) -> list[int]:
+        async def one(item: int) -> int:
+            return await ctx.child(payout, f"c{item}", item)
+
+        items = [1, 2, 3, 4, 5]
+        if style == "map":
+            return await ctx.map(payout, items, max_parallel=3)
+        if style == "gather":
+            return list(await asyncio.gather(*map(one, items)))
+        async with asyncio.TaskGroup() as group:
+            tasks = [group.create_task(one(item)) for item in items]
+        return [task.result() for task in tasks]
+
+    async def scenario(sim: Simulator) -> None:
+        is_broken[:] = [True]
+        keys.clear()
+        run = await sim.engine.start(batch, "p")
+        with pytest.raises(fusee.WorkflowFailed):
+            await run.result()
+        await sim.advance("1h")
+        is_broken.clear()
+        for row in [row async for row in sim.engine.runs("parent = 'p'")]:
+            child = sim.engine.get(payout, row.id)
+            if row.status == "failed":
+                await child.retry()
+            elif row.status != "completed":
+                last = max((entry.position for entry in await child.journal()), default=0)
+                await child.reset(to=last + 1, repeat_effects=True)
+        assert await (await run.retry()).result() == [1, 2, 3, 4, 5]
+        assert sorted(item for item, _ in keys) == [1, 2, 3, 4, 5]
+
+    check(scenario, batch, payout)
