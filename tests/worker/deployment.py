@@ -1,0 +1,106 @@
+"""A real server and real workers on one loop, with connections and a clock that a test controls."""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import asynccontextmanager
+from functools import partial
+from itertools import count
+
+from fusee import Engine
+from fusee.base.limits import SHARD_COUNT
+from fusee.io.host.environment import Environment
+from fusee.runtime.backends.standalone import OpenProgress
+from fusee.runtime.config import EngineConfig
+from fusee.sdk.registry import Registry
+from fusee.server import Server
+from fusee.worker.backend import open_worker_backend
+from tests.server.scripted import LoopClock
+from tests.support.aio import let_pass, spin
+from tests.support.pipes import Pipes
+
+LEASE_S = 60.0
+GRACE_S = 20.0
+
+
+async def until(claim):
+    while not claim():
+        await asyncio.sleep(0.001)
+
+
+async def pass_time(seconds):
+    """Move the clock in steps that are small enough for heartbeats to go on."""
+    while seconds > 0:
+        let_pass(min(seconds, 1.0))
+        seconds -= 1.0
+        await spin(15)
+
+
+def shards_of(engine):
+    return engine.runtime.core.shards
+
+
+def id_of(engine, prefix="run"):
+    """Return a workflow ID that a worker owns now."""
+    return next(one for n in count() if engine.runtime.core.owns(one := f"{prefix}-{n}"))
+
+
+class Deployment:
+    def __init__(self, directory):
+        self.server = None
+        self.environment = Environment(clock=LoopClock())
+        self._directory = directory
+        self._pipes = {}
+
+    async def start_server(self, name="data"):
+        server = Server.open(
+            self._directory / name, environment=self.environment, lease=LEASE_S, grace=GRACE_S
+        )
+        self.server = await server.__aenter__()
+
+    async def stop_server(self):
+        server, self.server = self.server, None
+        if server is not None:
+            await server.close()
+
+    async def join(self, *workflows, **settings):
+        """Open a worker, or without workflows a client."""
+        pipes, registry = Pipes(lambda: self.server), Registry(workflows)
+        config = EngineConfig(dir="fusee://pipe", **{"drain": 0.0, **settings})
+        opening = OpenProgress()
+        opener = partial(open_worker_backend, pipes, registry, config, self.environment, opening)
+        engine = Engine(opener, registry, config, environment=self.environment, opening=opening)
+        self._pipes[engine] = pipes
+        return await engine.__aenter__()
+
+    async def workers(self, number, *workflows, **settings):
+        """Open workers, and wait until they have equal shares."""
+        engines = [await self.join(*workflows, **settings) for _ in range(number)]
+        await until(lambda: all(len(shards_of(one)) == SHARD_COUNT // number for one in engines))
+        await spin(30)  # They have their first acknowledgement, and have loaded their shards.
+        return engines
+
+    def pipe(self, engine):
+        return self._pipes[engine].last
+
+    def isolate(self, engine):
+        """Break an engine's connection, and refuse new ones until `rejoin`."""
+        self._pipes[engine].server = lambda: None
+        self.pipe(engine).cut()
+
+    def rejoin(self, engine):
+        self._pipes[engine].server = lambda: self.server
+
+    async def close(self):
+        await asyncio.gather(*(engine.close() for engine in self._pipes))
+        await self.stop_server()
+
+
+@asynccontextmanager
+async def deployed(directory):
+    deployment = Deployment(directory)
+    await deployment.start_server()
+    try:
+        yield deployment
+    finally:
+        await deployment.close()
