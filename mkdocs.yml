@@ -139,6 +139,7 @@ nav:
       - docs/internals/replication.md
       - docs/internals/node.md
       - docs/internals/server.md
+      - docs/internals/worker.md
       - docs/internals/archive.md
       - docs/internals/operators.md
       - docs/internals/simulator.md

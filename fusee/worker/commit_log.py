@@ -1,7 +1,7 @@
 """The commit log of a worker: it sends record groups to the server, which reports their commits.
 
 Each session is one reign, with tickets from 1. The log keeps every group until it is committed, so
-that the engine can take back the undecided ones when the session ends (SV-5).
+that the engine can take back the undecided ones when the session ends (WK-1).
 """
 
 from __future__ import annotations

@@ -154,8 +154,7 @@ class WorkerController:
 
     def on_message(self, message: messages.ToWorker) -> None:
         """See `SessionListener.on_message`."""
-        if self._log.stopped is None:
-            self._handlers[type(message)](message)
+        self._handlers[type(message)](message)
 
     def on_session_end(self) -> None:
         """See `SessionListener.on_session_end`."""

@@ -151,9 +151,9 @@ class ServerLink:
     def start(self, listener: SessionListener) -> None:
         """Report the session that `open` has found, if any, and connect again whenever needed."""
         self._listener = listener
+        self._task = self._loop.create_task(self._keep_connected(), name="fusee-link")
         if self._stream is not None:
             self._begin(self._stream)
-        self._task = self._loop.create_task(self._keep_connected(), name="fusee-link")
 
     def stay_disconnected(self) -> None:
         """Open no further session. The present one goes on."""
@@ -353,7 +353,7 @@ class ServerLink:
         stream, heartbeats = self._stream, self.heartbeats
         assert stream is not None
         assert heartbeats is not None
-        while self._stream is stream:
+        while True:
             try:
                 packet = stream.decoder.take()
             except BadFrame as error:
@@ -370,6 +370,8 @@ class ServerLink:
                 if type(message) is HeartbeatAck:
                     heartbeats.on_ack(message)
                 self._listener.on_message(message)
+                if self._stream is not stream:  # The message has stopped the engine.
+                    return
 
     def _beat(self) -> None:
         """Send a heartbeat, unless the server has been silent for too long."""
@@ -399,8 +401,10 @@ class ServerLink:
         self._lost_at_s, self._has_warned = self._loop.time(), not is_routine
         self._warn_at_s = self._lost_at_s + WARN_AFTER_S
         # First give up the right to act: a server on this host takes the close as proof (SV-3).
-        self._listener.on_session_end()
-        stream.connection.abort()
+        try:
+            self._listener.on_session_end()
+        finally:
+            stream.connection.abort()
         heartbeats.end()
         self._ended.set()
 

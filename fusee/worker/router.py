@@ -10,6 +10,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -62,8 +63,9 @@ class WorkerRouter(RetryingCaller):
         self._pending: dict[int, asyncio.Future[bytes]] = {}
         self._last_number = 0
         self._counts = {False: 0, True: 0}
-        """How many calls are pending with a time limit, and how many without."""
+        """How many calls are pending or wait for room: with a time limit, and without."""
         self._size_bytes = 0
+        self._room = asyncio.Semaphore(FORWARDED_CALLS_MAX)
         self._retry_text = ""
         """The server's reason for the last call that it gave back."""
 
@@ -126,39 +128,40 @@ class WorkerRouter(RetryingCaller):
     async def _send(
         self, workflow_id: str | None, code: Code | None, is_unlimited: bool, request: Request[Any]
     ) -> CallReply | Unread:
+        """Send a request within the server's limits for one session, and return its reply."""
         data = encode_message(request)
-        self._check_room(len(data), is_unlimited=is_unlimited)
-        if self._link.heartbeats is None:
-            raise RequestLost(may_have_begun=False)
-        self._last_number = number = self._last_number + 1
-        future = self._pending[number] = self._loop.create_future()
+        if len(data) > REQUEST_BYTES_MAX:
+            text = f"the call has {len(data):,} bytes, and may have {REQUEST_BYTES_MAX:,}"
+            raise PayloadTooLarge(f"{text}; send less", len(data), REQUEST_BYTES_MAX, "call")
+        if self._counts[is_unlimited] >= WAITING_CALLS_MAX:
+            raise TooManyRequests
         self._counts[is_unlimited] += 1
-        self._size_bytes += len(data)
-        self._link.send(Call(number, workflow_id, data, code))
         try:
-            encoded = await future
-        except asyncio.CancelledError:
-            if number in self._pending and future.cancelled():
-                self._link.send(Forget(number))
-            raise
+            async with nullcontext() if is_unlimited else self._room:
+                encoded = await self._exchange(workflow_id, code, data)
         finally:
-            self._pending.pop(number, None)
             self._counts[is_unlimited] -= 1
-            self._size_bytes -= len(data)
         try:
             reply: CallReply = _decode_reply(encoded)
         except BadFrame as error:
             return Unread(str(error))
         return reply
 
-    def _check_room(self, size_bytes: int, *, is_unlimited: bool) -> None:
-        """Keep within the server's limits for one session, which are those of a replica (CA-4)."""
-        if size_bytes > REQUEST_BYTES_MAX:
-            text = f"the call has {size_bytes:,} bytes, and may have {REQUEST_BYTES_MAX:,}"
-            raise PayloadTooLarge(f"{text}; send less", size_bytes, REQUEST_BYTES_MAX, "call")
-        if self._counts[is_unlimited] >= (
-            WAITING_CALLS_MAX if is_unlimited else FORWARDED_CALLS_MAX
-        ):
-            raise TooManyRequests
-        if self._size_bytes + size_bytes > FORWARDED_CALL_BYTES_MAX:
-            raise TooManyRequests
+    async def _exchange(self, workflow_id: str | None, code: Code | None, data: bytes) -> bytes:
+        self._check_usable()  # The engine may have stopped while the call waited for room.
+        is_full = self._size_bytes + len(data) > FORWARDED_CALL_BYTES_MAX
+        if is_full or self._link.heartbeats is None:
+            raise RequestLost(may_have_begun=False)
+        self._last_number = number = self._last_number + 1
+        future = self._pending[number] = self._loop.create_future()
+        self._size_bytes += len(data)
+        self._link.send(Call(number, workflow_id, data, code))
+        try:
+            return await future
+        except asyncio.CancelledError:
+            if number in self._pending and future.cancelled():
+                self._link.send(Forget(number))
+            raise
+        finally:
+            self._pending.pop(number, None)
+            self._size_bytes -= len(data)

@@ -32,7 +32,7 @@ class BlockedThread:
 
 @workflow
 async def takes_two(ctx: Context) -> list[int]:
-    return [await ctx.wait_for("number", type=int), await ctx.wait_for("number", type=int)]
+    return [await ctx.wait_for("number"), await ctx.wait_for("number")]
 
 
 @workflow

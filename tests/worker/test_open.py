@@ -115,8 +115,9 @@ async def test_an_operator_starts_a_run_through_the_server(tmp_path):
 @in_loop
 async def test_a_worker_opens_before_its_server_and_is_ready_only_with_it(tmp_path, caplog):
     server = serve(tmp_path)
-    worker, patient = Engine.open(server.url, workflows=[double]), Engine.open(
-        server.url, wait="ready"
+    worker, patient = (
+        Engine.open(server.url, workflows=[double]),
+        Engine.open(server.url, wait="ready"),
     )
 
     def probes():

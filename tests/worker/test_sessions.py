@@ -8,9 +8,10 @@ import pytest
 
 import fusee
 from fusee import Context, Retry, step, workflow
-from fusee.worker.heartbeats import Heartbeats, ServerClock
+from fusee.base.limits import SHARD_COUNT
 from fusee.wire.worker_messages import HeartbeatAck
-from tests.server.scripted import with_manual_time
+from fusee.worker.heartbeats import Heartbeats, ServerClock
+from tests.server.scripted import id_in, with_manual_time
 from tests.support.aio import spin
 from tests.support.memory_worlds import ManualClock
 from tests.support.steps import Held
@@ -116,7 +117,9 @@ async def test_an_outcome_reaches_the_worker_that_has_taken_the_shard(tmp_path):
     first, second = Held(), Held()
     async with deployed(tmp_path) as site:
         (worker,) = await site.workers(1, flow := one_step(first))
-        await worker.start(flow, "a", "charge")
+        # Calls for a shard wait while it moves, so use one that stays when the worker is back.
+        stays = id_in({SHARD_COUNT - 1})
+        await worker.start(flow, stays, "charge")
         await first.called("charge")
         site.isolate(worker)
         other = await site.join(one_step(second))
@@ -126,7 +129,7 @@ async def test_an_outcome_reaches_the_worker_that_has_taken_the_shard(tmp_path):
         first.give("charge", 7)
         site.rejoin(worker)
 
-        assert await other.get(flow, "a").result() == 7
+        assert await other.get(flow, stays).result() == 7
         assert second.cancelled == ["charge"]
 
 

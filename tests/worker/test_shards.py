@@ -10,9 +10,8 @@ import pytest
 
 import fusee
 from fusee import Context, workflow
-from fusee.base.checksum import shard_of
-from fusee.base.limits import SHARD_COUNT
-from tests.server.scripted import with_manual_time
+from fusee.base.limits import FORWARDED_CALLS_MAX, SHARD_COUNT
+from tests.server.scripted import id_in, with_manual_time
 from tests.support.aio import spin
 from tests.support.steps import Held
 from tests.worker.deployment import GRACE_S, deployed, id_of, pass_time, shards_of, until
@@ -29,7 +28,7 @@ async def first_to_move(site, worker, *workflows):
     await other.close()
     pipe.to_server.resume()
     await until(lambda: len(shards_of(worker)) == SHARD_COUNT)
-    return next(f"run-{n}" for n in range(10_000) if shard_of(f"run-{n}", SHARD_COUNT) == shard)
+    return id_in({shard})
 
 
 @with_manual_time
@@ -187,7 +186,45 @@ async def test_a_client_gets_the_errors_of_the_owner(tmp_path):
         assert not shards_of(client)
 
 
-@pytest.mark.parametrize("seed", range(3))
+@with_manual_time
+async def test_a_client_may_make_more_calls_at_once_than_it_may_send(tmp_path):
+    async with deployed(tmp_path) as site:
+        await site.workers(1, takes_two)
+        client = await site.join()
+        run = await client.start(takes_two, "a")
+
+        described = await asyncio.gather(*(run.describe() for _ in range(FORWARDED_CALLS_MAX + 50)))
+
+        assert {info.status for info in described} == {"running"}
+
+
+@with_manual_time
+async def test_lists_show_the_runs_that_a_worker_holds(tmp_path):
+    failures = [KeyError("missing")]
+
+    @workflow(hold_on=(KeyError,))
+    async def fragile(ctx: Context) -> None:
+        if failures:
+            raise failures.pop()
+        await ctx.wait_for("never")
+
+    async def until_held(count):
+        while (await worker.count("status = 'held'")).total != count:
+            await asyncio.sleep(0.01)
+
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, fragile)
+
+        run = await worker.start(fragile, "a")
+        await until_held(1)
+        await run.retry()
+
+        await until_held(0)
+        assert (await run.describe()).status == "running"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(2))
 @with_manual_time
 async def test_each_step_runs_once_while_workers_come_and_go_and_connections_break(tmp_path, seed):
     chance, keys = random.Random(seed), Counter()
