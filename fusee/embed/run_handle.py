@@ -71,7 +71,10 @@ class Run(Generic[R]):
         self.started_by_me = started_by_me
         """Whether the `start` that returned this handle created the run, rather than found it."""
         self.input_differs = input_differs
-        """Whether `start` found an existing run whose input differs from the one given."""
+        """Whether `start` found an existing run whose input differs from the one given.
+
+        It is False if that run continues an earlier one, whose input the engine does not compare.
+        """
 
     def __repr__(self) -> str:
         return f"<run {self.id}{'' if self.ordinal is None else f'/{self.ordinal}'}>"
@@ -244,8 +247,8 @@ class Run(Generic[R]):
 
         Raises:
             ResetNotConfirmed: Operations with effects would run again; the message names them.
-            ResetRefused: The journal has no such position, the run is past its time limit, or it is
-                not the newest run of its ID.
+            ResetRefused: The journal has no such position, the version is not registered, the run
+                is past its time limit, or it is not the newest run of its ID.
             RunNotFound: There is no such run.
             UpgradeRequired: The group has not committed format level 4.
         """

@@ -33,7 +33,6 @@ from fusee.record.kinds import (
     Started,
     Status,
 )
-from fusee.record.schedules import SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -120,8 +119,6 @@ def start(
 
 
 def _input_differs(recorded: Started, repeated: Started) -> bool:
-    if recorded.workflow == SCHEDULE_WORKFLOW:
-        return False  # Its input is its own state, and an edit comes in a message.
     return not is_same_payload(recorded.input, repeated.input, recorded.format_level)
 
 
@@ -174,7 +171,9 @@ def _conflict(
         )
     match policy.on_conflict:
         case "use_existing":
-            return StartAdmission(run, run.last_ticket, False, _input_differs(facts, started))
+            # The input of a run that continues another is its own state, which no caller knows.
+            differs = run.continues is None and _input_differs(facts, started)
+            return StartAdmission(run, run.last_ticket, False, differs)
         case "terminate_existing":
             if core.storage_full and started.parent is None:
                 raise _storage_full(core)

@@ -18,6 +18,24 @@ async def waits(ctx: Context, x: int = 0) -> str:
     return f"{await ctx.wait_for(go)} {x}"
 
 
+@in_loop
+async def test_joining_a_continued_run_does_not_report_another_input(
+    caplog: pytest.LogCaptureFixture,
+) -> None:
+    @workflow
+    async def counter(ctx: Context, count: int = 0) -> int:
+        await ctx.wait_for(go)
+        return ctx.continue_as_new(count + 1)
+
+    async with opened(counter) as world:
+        counters = world.engine.options(on_conflict="use_existing")
+        for ordinal in (1, 2, 3):
+            run = await counters.signal_with_start(counter, "c", go, "next")
+            assert (run.ordinal, run.input_differs) == (ordinal, False)
+            await world.settle()
+    assert "another input" not in caplog.text
+
+
 async def start(engine: Engine, request_id: str, x: int) -> Run[str]:
     options = engine.options(request_id=request_id, on_conflict="terminate_existing", reuse="allow")
     return await options.start(waits, "w", x)
