@@ -7,7 +7,7 @@ committed. When the engine stops, every waiting call gets `EngineStopped`.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
@@ -103,6 +103,8 @@ class LocalDispatcher:
         """Answers lists and counts; None if there is no run store."""
         self.report_archive: Callable[[ArchiveReport, int], ArchiveReport] | None = None
         """Completes the answer to a `BackupRequest`; None if there is no backup."""
+        self.versions_of: Callable[[str], Sequence[str]] = lambda workflow: ()
+        """Returns the registered versions of a workflow; none if this engine lacks its code."""
         self._waiters: set[asyncio.Future[Any]] = set()
         self._unobserved = UnobservedFailures(core, loop)
         self.waiting_for_room = 0
@@ -365,6 +367,7 @@ class LocalDispatcher:
             to=request.to,
             reapply=request.reapply,
             version=request.version,
+            versions_of=self.versions_of,
             confirmed_to=request.confirmed_to,
             is_dry_run=request.is_dry_run,
         )
@@ -403,6 +406,8 @@ class LocalDispatcher:
     async def _update(self, request: requests.UpdateRequest) -> UpdateReply:
         workflow_id, ordinal, name, payload, update_id = astuple(request)
         await self._admit()
+        if update_command.is_suspended_schedule(self.core, workflow_id):
+            raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
         if len(payload) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"update {name!r} to {workflow_id!r}", len(payload)))
         given = self.entropy(16).hex() if update_id is None else update_id

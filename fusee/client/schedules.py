@@ -6,6 +6,7 @@ are therefore durable, forwarded and retried like any other call.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar, get_args
 
 import msgspec
@@ -18,6 +19,7 @@ from fusee.base.errors import (
     FuseeError,
     PayloadMismatch,
     PayloadTooLarge,
+    RunHeld,
     RunNotFound,
     ScheduleNotFound,
     UnknownWorkflow,
@@ -75,6 +77,10 @@ class ScheduleClient:
         workflow_id = id_of(name)
         _check_definition(put)
         payload = messages.PUT.encode_input(put)
+        if put.must_be_new or put.is_plain_json:
+            # Only the schedule's code can check these, so raise `RunHeld` if that cannot run.
+            with suppress(ScheduleNotFound):
+                await self.describe(name)
         for attempts_left in reversed(range(_PUT_ATTEMPTS)):
             update_id = self._new_id()
             start = StartRequest(
@@ -88,9 +94,11 @@ class ScheduleClient:
                 retention_s=schedule.retention_s,
                 message=StartMessage(True, messages.PUT.name, payload, update_id),
             )
-            await self._caller.call(start)
+            began = await self._caller.call(start)
             try:
                 return await self._send(name, messages.PUT, payload, update_id)
+            except RunHeld:  # The engine is paused, and the start has recorded the update (SC-9).
+                return began.started_by_me
             except ScheduleNotFound:  # The start has found a schedule that was being deleted.
                 if not attempts_left:
                     raise

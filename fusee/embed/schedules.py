@@ -120,7 +120,8 @@ class Schedules:
         """Create a schedule, or replace the definition of the one that has this name.
 
         An existing schedule keeps its history and its open runs, and stays paused if it is. It is
-        safe to call this each time the application starts.
+        safe to call this each time the application starts. An engine that is paused after a
+        restore records the definition, and applies it when it is resumed.
 
         Args:
             name: The schedule's name: 1 to 256 bytes, without an `@`.

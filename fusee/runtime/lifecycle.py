@@ -195,7 +195,7 @@ class Runtime:
         confirm: Callable[[Callable[[bool], object]], None] | None = None,
     ) -> LocalDispatcher:
         """Return a dispatcher for this engine's core; `LocalDispatcher` explains the arguments."""
-        return LocalDispatcher(
+        dispatcher = LocalDispatcher(
             self.core,
             self.loop,
             check_usable,
@@ -205,6 +205,8 @@ class Runtime:
             confirm,
             python=self.environment.python,
         )
+        dispatcher.versions_of = self.registry.versions
+        return dispatcher
 
     def _wire_pump(self) -> None:
         backend, environment = self.backend, self.environment

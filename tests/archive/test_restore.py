@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from fusee import Engine, KeyMissing, RunHeld
+from fusee import Engine, Every, KeyMissing, RunHeld
 from fusee.api.requests import BackupRequest
 from fusee.archive.head import RestorePoint, choose_span
 from fusee.base.durations import instant
@@ -253,6 +253,37 @@ async def test_nothing_runs_in_a_restored_directory_until_it_is_resumed(url, tmp
         assert (await engine.count()).total == 5
     async with open_engine(tmp_path / "copied") as engine:
         assert not await is_paused(engine)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@in_loop
+async def test_an_application_that_puts_its_schedules_starts_while_paused(url, tmp_path, restarts):
+    async def put_schedules(engine):
+        names = ("old", "new")
+        return [await engine.schedules.put(name, Every("365d"), shop.order, 5) for name in names]
+
+    async def resume_and_check(engine):
+        await beside(document, "backup", "resume", "--dir", "restored")
+        for name in ("old", "new"):
+            run_id = await engine.schedules.trigger(name)
+            assert await engine.get(shop.order, run_id).result() == 6
+
+    async with open_engine(tmp_path / "data", url) as engine:
+        await engine.schedules.put("old", Every("365d"), shop.order, 1)
+    document("backup", "restore", "restored", "--url", url)
+
+    async with open_engine(tmp_path / "restored") as engine:
+        assert await put_schedules(engine) == [False, True]
+        with pytest.raises(RunHeld, match="fusee backup resume"):
+            await engine.schedules.trigger("old")
+        create = "schedule create third --workflow order --every 1h --dir restored"
+        assert (await beside(fusee, *create.split())).exit_code == 4
+        if not restarts:
+            await resume_and_check(engine)
+    if restarts:
+        async with open_engine(tmp_path / "restored") as engine:
+            await resume_and_check(engine)
+            assert [row.name for row in await engine.schedules.list()] == ["new", "old"]
 
 
 @pytest.mark.parametrize("is_resumed", [False, True])

@@ -48,7 +48,7 @@ from fusee.record.kinds import (
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
@@ -71,6 +71,7 @@ def reset(
     to: int | str,
     reapply: Reapply,
     version: str | None,
+    versions_of: Callable[[str], Sequence[str]],
     confirmed_to: int,
     is_dry_run: bool,
 ) -> tuple[ResetResult, Ticket]:
@@ -84,6 +85,8 @@ def reset(
     source = _newest_run(core, workflow_id, ordinal)
     if source.facts().workflow == SCHEDULE_WORKFLOW:  # It would forget its started times (SC-8).
         raise _refusal(core, source, "is a schedule; change it with engine.schedules")
+    if version is not None:
+        _check_version(core, source, version, versions_of(source.facts().workflow))
     records, history = _read(core, source)
     position = _position_of(core, source, history, to)
     plan = _plan(core, source, records, request_id, cut_at(records, position), reapply)
@@ -138,6 +141,15 @@ def _check_level(core: Core, feature: str) -> None:
     if core.log.format_level < FormatLevel.RESETS:
         error = UpgradeRequired(level_needed(feature, FormatLevel.RESETS))
         raise CommandRefusal(error, core.gate.committed)
+
+
+def _check_version(
+    core: Core, run: RunState | FinishedRun, version: str, registered: Sequence[str]
+) -> None:
+    """Refuse a version that the workflow does not have. Without its code, accept any version."""
+    if registered and version not in registered:
+        text = f"cannot be reset to version {version!r}, which is not registered"
+        raise _refusal(core, run, f"{text} (registered versions: {', '.join(registered)})")
 
 
 def _refusal(core: Core, run: RunState | FinishedRun, text: str) -> CommandRefusal:

@@ -31,8 +31,10 @@ from fusee.engine.update_index import (
 from fusee.record.codec.exact import is_same_payload
 from fusee.record.encryption.turns import Unreadable
 from fusee.record.kinds import UpdateRequested, UpdatesKnown
+from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
 if TYPE_CHECKING:
+    from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.record.kinds import AnyRecord
 
@@ -59,12 +61,30 @@ def update(
         _attach(core, owner, entry, caller)
         return
     run = find_open(core, workflow_id, ordinal)
+    _check_room(core, run)
+    _attach(core, run, asked, caller)
+    _enqueue(core, run, asked)
+
+
+def is_suspended_schedule(core: Core, workflow_id: str) -> bool:
+    """Return whether an ID is that of a schedule, and a restore has paused the engine (SC-9)."""
+    return core.is_paused and workflow_id.startswith(SCHEDULE_ID_PREFIX)
+
+
+def record_request(core: Core, run: RunState, request: UpdateRequested) -> Ticket:
+    """Record an update that the run validates when its code next runs. Raises `CommandRefusal`."""
+    _check_room(core, run)
+    ticket = core.append(run, [request])
+    _request_turn(core, run, index_of(core, run))
+    core.wake()
+    return ticket
+
+
+def _check_room(core: Core, run: RunState) -> None:
     index = index_of(core, run)
     if len(index.waiting) + len(index.running) >= UPDATES_IN_FLIGHT_MAX:
         text = f"run {run.key} has {UPDATES_IN_FLIGHT_MAX} updates in flight; try again later"
         raise CommandRefusal(Backlogged(text), run.last_ticket)
-    _attach(core, run, asked, caller)
-    _enqueue(core, run, asked)
 
 
 def await_result(
@@ -127,6 +147,10 @@ def _enqueue(core: Core, run: RunState, entry: UpdateEntry) -> None:
     index = index_of(core, run)
     entry.signals_before = signals_of(core, run).count
     index.add_waiting(entry)
+    _request_turn(core, run, index)
+
+
+def _request_turn(core: Core, run: RunState, index: UpdateIndex) -> None:
     if run.held is None:
         if run.program is not None and run.program.machine.history is None:
             ask_for_turn(run, index)

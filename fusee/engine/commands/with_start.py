@@ -10,7 +10,12 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.commands.signal import runs_since, signal, was_received
 from fusee.engine.commands.start import StartAdmission, start
-from fusee.engine.commands.update import check_level, find_update
+from fusee.engine.commands.update import (
+    check_level,
+    find_update,
+    is_suspended_schedule,
+    record_request,
+)
 from fusee.engine.lookup import ticket_of
 from fusee.engine.ops.continue_as_new import was_read_before
 from fusee.engine.ops.wait import signals_of
@@ -46,16 +51,19 @@ def start_with_message(
         is_mine = earlier.facts().request_id == started.request_id
         return StartAdmission(earlier, ticket_of(core, earlier), is_mine)
     name, message_id, payload = message.name, message.message_id, message.payload
-    first: AnyRecord
+    first: UpdateRequested | SignalReceived
     if message.is_update:
         first = UpdateRequested(message_id, name, payload, started.at_us)
     else:
         first = SignalReceived(1, name, message_id, payload, started.at_us)
     admitted = start(core, workflow_id, started, policy, [*following, first])
-    if not message.is_update:
+    if isinstance(first, SignalReceived):
         # A new run already has the signal, and recognizes its ID.
         sent = signal(core, workflow_id, admitted.run.ordinal, name, message_id, payload)
         admitted.ticket = max(admitted.ticket, sent.ticket)
+    elif not admitted.started_by_me and is_suspended_schedule(core, workflow_id):
+        assert isinstance(admitted.run, RunState), "a start joins only an open run"
+        admitted.ticket = record_request(core, admitted.run, first)
     return admitted
 
 

@@ -107,6 +107,7 @@ async def test_a_reset_that_repeats_effects_names_them_and_changes_nothing():
         ({"to": True}, TypeError, "give a position"),
         ({"to": 3, "reapply": "some"}, ValueError, "'all', 'signals' or 'none'"),
         ({"to": 3, "version": ""}, ValueError, "workflow version"),
+        ({"to": 3, "version": "v1"}, ResetRefused, "'v1', which is not registered .*: 1"),
     ],
 )
 @in_loop
