@@ -92,6 +92,7 @@ nav:
       - docs/testing.md
       - docs/checks.md
   - Deploy:
+      - docs/modes.md
       - docs/operating.md
       - docs/cluster.md
       - docs/deployment.md

@@ -24,6 +24,14 @@ def free_ports(count: int) -> list[int]:
     return [_reserve() for _ in range(count)] if sys.platform == "linux" else _low_ports(count)
 
 
+def free_port_range(count: int) -> int:
+    """Return the first of `count` consecutive unused ports, which are not ephemeral ones."""
+    while True:
+        ports = _low_ports(count)
+        if ports[-1] - ports[0] == count - 1:
+            return ports[0]
+
+
 def _reserve() -> int:
     """Reserve a port, so that the system does not assign it as an ephemeral port.
 

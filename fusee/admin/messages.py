@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.api.requests import ClientRequest
+from fusee.base.worker_report import WorkerReport
 from fusee.engine.commands.delete import Deleted
 from fusee.engine.describe import JournalEntry, RunInfo, RunListRow
 from fusee.engine.list_types import ListRequest, RunCount
@@ -130,6 +131,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     refused: dict[str, int] = {}
     format_level: int = 0
     """The level that the group has committed; 0 from a release that does not report it."""
+    workers: WorkerReport | None = None
+    """Set only by a server that is the primary."""
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

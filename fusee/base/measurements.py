@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
+    from fusee.base.worker_report import WorkerReport
+
 FAST_S = tuple(8e-6 * 2**power for power in range(21))
 """Bucket bounds from 8 µs to 8.4 s."""
 SLOW_S = tuple(0.001 * 4**power for power in range(12))
@@ -129,6 +131,7 @@ class Measurements:
         """By name. It is replaced as a whole, never changed."""
         self.schedules: dict[str, Counter[str]] = {OTHER_WORKFLOW: Counter()}
         """The events of each schedule. A new name replaces the dict, and never changes it."""
+        self.workers: WorkerReport | None = None
         self.is_encrypted: bool | None = None
         self.key_ids: tuple[str, ...] = ()
         """The IDs of the encryption keys. The first is the active key."""

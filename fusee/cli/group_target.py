@@ -31,6 +31,15 @@ if TYPE_CHECKING:
 F = TypeVar("F", bound=Callable[..., Any])
 
 
+class StandaloneDirectory(CommandFailed):
+    """The directory that should name the replicas belongs to no group."""
+
+    def __init__(self, directory: Path) -> None:
+        text = f"{directory} belongs to a standalone engine; name a replica with --seed ADDRESS"
+        super().__init__(ExitCode.NOT_FOUND, text)
+        self.directory = directory
+
+
 class GroupTarget(msgspec.Struct, frozen=True):
     """The group that a command addresses. Any seed that answers reveals the other members."""
 
@@ -300,10 +309,7 @@ def _target_in(directory: Path, tls: Tls | None) -> GroupTarget:
         ) from None
     members = superblock.members
     if not members:
-        raise CommandFailed(
-            ExitCode.NOT_FOUND,
-            f"{directory} belongs to a standalone engine; name a replica with --seed ADDRESS",
-        )
+        raise StandaloneDirectory(directory)
     addresses = tuple(member.address for member in members)
     own = superblock.own
     return GroupTarget(addresses, tls, own.name if own is not None else "", superblock.group_id)

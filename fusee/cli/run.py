@@ -10,22 +10,38 @@ from dataclasses import replace
 import click
 
 import fusee
+from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
-from fusee.cli.app_loader import load_workflows
+from fusee.cli.app_loader import load_workflows, split_target
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
 from fusee.cli.host_config import config_option, loaded_config
-from fusee.embed.arguments import cluster_of
+from fusee.cli.supervisor import FD_OPTION, end_with_supervisor, wait_for_supervisor
+from fusee.embed.arguments import cluster_of, is_server_url
 from fusee.embed.engine import Engine
 from fusee.node.node_thread import new_loop
 from fusee.telemetry.export import exporting
 
 LOGGER = logger("fusee")
+_LOG_FORMAT = "%(asctime)s %(levelname)s %(message)s"
 
 
 @click.command()
 @click.argument("target", metavar="MODULE:ATTR")
 @config_option
+@click.option(
+    "--workers",
+    type=click.IntRange(1, SHARD_COUNT),
+    metavar="N",
+    help="Run a server and N supervised worker processes instead of one engine.",
+)
+@click.option(
+    "--worker-health",
+    metavar="HOST:PORT",
+    help="With --workers: the first worker serves its probes and metrics here, and the others at"
+    " the following ports.",
+)
+@click.option(FD_OPTION, type=int, hidden=True, help="The socket to the supervising process.")
 @click.option(
     "--log-level",
     type=click.Choice(["debug", "info", "warning", "error"], case_sensitive=False),
@@ -34,32 +50,58 @@ LOGGER = logger("fusee")
     help="The lowest level that is logged, unless MODULE sets up logging itself.",
 )
 @click.pass_context
-def run(ctx: click.Context, target: str, log_level: str) -> None:
+def run(
+    ctx: click.Context,
+    target: str,
+    workers: int | None,
+    worker_health: str | None,
+    supervisor_fd: int | None,
+    log_level: str,
+) -> None:
     """Run the workflows ATTR of MODULE with the configuration of this host, until SIGTERM.
 
-    The engine is standalone, or one replica of the configured group. On the first SIGTERM or
-    Ctrl-C, a primary hands over and running step functions may finish; a second signal interrupts
-    them. If the engine stops, the process exits with code 70 so that its supervisor restarts it.
+    The engine is standalone, one replica of the configured group, or a worker if the setting dir is
+    the URL of a server. On the first SIGTERM or Ctrl-C, a primary hands over and running step
+    functions may finish; a second signal interrupts them. If the engine stops, the process exits
+    with code 70 so that its supervisor restarts it.
     """
+    if workers is None and worker_health is not None:
+        raise click.UsageError("--worker-health needs --workers; one engine has the setting health")
     loaded = loaded_config()
-    cluster = cluster_of(loaded)
+    is_worker = is_server_url(loaded.config)
+    cluster = None if is_worker else cluster_of(loaded)
+    if workers is not None:
+        # Imported here because a single engine needs none of the server's code.
+        from fusee.cli.run_workers import run_workers
+
+        split_target(target)
+        _set_up_logging(log_level, _LOG_FORMAT, loaded.warnings)
+        ctx.exit(run_workers(loaded, [target, f"--log-level={log_level}"], workers, worker_health))
+    if supervisor_fd is not None:
+        end_with_supervisor()
+        os.set_inheritable(supervisor_fd, False)
     workflows = load_workflows(target)
-    logging.basicConfig(level=log_level.upper(), format="%(asctime)s %(levelname)s %(message)s")
-    for warning in loaded.warnings:
-        LOGGER.warning("%s", warning)
+    if supervisor_fd is None:
+        _set_up_logging(log_level, _LOG_FORMAT, loaded.warnings)
+    else:  # All workers write to one stream, and the supervisor has logged the warnings.
+        name = str(loaded.config.worker.name).replace("%", "%%")
+        _set_up_logging(log_level, f"%(asctime)s %(levelname)s {name}: %(message)s", ())
     # The engine is all that this process runs, so exit when it stops and do not wait for the group.
     config = replace(loaded.config, on_stop="exit", wait="listening")
     try:
         engine = Engine.open(workflows=workflows, config=config)
     except ValueError as error:  # Two workflows have the same name and version.
         raise click.UsageError(str(error)) from None
+    if supervisor_fd is not None and not wait_for_supervisor(supervisor_fd):
+        return
+    role = "a standalone engine in" if cluster is None else f"replica {cluster.me} in"
 
     async def report_open(asked: asyncio.Event) -> None:
         LOGGER.info(
-            "fusee %s runs %s as %s in %s, pid %d",
+            "fusee %s runs %s as %s %s, pid %d",
             fusee.__version__,
             " ".join(f"{one.name}@{one.version}" for one in workflows),
-            "a standalone engine" if cluster is None else f"replica {cluster.me}",
+            "a worker of" if is_worker else role,
             config.dir,
             os.getpid(),
         )
@@ -68,5 +110,11 @@ def run(ctx: click.Context, target: str, log_level: str) -> None:
     if cluster is not None:
         resource |= {"fusee.cluster": cluster.name, "fusee.replica": cluster.me}
     with exporting(resource), asyncio.Runner(loop_factory=new_loop) as runner:
-        if runner.run(run_until_stopped(engine, report_open)):
+        if runner.run(run_until_stopped(engine, report_open, supervisor_fd)):
             ctx.exit(ExitCode.INTERRUPTED)
+
+
+def _set_up_logging(level: str, line_format: str, warnings: tuple[str, ...]) -> None:
+    logging.basicConfig(level=level.upper(), format=line_format)
+    for warning in warnings:
+        LOGGER.warning("%s", warning)

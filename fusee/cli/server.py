@@ -77,13 +77,13 @@ def server(ctx: click.Context, directory: Path | None, listen: str | None, log_l
             os.getpid(),
         )
 
-    _raise_file_limit()
+    raise_file_limit()
     with asyncio.Runner(loop_factory=new_loop) as runner:
         if runner.run(run_until_stopped(opened, report_open)):
             ctx.exit(ExitCode.INTERRUPTED)
 
 
-def _raise_file_limit() -> None:
+def raise_file_limit() -> None:
     """Use all descriptors that the system allows: connections must not starve the log of them."""
     import resource
 

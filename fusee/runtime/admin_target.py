@@ -69,6 +69,7 @@ class OwnerTarget:
             open_runs=runtime.core.table.open_count,
             held_runs=sum(run.held is not None for run in open_runs),
             format_level=self.format_level,
+            workers=runtime.report_workers(),
         )
 
     @property

@@ -2,7 +2,7 @@
 
 It runs only in an engine that has a health endpoint. It counts committed work with each tick, and
 has one timer for what must also be measured while the engine idles: the lag of the event loop, the
-held runs and the free space.
+held runs, the free space and a server's workers.
 """
 
 from __future__ import annotations
@@ -123,6 +123,7 @@ class MetricsService(Service):
 
     def _on_timer(self, due_s: float) -> None:
         runtime = self._runtime
+        self._measurements.workers = runtime.report_workers()
         now_s = runtime.loop.time()
         self._measurements.loop_lag.observe(max(0.0, now_s - due_s))
         self._set_timer()

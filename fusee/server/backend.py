@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from fusee.runtime.backends.standalone import StandaloneBackend
 from fusee.server.controllers import GroupServerController, StandaloneServerController
 from fusee.server.coordinator import Coordinator
+from fusee.server.report import report_workers
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -70,6 +71,8 @@ class ServerBackend:
         """See `Backend.create_controller`."""
         runtime.worker_code = []
         self.coordinator = Coordinator(runtime, self._timing, self._stored.index.state.group_id)
+        clock = runtime.environment.clock
+        runtime.report_workers = partial(report_workers, self.coordinator, clock)
         if isinstance(self.inner, StandaloneBackend):
             return StandaloneServerController(runtime, self.coordinator)
         make = partial(GroupServerController, self.coordinator)

@@ -10,6 +10,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from fusee.admin.health.checks import Certificate, Vitals
 from fusee.admin.health.pages import page_of
 from fusee.base.measurements import ArchiveMeasurements, DiskUsage, LimitUsage, Measurements
+from fusee.base.worker_report import WorkerInfo, WorkerReport
 from tests.node.groups import Group
 from tests.node.status_views import vitals
 
@@ -84,6 +85,9 @@ def knowing_everything() -> Vitals:
         "crawl": LimitUsage(20, None, 20, 3, 50, 1.5),
         "llm": LimitUsage(None, 10.0, None, 0, 7, 0.0),
     }
+    worker = WorkerInfo("web/1", "unix:7", "1.0", [("checkout", "1")], {0: 1}, False, 0)
+    shards = {"held": 1, "moving": 0, "reserved": 63, "free": 0}
+    measurements.workers = WorkerReport([worker], 0, shards, 5_000, {"silent": 1})
     measurements.calibrated_write_s, measurements.disk = 0.001, DiskUsage(3, 2, 1)
     return replace(
         found,

@@ -15,6 +15,7 @@ from fusee.admin.health.checks import EngineStage, Vitals
 from fusee.admin.metrics.archive import ARCHIVE_METRICS
 from fusee.admin.metrics.replica import CATALOGUE
 from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
+from fusee.admin.metrics.workers import WORKER_METRICS
 from fusee.admin.status.group_view import GroupView, ReasonCode, ReplicaRole, ReplicaView
 from tests.admin.health.test_checks import vitals_of
 from tests.admin.scrapes import knowing_everything, scrape
@@ -22,7 +23,10 @@ from tests.node.groups import Group
 from tests.node.status_views import look, vitals
 
 ROOT = Path(__file__).parents[2]
-NAMES = {metric.name for metric in (*CATALOGUE, *WORK_METRICS, *ARCHIVE_METRICS, *HISTOGRAMS)}
+NAMES = {
+    metric.name
+    for metric in (*CATALOGUE, *WORK_METRICS, *ARCHIVE_METRICS, *WORKER_METRICS, *HISTOGRAMS)
+}
 OF_WHO_ASKS = None
 """What only the one who asks all replicas knows; Prometheus has `up`, `instance` and its times."""
 
@@ -65,6 +69,7 @@ OF_A_GROUP = {
     "commit_op": "fusee_log_commit_op",
     "replicas": "fusee_group_replicas",
     "runs": "fusee_runs_open",
+    "workers": "fusee_server_workers",
     "joining_replicas": "fusee_learner_lag_ops",
 } | dict.fromkeys(
     ("reasons", "answering", "seen_at_us", "seen_through", "foreign_replicas", "planned"),
@@ -84,6 +89,8 @@ REASONS = {
     ReasonCode.DISK_FULL: ("fusee_replica_flag", {"flag": "full"}),
     ReasonCode.STORE_STUCK: ("fusee_replica_flag", {"flag": "store_stuck"}),
     ReasonCode.CLOCK_APART: ("fusee_clock_offset_seconds", {}),
+    ReasonCode.NO_WORKERS: ("fusee_server_workers", {}),
+    ReasonCode.SHARDS_RESERVED: ("fusee_server_shards", {"state": "reserved"}),
     ReasonCode.RUNS_HELD: ("fusee_runs_held", {}),
     ReasonCode.NOT_INITIALISED: ("fusee_health_check", {"check": "founded"}),
     ReasonCode.NO_QUORUM: ("fusee_replica_has_primary", {}),

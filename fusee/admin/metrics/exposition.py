@@ -15,6 +15,7 @@ from prometheus_client.registry import Collector
 from fusee.admin.metrics.archive import ARCHIVE_METRICS
 from fusee.admin.metrics.replica import CATALOGUE
 from fusee.admin.metrics.work import HISTOGRAMS, WORK_METRICS
+from fusee.admin.metrics.workers import WORKER_METRICS
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -45,7 +46,7 @@ class _VitalsCollector(Collector):
 
     def _numbers(self) -> Iterator[Metric]:
         who = self._who
-        for metric in (*CATALOGUE, *WORK_METRICS, *ARCHIVE_METRICS):
+        for metric in (*CATALOGUE, *WORK_METRICS, *ARCHIVE_METRICS, *WORKER_METRICS):
             family = _FAMILIES[metric.kind](metric.name, metric.help, labels=[*who, *metric.labels])
             for labels, value in metric.samples(self._vitals).items():
                 family.add_metric([*who.values(), *labels], value)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.worker_report import WorkerReport
 from fusee.wire.admin_messages import ReplicaCondition
 
 if TYPE_CHECKING:
@@ -76,6 +77,10 @@ class ReasonCode(StrEnum):
     """The replica's run store cannot be written. A primary in this state delays new work."""
     CLOCK_APART = "clock_apart"
     """The replica's wall clock differs from those of the other members."""
+    NO_WORKERS = "no_workers"
+    """The primary is a server, and no worker is connected to it."""
+    SHARDS_RESERVED = "shards_reserved"
+    """Some shards wait until a lost worker returns or its lease has lapsed."""
     RUNS_HELD = "runs_held"
     """Some runs cannot continue without an operator. This says nothing about the quorum."""
     NOT_INITIALISED = "not_initialised"
@@ -266,6 +271,8 @@ class GroupView(msgspec.Struct, frozen=True):
     """The format level that the group has committed (K-4)."""
     runs: RunCounts | None = None
     """None unless the primary was asked for them and has answered."""
+    workers: WorkerReport | None = None
+    """None unless the primary was asked for them and is a server."""
 
     @property
     def is_initialised(self) -> bool:

@@ -14,7 +14,10 @@ from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.admin.status.replies import Reply
 from fusee.admin.status.run_counts import with_run_counts
 from fusee.admin.status.view_history import changes_of
+from fusee.admin.status.workers import with_workers
+from fusee.cli.cluster.server_status import or_standalone_server
 from fusee.cli.cluster.status_output import (
+    CLEAR,
     EXITS,
     document_of,
     print_group,
@@ -40,8 +43,6 @@ if TYPE_CHECKING:
     from fusee.admin.status.group_view import GroupView, ReplicaView
     from fusee.admin.status.replies import PollResult
 
-_CLEAR = "\x1b[H\x1b[2J"
-
 
 @click.command("status")
 @click.option(
@@ -52,7 +53,10 @@ _CLEAR = "\x1b[H\x1b[2J"
     help="Refresh at this interval until Ctrl-C. JSON output is then one line per refresh.",
 )
 @click.option(
-    "--wide", "is_wide", is_flag=True, help="Also show the lag in ops and bytes, and the timeouts."
+    "--wide",
+    "is_wide",
+    is_flag=True,
+    help="Also show the lag in ops and bytes, the timeouts, and each lease of a worker.",
 )
 @click.option(
     "--require-all",
@@ -61,6 +65,7 @@ _CLEAR = "\x1b[H\x1b[2J"
     help="With --watch: stop as soon as the group is not healthy, with the matching exit code.",
 )
 @output_option
+@or_standalone_server
 @group_options
 def status(
     target: GroupTarget, output: str, every_s: float | None, is_wide: bool, needs_all: bool
@@ -70,6 +75,8 @@ def status(
     One live replica is enough: the command learns the other members from it and polls them all. LAG
     is the age of the oldest batch that is not yet durable on a backup, as the primary reports it.
     RTT is how long the replica took to answer this command.
+
+    For a group of servers, and for the directory of a standalone server, it also shows the workers.
     """
     earlier: dict[bytes, Reply] = {}
     known = target
@@ -78,6 +85,8 @@ def status(
         view = known.evaluate(asked, tuple(earlier.values()))
         if view is not None:
             view = asyncio.run(with_run_counts(view, known.tls))
+            if view.runs is not None:  # Otherwise the primary's engine does not answer.
+                view = asyncio.run(with_workers(view, known.tls))
         _print_status(asked, view, output, is_wide=is_wide, watches=every_s is not None)
         if every_s is None or needs_all:
             if view is None:
@@ -111,7 +120,7 @@ def _print_status(
             print_json(document)
         return
     if watches and sys.stdout.isatty():
-        click.echo(_CLEAR, nl=False)
+        click.echo(CLEAR, nl=False)
     if view is None:
         return
     if output == TSV:

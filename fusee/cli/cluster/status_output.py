@@ -22,6 +22,12 @@ from fusee.admin.status.group_view import (
     State,
 )
 from fusee.admin.status.replies import NoReply
+from fusee.cli.cluster.worker_output import (
+    print_workers,
+    worker_advice,
+    worker_header,
+    workers_document,
+)
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.output import duration, print_table, print_tsv, timestamp, visible
 from fusee.wire.admin_messages import ReplicaCondition
@@ -42,6 +48,12 @@ COLUMNS = (
 WIDE = ("LAG_OPS", "LAG_BYTES", "SILENCE_MS", "QUORUM_MS")
 NUMBERS = ("VIEW", "DURABLE", "COMMIT", "LAG", "RTT", "SEEN", *WIDE)
 
+CLEAR = "\x1b[H\x1b[2J"
+HELD_ADVICE = (
+    "Held runs resume once {} runs compatible code. To see which runs are held and why:"
+    " fusee runs list --status held"
+)
+_NOT_ABOUT_REPLICAS = {ReasonCode.RUNS_HELD, ReasonCode.NO_WORKERS, ReasonCode.SHARDS_RESERVED}
 _INTERRUPTED_INIT = "An init was interrupted; repeat it to finish"
 EXITS = {
     State.HEALTHY: ExitCode.OK,
@@ -55,14 +67,20 @@ def time_of(at_us: int) -> datetime:
     return datetime.fromtimestamp(at_us / 1e6, UTC)
 
 
-def print_group(view: GroupView, *, is_wide: bool) -> None:
-    """Print a group's status as text."""
-    pairs = _header(view)
+def print_header(pairs: Sequence[tuple[str, str, str, str]]) -> None:
+    """Print two names and their values on each line."""
     width = max(len(left) for _, left, _, _ in pairs) + 5
     for name, left, other, right in pairs:
         click.echo(f"{name:<8}  {left:<{width}}{other:<6}  {right}".rstrip())
+
+
+def print_group(view: GroupView, *, is_wide: bool) -> None:
+    """Print a group's status as text."""
+    print_header(_header(view))
     click.echo()
     print_replicas(view.replicas, is_wide=is_wide)
+    if view.workers is not None:
+        print_workers(view.workers, is_wide=is_wide)
     advice = advice_on(view)
     if advice:
         click.echo()
@@ -106,11 +124,14 @@ def _header(view: GroupView) -> list[tuple[str, str, str, str]]:
     pairs.append(("commit", f"{at_least}{view.commit_op:,}", "seen", seen))
     pairs.append(("format", _level_text(view), "waits", _silence_text(view)))
     if primary is not None:
-        pairs.append(("runs", *_runs_cells(view.runs)))
+        pairs.append(("runs", *runs_cells(view.runs)))
+    if view.workers is not None:
+        pairs.append(worker_header(view.workers))
     return pairs
 
 
-def _runs_cells(runs: RunCounts | None) -> tuple[str, str, str]:
+def runs_cells(runs: RunCounts | None) -> tuple[str, str, str]:
+    """Return the rest of the header's line about runs."""
     if runs is None:
         return "?", "held", "? (the primary has not counted them)"
     held = ", ".join(f"{count:,} {reason}" for reason, count in runs.held.items())
@@ -240,10 +261,9 @@ def advice_on(view: GroupView) -> list[str]:
     lines += _learner_advice(view)
     codes = {reason.code for reason in view.reasons}
     if ReasonCode.RUNS_HELD in codes:
-        lines.append(
-            "Held runs resume once the primary runs compatible code. To see which runs are held"
-            " and why: fusee runs list --status held"
-        )
+        lines.append(HELD_ADVICE.format("the primary" if view.workers is None else "a worker"))
+    if view.workers is not None:
+        lines += worker_advice(view.workers)
     gone = [one.name for one in view.replicas if not one.is_reachable and one.trouble != SET_BACK]
     if ReasonCode.TWO_PRIMARIES in codes:
         lines.append("Stop the application and report this: an invariant of Fusee is broken")
@@ -262,7 +282,7 @@ def advice_on(view: GroupView) -> list[str]:
         )
     elif ReasonCode.NO_PRIMARY in codes:
         lines.append("A view change takes about a second at most: check again, or use --watch 1")
-    elif codes - {ReasonCode.RUNS_HELD} and not view.spare:
+    elif codes - _NOT_ABOUT_REPLICAS and not view.spare:
         remedy = f": bring back {' and '.join(gone)}" if gone else ""
         lines.append(f"Losing one more replica stops commits{remedy}")
     return lines
@@ -342,7 +362,8 @@ def document_of(view: GroupView) -> dict[str, Any]:
         "primary": _primary_document(view.primary),
         "last_primary": _primary_document(view.last_primary),
         "commit_op": view.commit_op,
-        "runs": None if view.runs is None else {"open": view.runs.open, "held": view.runs.held},
+        "runs": runs_document(view.runs),
+        "server": workers_document(view.workers),
         "observed": {"at": time_of(view.seen_at_us), "through": slots.get(view.seen_through)},
         "replicas": [_replica_document(replica) for replica in view.replicas],
         "strays": [
@@ -350,6 +371,11 @@ def document_of(view: GroupView) -> dict[str, Any]:
         ],
         "newcomers": [_learner_document(one) for one in view.joining_replicas],
     }
+
+
+def runs_document(runs: RunCounts | None) -> dict[str, Any] | None:
+    """Return the value of the JSON document's key `runs`."""
+    return None if runs is None else {"open": runs.open, "held": runs.held}
 
 
 def unreachable_document(asked: Sequence[PollResult]) -> dict[str, Any]:

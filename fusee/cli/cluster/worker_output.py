@@ -1,0 +1,99 @@
+"""Format the workers of a server for `fusee cluster status`."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from fusee.cli.output import duration, print_table, print_tsv, visible
+
+if TYPE_CHECKING:
+    from fusee.base.worker_report import WorkerInfo, WorkerReport
+
+COLUMNS = ("WORKER", "ADDRESS", "STATUS", "VERSION", "SHARDS", "SEEN", "WORKFLOWS")
+WORKFLOWS_SHOWN = 4
+
+
+def worker_header(report: WorkerReport) -> tuple[str, str, str, str]:
+    """Return the two names and values of the header's line about workers."""
+    clients = f"{report.clients:,} {'client' if report.clients == 1 else 'clients'}"
+    shards = ", ".join(f"{count} {state}" for state, count in report.shards.items() if count)
+    lease = duration(report.lease_ms * 1000)
+    return (
+        "workers",
+        f"{len(report.workers):,}, and {clients}",
+        "shards",
+        f"{shards}; lease {lease}",
+    )
+
+
+def print_workers(report: WorkerReport, *, is_wide: bool, is_tsv: bool = False) -> None:
+    """Print a line for each worker. A wide table has all workflows, and each lease."""
+    columns = (*COLUMNS, "LEASES") if is_wide else COLUMNS
+    rows = [_row(one, report, is_wide or is_tsv)[: len(columns)] for one in report.workers]
+    if is_tsv:
+        print_tsv(columns, rows)
+    elif rows:
+        click.echo()
+        print_table(columns, rows, numbers=("SHARDS", "SEEN"))
+
+
+def _row(worker: WorkerInfo, report: WorkerReport, shows_all: bool) -> tuple[str, ...]:
+    workflows = _workflows_of(worker)
+    if not shows_all and len(workflows) > WORKFLOWS_SHOWN:
+        # Show first what sets this worker apart.
+        common = set(workflows).intersection(*map(_workflows_of, report.workers))
+        workflows.sort(key=common.__contains__)
+        workflows[WORKFLOWS_SHOWN:] = [f"and {len(workflows) - WORKFLOWS_SHOWN} more"]
+    return (
+        worker.name,
+        worker.address,
+        "leaving" if worker.is_leaving else "working",
+        worker.version,
+        str(len(worker.leases)),
+        duration(worker.silent_ms * 1000) if worker.silent_ms else "0 ms",
+        visible(" ".join(workflows)),
+        " ".join(f"{shard}:{number}" for shard, number in worker.leases.items()) or "-",
+    )
+
+
+def _workflows_of(worker: WorkerInfo) -> list[str]:
+    return sorted(f"{name}@{version}" for name, version in worker.workflows)
+
+
+def worker_advice(report: WorkerReport) -> list[str]:
+    """Return the operator's next steps; empty if every shard has a worker."""
+    if not report.workers:
+        return ["No run makes progress without a worker. Start one, or check the workers' logs"]
+    if report.shards["reserved"]:
+        return [
+            "The other workers get the reserved shards when the lost worker's lease has lapsed."
+            " The server's log says why it was lost"
+        ]
+    return []
+
+
+def workers_document(report: WorkerReport | None) -> dict[str, Any] | None:
+    """Return the value of the JSON document's key `server`."""
+    if report is None:
+        return None
+    workers = [
+        {
+            "name": one.name,
+            "address": one.address,
+            "version": one.version,
+            "workflows": _workflows_of(one),
+            "leases": [{"shard": shard, "number": number} for shard, number in one.leases.items()],
+            "leaving": one.is_leaving,
+            "silent_ms": one.silent_ms,
+        }
+        for one in report.workers
+    ]
+    return {
+        "workers": workers,
+        "clients": report.clients,
+        "shards": report.shards,
+        "lease_ms": report.lease_ms,
+        "refused": report.refused,
+    }

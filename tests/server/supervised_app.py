@@ -1,0 +1,27 @@
+"""The application that the tests of `fusee run --workers` run."""
+
+from __future__ import annotations
+
+import os
+import time
+from pathlib import Path
+
+from fusee import Context, workflow
+
+
+def wait_for_file(path: str) -> int:
+    with Path(f"{path}.calls").open("a") as calls:
+        calls.write("called\n")
+    while not os.path.exists(path):
+        time.sleep(0.01)
+    return os.getpid()
+
+
+@workflow
+async def job(ctx: Context, path: str) -> int:
+    """Return the ID of the worker's process, once the file exists."""
+    return await ctx.step(wait_for_file, path)
+
+
+if os.path.exists(os.environ.get("BROKEN_IF_EXISTS", "")):
+    raise RuntimeError("this release is broken")
