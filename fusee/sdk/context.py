@@ -61,6 +61,10 @@ O = TypeVar("O")  # noqa: E741 - output
 
 _Sleep: type[Op[None]] = Op
 _Wait: type[WaitOp[Any]] = WaitOp
+_DELAYED_STEP = (
+    "delay= applies only to children, and this function would start at once; write"
+    " `await ctx.sleep(...)` before the call instead"
+)
 
 
 class RunIdentity(msgspec.Struct, frozen=True):
@@ -130,7 +134,8 @@ class Context:
             and `StepFailed` if the exception's class is not imported in this process.
 
         Raises:
-            TypeError: If the arguments do not fit the function, or cannot be stored.
+            TypeError: If the arguments do not fit the function or cannot be stored, or if the
+                context has the option `delay`.
         """
         name = None
         if type(fn) is str:
@@ -140,6 +145,8 @@ class Context:
         spec = getattr(fn, SPEC, None)
         if spec is None or spec.fn is not fn:
             spec = spec_of(fn)
+        if self._child_options.run.delay_us:
+            raise TypeError(_DELAYED_STEP)
         return self._activation.call_step(spec, name, args, kwargs, self._options)
 
     def options(
@@ -218,7 +225,20 @@ class Context:
             UpgradeRequired: If this run started below format level 4.
         """
         call = args, kwargs
-        return call_child(self._activation, workflow, workflow_id, call, self._child_options)
+        child = call_child(self._activation, workflow, workflow_id, call, self._child_options)
+        self._warn_about_step_options(workflow)
+        return child
+
+    def _warn_about_step_options(self, workflow: Workflow[Any, Any]) -> None:
+        """Warn that children ignore these options. It is no error, as steps may share them."""
+        for name, value in (("retry", self._options.retry), ("limit", self._options.limits)):
+            if value:
+                self.log.warning(
+                    "%s= applies only to steps, and has no effect on the child workflow %r; set it"
+                    " on the steps of that workflow",
+                    name,
+                    workflow.name,
+                )
 
     def get_child(self, workflow: Workflow[P, R], workflow_id: str, /) -> Child[R]:
         """Return the handle of a child that was started before `ctx.continue_as_new`.
@@ -276,12 +296,21 @@ class Context:
 
         Raises:
             ValueError: If `max_parallel` is less than 1.
-            TypeError: If `items` is a set, or `id` is given for a step function.
+            TypeError: If `items` is a set or a string, or `id` is given for a step function.
         """
         if not is_workflow(fn):
+            if not callable(fn):
+                raise TypeError(
+                    "ctx.map takes a step function or a workflow and then the items, but its first"
+                    f" argument is of type {type(fn).__name__}"
+                )
             if id is not None:
                 raise TypeError(f"id= names children, and {fn!r} is no workflow; leave it out")
             return await map_items(lambda item: self.step(fn, item), items, max_parallel)
+
+        if id is not None and not callable(id):
+            raise TypeError("id= takes a function that returns the ID of an item's child")
+        self._warn_about_step_options(fn)
 
         def start(item: Any) -> Child[Any]:
             child_id = default_child_id(self._activation) if id is None else id(item)
@@ -456,6 +485,8 @@ class Context:
         Raises:
             UpgradeRequired: If the run was started in a group below format level 4.
         """
+        if self._child_options.run.delay_us:
+            raise TypeError(_DELAYED_STEP)
         return call_completion(
             self._activation,
             name,

@@ -355,7 +355,7 @@ def _check_no_workflow(fn: Callable[..., Any]) -> None:
     if isinstance(fn, Workflow):
         raise TypeError(
             f"{fn!r} is a workflow and no step: `await {fn.__name__}(ctx, ...)` makes it a part of"
-            " this run; a run of its own is started by a step that calls engine.start(...)"
+            f" this run, and `await ctx.child({fn.__name__}, id, ...)` starts a separate run"
         )
 
 

@@ -1,4 +1,4 @@
-"""Warn about a sleep or a wait that the workflow does not await.
+"""Warn about a sleep, a wait or a completion that the workflow does not await.
 
 asyncio warns about a coroutine that is never awaited, but an operation is a future, and neither
 type checkers nor event loops warn about those. The workflow would continue without its delay or its
@@ -20,11 +20,15 @@ from fusee.sdk.source import call_place, place_text
 if TYPE_CHECKING:
     from fusee.sdk.op import Op
 
-_CALLS = {OpKind.SLEEP: "ctx.sleep(...)", OpKind.WAIT: "ctx.wait_for(...)"}
+_CALLS = {
+    OpKind.SLEEP: "ctx.sleep(...)",
+    OpKind.WAIT: "ctx.wait_for(...)",
+    OpKind.COMPLETION: "ctx.await_completion(...)",
+}
 
 
 class TrackedOp:
-    """A sleep or a wait that the code has created in the current turn."""
+    """A sleep, a wait or a completion that the code has created in the current turn."""
 
     __slots__ = ("_op", "_place")
 

@@ -18,6 +18,7 @@ from fusee.record.completion_token import SECRET_BYTES, CompletionInput, decode_
 from fusee.record.kinds import OpKind, Outcome
 from fusee.sdk.op import Op, StepOp
 from fusee.sdk.step import StepSpec, positive_seconds, spec_of
+from fusee.sdk.unawaited import track_op
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -115,6 +116,8 @@ def call_completion(
     op.kind, op.codec, op.heartbeat_us = OpKind.COMPLETION, codec, given.heartbeat_us
     op.due_us = machine.recorded_due_us(position) or due_us
     activation.add_pending(op)
+    if machine.history is None:
+        track_op(activation.loop.errors, op)
     return op
 
 

@@ -43,9 +43,10 @@ class Conditions:
     async def wait(self, predicate: Callable[[], object], timeout_us: int | None) -> None:
         """Return once `predicate` is true. Raises `TimeoutError`, or the predicate's exception."""
         if not callable(predicate) or inspect.iscoroutinefunction(predicate):
+            given = "an async def" if callable(predicate) else type(predicate).__name__
             raise TypeError(
                 "ctx.condition takes a plain function without arguments, such as `lambda: not"
-                f" items`, but got {type(predicate).__name__}"
+                f" items`, but got {given}"
             )
         if self._evaluate(predicate):
             return
@@ -94,7 +95,14 @@ class Conditions:
         thread_id, loop.turn_thread_id = loop.turn_thread_id, _NO_THREAD
         queries.answering, queries.reader = True, _IN_PREDICATE
         try:
-            return bool(predicate())
+            value = predicate()
+            if inspect.iscoroutine(value):  # It would count as true.
+                value.close()
+                raise TypeError(
+                    "the predicate of ctx.condition returned a coroutine; await that directly, or"
+                    " test a variable, as in `lambda: is_paid`"
+                )
+            return bool(value)
         finally:
             loop.turn_thread_id = thread_id
             # Unlike a query, a predicate is called again on replay, so it cannot spoil the run.

@@ -27,6 +27,10 @@ async def map_items(call: Callable[[T], Op[R]], items: Iterable[T], max_parallel
             "ctx.map needs items in a fixed order, and the order of a set changes between"
             " processes; pass sorted(items)"
         )
+    if isinstance(items, str | bytes):
+        raise TypeError(
+            "ctx.map would call the function for each character of this string; pass a list"
+        )
     results: list[Any] = []
     running: dict[int, Op[R]] = {}
     finished: asyncio.Queue[int] = asyncio.Queue()
