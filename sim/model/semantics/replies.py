@@ -201,6 +201,8 @@ class ReplyChecker:
             yield Result(error="CompletionClosed")
         elif request.kind == "heartbeat":
             yield Result()
+        elif _may_be_held(owner, index):
+            yield Result(error="RunHeld")  # Only the code can check the type of a value.
 
     _heartbeat = _complete
 
