@@ -69,6 +69,8 @@ LIMIT_SIZE_MAX = 1_000_000_000
 """The largest size, count or burst of a `Limit` or `RateLimit`."""
 LIMIT_NAMES_MAX = 1_000
 """How many limits may be changed at run time, and how many idle ones an engine remembers."""
+PERMIT_REQUESTS_MAX = 100_000
+"""How many attempts of one worker may wait for permits at its server, or have them."""
 LIMIT_REQUESTS_KNOWN = 64
 """How many of the latest changes of limits are recognized if their request comes again."""
 HEARTBEAT_DETAILS_BYTES_MAX = 16 * KIB

@@ -257,11 +257,14 @@ class Engine(EngineCalls):
         )
         environment, opening = Environment(), OpenProgress()
         registry = Registry(() if workflows is UNSET else workflows, limits)
+        cipher = resolve_cipher(key, settings)
         if is_server_url(settings):
             # Imported here because the other modes need none of it.
             from fusee.worker.backend import worker_opener
 
-            opener = worker_opener(settings, registry, environment, opening)
+            opener = worker_opener(
+                settings, registry, environment, opening, has_key=cipher is not None
+            )
         elif workflows is UNSET:
             raise TypeError(
                 "Engine.open() needs workflows=[...]; only the client of a server may leave it out"
@@ -275,7 +278,7 @@ class Engine(EngineCalls):
             environment=environment,
             opening=opening,
             joins_group=cluster is not None,
-            cipher=resolve_cipher(key, settings),
+            cipher=cipher,
         )
 
     # ------------------------------------------------------------ opening and closing

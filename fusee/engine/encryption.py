@@ -59,19 +59,31 @@ def begin_encryption(core: Core) -> None:
         core.say([(WARNING, f"{problem}. Until then, {held}calls with data are refused")])
 
 
-def _append_marker(core: Core) -> None:
+def marker_groups(core: Core, ordinal: int) -> list[bytes]:
+    """Return the encoded groups of the marker, for a server to append."""
+    return _marker_groups(ordinal, _marker_records(core)[1])
+
+
+def _marker_records(core: Core) -> tuple[Started, bytes]:
     now_us = core.log.now_us()
     started = Started("", "", b"", b"", now_us, format_level=core.log.format_level)
-    records = encode_records([started, Closed(Status.COMPLETED, now_us)])
+    return started, encode_records([started, Closed(Status.COMPLETED, now_us)])
+
+
+def _marker_groups(ordinal: int, records: bytes) -> list[bytes]:
+    return [
+        encode_group(ENCRYPTION_MARKER, ordinal, STARTS | CLOSES, records),
+        encode_deletion(ENCRYPTION_MARKER, ordinal),
+    ]
+
+
+def _append_marker(core: Core) -> None:
+    started, records = _marker_records(core)
     run = core.table.add(ENCRYPTION_MARKER, started)
     run.groups.append(records)
     core.table.close(run, Status.COMPLETED)
-    run.last_ticket = core.log.append_together(
-        [
-            (run.shard, encode_group(run.workflow_id, run.ordinal, STARTS | CLOSES, records)),
-            (run.shard, encode_deletion(run.workflow_id, run.ordinal)),
-        ]
-    )
+    groups = _marker_groups(run.ordinal, records)
+    run.last_ticket = core.log.append_together([(run.shard, group) for group in groups])
     core.gate.when(run.last_ticket, _marker_committed, (core, run))
     core.wake()
 

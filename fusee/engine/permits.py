@@ -195,9 +195,24 @@ class PermitTable(Generic[W]):
     def set_overrides(self, rules: Iterable[LimitRule]) -> None:
         """Replace all run-time changes. Permits that are out stay valid (LM-5)."""
         self._overrides = {rule.name: rule for rule in rules}
+        self._apply_rules(self._limits.values())
+
+    def redefine(self, rule: LimitRule) -> None:
+        """Replace the definition of a name. Permits that are out stay valid."""
+        limit = self._limits.get(rule.name)
+        if limit is None or limit.declared == rule:
+            return
+        if bool(limit.declared.per_us) != bool(rule.per_us):
+            # The attempts that use the other kind keep their buckets until they end.
+            self._limits[rule.name] = _Limit(rule, self._rule_for(rule))
+        else:
+            limit.declared = rule
+            self._apply_rules([limit])
+
+    def _apply_rules(self, limits: Iterable[_Limit]) -> None:
         now_ns = self._monotonic_ns()
         changed: list[_Bucket] = []
-        for limit in self._limits.values():
+        for limit in limits:
             rule = self._rule_for(limit.declared)
             if rule == limit.rule:
                 continue
@@ -212,6 +227,12 @@ class PermitTable(Generic[W]):
     def withhold(self, duration_ns: int) -> None:
         """Hand out no permit for a while: an earlier primary's functions may still run (LM-4)."""
         self.withheld_until_ns = self._monotonic_ns() + duration_ns
+
+    def end_withholding(self) -> None:
+        """Hand out permits again now."""
+        self.withheld_until_ns = 0
+        buckets = [bucket for members in self._gates for bucket in members]
+        self._dispatch(buckets, self._monotonic_ns())
 
     def rule_of(self, name: str) -> LimitRule | None:
         """Return the rule in force for a name, or None if the name is unknown."""
@@ -293,6 +314,14 @@ class PermitTable(Generic[W]):
         if is_new:
             heappush(lane.gates[0].lanes, (number, lane))
             self._dispatch(buckets, now_ns)
+
+    def adopt(self, waiter: W, uses: Iterable[LimitUse]) -> None:
+        """Count permits that another table has handed out, even if they exceed a limit."""
+        buckets = self._held[waiter] = tuple(map(self._bucket_of, uses))
+        for bucket in buckets:
+            bucket.taken += 1
+        for limit in _limits_of(buckets):
+            limit.in_use += not limit.rule.per_us
 
     def withdraw(self, waiter: W) -> bool:
         """Remove a waiter that has no permits yet; return whether there was one."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from fusee.base.limits import LIMIT_NAMES_MAX
 from fusee.base.logging import logger
@@ -15,6 +15,10 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
     from fusee.record.kinds import LimitRule
+
+    T = TypeVar("T", bound=PermitTable[StepTask])
+    TableFactory = Callable[[Callable[[StepTask], None], Callable[[LimitRule, LimitRule], None]], T]
+    """Makes a table from its `on_grant` and `on_conflict`."""
 
 LOGGER = logger("fusee")
 DELAY_S_MIN = 0.0005
@@ -42,6 +46,11 @@ class Limiter:
         self._timer_due_ns = 0
         self._conflicts: set[str] = set()
         self._is_closed = False
+
+    def replace_table(self, create: TableFactory[T]) -> T:
+        """Use another kind of table, before any attempt has asked for permits."""
+        self.table = table = create(self._granted, self._warn_of_conflict)
+        return table
 
     def request(self, attempt: Attempt) -> None:
         """Ask for the permits of an attempt. `on_grant` may be called before this returns."""

@@ -52,6 +52,7 @@ if TYPE_CHECKING:
     from fusee.engine.meter import Meter
     from fusee.engine.step_task import StepTask
     from fusee.executor.lag_admission import MeasureLag
+    from fusee.executor.limiter import T, TableFactory
     from fusee.executor.process_pool import ProcessPool
     from fusee.io.host.environment import Environment, Threads
 
@@ -121,6 +122,11 @@ class StepRunner:
         self._core = core
         self._log = core.log
         core.permits = self.permits
+
+    def replace_permits(self, create: TableFactory[T]) -> T:
+        """Use another table of permits from the start: a worker's is on its server (SV-11)."""
+        self._core.permits = self.permits = table = self._limiter.replace_table(create)
+        return table
 
     def admit_by_lag(self, measure: MeasureLag) -> None:
         """From now on start sync steps only while the node's thread is on time (ST-10)."""

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
 from fusee.base.measurements import LIMIT_LABELS_MAX, DiskUsage, LimitUsage, Measurements
+from fusee.engine.commands.limits import permits_of
 from fusee.engine.encryption import has_marker
 from fusee.engine.list_types import NO_CODE, ListRequest
 from fusee.engine.meter import Meter
@@ -89,7 +90,7 @@ class MetricsService(Service):
         # A worker knows only the runs in its memory. Its server counts them all.
         measurements.open_runs = core.table.open_count if core.shards is None else None
         measurements.pending_timers = len(core.timers)
-        limits = self._runtime.runner.permits.describe()[:LIMIT_LABELS_MAX]
+        limits = permits_of(core).describe()[:LIMIT_LABELS_MAX]
         measurements.limits = {info.name: _usage_of(info) for info in limits}
         self._sample_batch()
 

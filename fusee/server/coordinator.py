@@ -20,6 +20,7 @@ from fusee.base.limits import (
 )
 from fusee.base.logging import logger
 from fusee.base.version import __version__
+from fusee.engine.encryption import NO_KEY
 from fusee.io.net.refusal_counter import RefusalCounter
 from fusee.server.handshake import check_level
 from fusee.server.reign import Reign
@@ -50,6 +51,7 @@ _WAITS_FOR_LOG = (messages.Append, messages.Holds)
 _SCANS = (messages.ListActive, messages.ListDue)
 """Each of these reads all runs in memory, so it uses up a session's share of an iteration."""
 _NOT_PRIMARY = SessionEnd(EndReason.NOT_PRIMARY, "this server is not the primary of its group")
+_NO_KEY = SessionEnd(EndReason.KEY_MISSING, NO_KEY)
 _CLOSING = SessionEnd(EndReason.CLOSING, "the server is closing")
 
 
@@ -223,7 +225,13 @@ class Coordinator:
         session.worker_id, session.version = hello.worker_id, _printable(hello.version)
         session.name = _printable(hello.name) or session.name
         session.workflows, session.code = hello.workflows, frozenset(hello.workflows)
-        session.takes_shards = hello.takes_shards
+        session.takes_shards, session.has_key = hello.takes_shards, hello.has_key
+        has_key = hello.takes_shards and hello.has_key
+        if has_key and hello.begins_encryption and not self.reign.is_encrypted:
+            for other in list(self.sessions.values()):
+                if other.takes_shards and not other.has_key:
+                    self._end(other, _NO_KEY)  # It must append no plaintext after the marker.
+            self.reign.begin_encryption()
         if hello.takes_shards:
             session.decoder.packet_bytes_max = WORKER_PACKET_BYTES_MAX
         log = self._core.log
@@ -247,6 +255,8 @@ class Coordinator:
         if len(self.sessions) >= SESSIONS_MAX and hello.worker_id not in self.sessions:
             text = f"the server already has {SESSIONS_MAX:,} workers and clients"
             return SessionEnd(EndReason.TOO_MANY_CONNECTIONS, text)
+        if self.reign.is_encrypted and hello.takes_shards and not hello.has_key:
+            return _NO_KEY
         return check_level(hello, self._core.log.format_level)
 
     # ------------------------------------------------------------ writing

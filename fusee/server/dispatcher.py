@@ -20,6 +20,7 @@ from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.forwarding import value_of
 from fusee.client.local import LocalDispatcher
+from fusee.engine.commands.limits import permits_of
 from fusee.engine.commands.restore_pause import PAUSE_ID, means_paused, resume_groups
 from fusee.engine.encryption import has_marker
 from fusee.runtime.lifecycle import LOGGER
@@ -33,6 +34,7 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable, Coroutine
 
+    from fusee.engine.permits import LimitInfo
     from fusee.runtime.lifecycle import Runtime
     from fusee.server.coordinator import Coordinator
     from fusee.server.reign import Confirm, Reign
@@ -143,6 +145,12 @@ class ServerDispatcher(LocalDispatcher):
             return await self._wait_for(future)
         finally:
             reign.router.forget(call)
+
+    async def _change_limit(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
+        await self._admit()
+        permits = self._reign().permits
+        await self.committed(await self._call_or_refuse(permits.change, request))
+        return [info for info in permits_of(self.core).describe() if info.name == request.name]
 
     async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:
         await self._admit()

@@ -19,6 +19,7 @@ from fusee.record.kinds import Closed, LeasesChanged, Started, Status
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.run_table import RunTable
+    from fusee.record.kinds import LimitsChanged
     from fusee.server.shared_log import SharedLog
 
 _NO_LEASES = LeasesChanged(0, 0, 0, ())
@@ -33,10 +34,17 @@ def read_leases(table: RunTable) -> LeasesChanged:
 
 def append_leases(log: SharedLog, leases: LeasesChanged) -> Ticket:
     """Replace the recorded leases."""
-    at_us, ordinal = leases.at_us, log.last_ordinal(LEASES_ID) + 1
+    return replace_hidden_run(log, LEASES_ID, leases)
+
+
+def replace_hidden_run(
+    log: SharedLog, hidden_id: str, record: LeasesChanged | LimitsChanged
+) -> Ticket:
+    """Append the run that holds a record under a reserved ID, and delete its predecessor."""
+    at_us, ordinal = record.at_us, log.last_ordinal(hidden_id) + 1
     started = Started("", "", b"", b"", at_us, retention_s=0, format_level=FormatLevel.SERVER_MODE)
-    records = encode_records([started, leases, Closed(Status.COMPLETED, at_us)])
-    groups = [encode_group(LEASES_ID, ordinal, STARTS | CLOSES, records)]
+    records = encode_records([started, record, Closed(Status.COMPLETED, at_us)])
+    groups = [encode_group(hidden_id, ordinal, STARTS | CLOSES, records)]
     if ordinal > 1:
-        groups.append(encode_deletion(LEASES_ID, ordinal - 1))
-    return log.append_own(LEASES_ID, groups)
+        groups.append(encode_deletion(hidden_id, ordinal - 1))
+    return log.append_own(hidden_id, groups)

@@ -9,11 +9,13 @@ from typing import TYPE_CHECKING, Any
 from fusee.base.errors import Overloaded, RunStoreDamaged
 from fusee.base.logging import logger
 from fusee.engine.commands.restore_pause import load_pause
-from fusee.engine.encryption import has_marker
+from fusee.engine.encryption import has_marker, marker_groups
+from fusee.engine.run_table import ENCRYPTION_MARKER
 from fusee.server import lookups
 from fusee.server.census import CodeCensus
 from fusee.server.holds import HeldRuns
 from fusee.server.leases import LeaseTable
+from fusee.server.permits import PermitService
 from fusee.server.routing import CallRouter
 from fusee.server.server_calls import execute_call
 from fusee.server.session import SessionError
@@ -57,6 +59,9 @@ class Reign:
         self.log = SharedLog(core, fold, self._census.note_start, runtime.backend.node.stop)
         self.leases = LeaseTable(core, self.log, self._census, clock, timing, self)
         self.router = CallRouter(core.table, self.log, self.leases, clock)
+        self.permits = PermitService(runtime, self.log, self.leases, timing)
+        self.is_encrypted = has_marker(core)
+        """Whether the encryption marker is committed, or precedes every further append."""
         self._holds = HeldRuns(core)
         self._heartbeats: dict[Session, int] = {}
         """The newest heartbeat of each session that waits for the next confirmation."""
@@ -74,6 +79,10 @@ class Reign:
             messages.LookUp: self._on_question,
             messages.ListActive: self._on_question,
             messages.ListDue: self._on_question,
+            messages.DeclarePermits: self.permits.declare,
+            messages.RequestPermits: self.permits.request,
+            messages.PermitsUsed: self.permits.note_started,
+            messages.ReturnPermits: self.permits.take_back,
             messages.Holds: self._holds.report,
             messages.Released: lambda session, said: self.leases.release(session, said.leases),
             messages.Leave: lambda session, _: self.leases.leave(session),
@@ -84,8 +93,14 @@ class Reign:
         """Return the values that all workers share."""
         core, log = self._core, self._core.log
         return ServerState(
-            log.format_level, log.pressure, core.storage_full, core.is_paused, has_marker(core)
+            log.format_level, log.pressure, core.storage_full, core.is_paused, self.is_encrypted
         )
+
+    def begin_encryption(self) -> None:
+        """Mark the directory as encrypted, because a worker has a key (EN-4)."""
+        ordinal = self.log.last_ordinal(ENCRYPTION_MARKER) + 1
+        self.log.append_own(ENCRYPTION_MARKER, marker_groups(self._core, ordinal))
+        self.is_encrypted = True
 
     def handle(self, session: Session, message: messages.ToServer) -> None:
         """Act on one message. Raises `SessionError`."""
@@ -102,6 +117,7 @@ class Reign:
         """Remove a session. `has_stopped` says that its worker certainly starts no more steps."""
         self._heartbeats.pop(session, None)
         self.router.on_ended(session)
+        self.permits.on_ended(session)
         if session.has_joined:
             self.leases.drop(session, has_stopped=has_stopped)
             self._publish_code()
@@ -127,10 +143,12 @@ class Reign:
         """Do the work that depends on time."""
         self.leases.request_plan()
         self._holds.forget_closed()
+        self.permits.tick()
 
     def close(self) -> None:
         """End the reign, after all of its sessions. The recorded leases stay as they are (SV-7)."""
         self._census.set_active(False)
+        self.permits.close()
         self.router.check_queues(is_final=True)
 
     def _request_plan(self) -> None:

@@ -94,6 +94,7 @@ class Session:
         self.name = peer.address
         self.version = ""
         self.takes_shards = False
+        self.has_key = False
         self.has_joined = False
         """It takes shards, and has shown that it uses this session."""
         self.is_leaving = False

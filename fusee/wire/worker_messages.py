@@ -18,7 +18,8 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from fusee.base.limits import ORDINAL_MAX, SHARD_COUNT, WORKER_WORKFLOWS_MAX
+from fusee.base.limits import LIMIT_NAMES_MAX, ORDINAL_MAX, SHARD_COUNT, WORKER_WORKFLOWS_MAX
+from fusee.record.kinds import LimitRule
 from fusee.wire.calls import Id, Name, Number, Ordinal
 from fusee.wire.hello import Identity, Text
 
@@ -51,6 +52,8 @@ class EndReason(StrEnum):
     """The certificate is not one of this cluster's workers. Trying again does not help."""
     OTHER_USER = "other_user"
     """The user may not use the Unix socket. Trying again does not help."""
+    KEY_MISSING = "key_missing"
+    """The directory uses encryption, and the worker has no key. Trying again does not help."""
     UPGRADE_REQUIRED = "upgrade_required"
     """The group has not committed the format level of server mode."""
     NOT_PRIMARY = "not_primary"
@@ -72,7 +75,9 @@ class EndReason(StrEnum):
     STORE_DAMAGED = "store_damaged"
 
 
-FINAL_REASONS = frozenset({EndReason.OTHER_FORMAT, EndReason.CERTIFICATE, EndReason.OTHER_USER})
+FINAL_REASONS = frozenset(
+    {EndReason.OTHER_FORMAT, EndReason.CERTIFICATE, EndReason.OTHER_USER, EndReason.KEY_MISSING}
+)
 """After any other reason, a worker connects again."""
 
 
@@ -94,6 +99,9 @@ class WorkerHello(Message, frozen=True, tag="worker"):
     takes_shards: bool = False
     workflows: Annotated[list[Code], Meta(max_length=WORKER_WORKFLOWS_MAX)] = []
     """Among the versions of one workflow, the one that new runs should use comes last."""
+    has_key: bool = False
+    begins_encryption: bool = False
+    """The worker encrypts, so the server must mark its directory as encrypted (EN-4)."""
 
 
 class ServerState(Message, frozen=True, tag="state"):
@@ -349,12 +357,51 @@ class Forget(Message, frozen=True, tag="forget"):
     number: Number
 
 
+# ---------------------------------------------------------------- permits of limits
+
+
+class RequestPermits(Message, frozen=True, tag="request_permits"):
+    """Asks for one permit of each limit, all at once. A key is sent as its digest."""
+
+    number: Number
+    uses: Annotated[list[tuple[LimitRule, Text | None]], Meta(min_length=1)]
+
+
+class DeclarePermits(Message, frozen=True, tag="declare_permits"):
+    """Precedes a session's other messages about permits: its limits, and the permits it has."""
+
+    rules: Annotated[list[LimitRule], Meta(max_length=LIMIT_NAMES_MAX)]
+    held: list[RequestPermits]
+
+
+class PermitsGranted(Message, frozen=True, tag="permits_granted"):
+    """The request with this number has its permits."""
+
+    number: Number
+
+
+class PermitsUsed(Message, frozen=True, tag="permits_used"):
+    """The function has started, which uses up the request's tokens of rate limits."""
+
+    number: Number
+
+
+class ReturnPermits(Message, frozen=True, tag="return_permits"):
+    """Ends a request: withdraws it, or returns its permits and its unused tokens."""
+
+    number: Number
+
+
 ToServer = (
     Heartbeat
     | Released
     | Leave
     | Append
     | Holds
+    | DeclarePermits
+    | RequestPermits
+    | PermitsUsed
+    | ReturnPermits
     | LookUp
     | ListActive
     | ListDue
@@ -370,6 +417,7 @@ ToWorker = (
     | Grant
     | Revoke
     | Committed
+    | PermitsGranted
     | Found
     | ActiveRuns
     | DueRuns

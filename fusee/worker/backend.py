@@ -8,6 +8,8 @@ import socket
 from functools import partial
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.base.addresses import parse_server_url
 from fusee.base.errors import EngineError
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -43,7 +45,12 @@ if TYPE_CHECKING:
 
 
 def worker_opener(
-    config: EngineConfig, registry: Registry, environment: Environment, opening: OpenProgress
+    config: EngineConfig,
+    registry: Registry,
+    environment: Environment,
+    opening: OpenProgress,
+    *,
+    has_key: bool = False,
 ) -> OpenBackend:
     """Return the function that connects to the server whose URL is in `config.dir`.
 
@@ -53,7 +60,9 @@ def worker_opener(
     assert url is not None, "the caller has checked it"
     connector = SocketConnector(url, config.worker)
     opening.tls = connector.tls
-    return partial(open_worker_backend, connector, registry, config, environment, opening)
+    return partial(
+        open_worker_backend, connector, registry, config, environment, opening, has_key=has_key
+    )
 
 
 async def open_worker_backend(
@@ -64,12 +73,16 @@ async def open_worker_backend(
     opening: OpenProgress,
     clock: Clock,
     wake: Wake,
+    *,
+    has_key: bool = False,
 ) -> WorkerBackend:
     """Try to reach a server, and return the backend of a worker, or without workflows a client.
 
     Raises `EngineError` if the server can never admit this engine.
     """
+    begins_encryption = has_key and not config.defer_encryption
     hello = _hello_of(registry, config, environment)
+    hello = replace(hello, has_key=has_key, begins_encryption=begins_encryption)
     link = ServerLink(connector, hello, environment)
     opening.server_trouble = lambda: link.trouble
     await link.open(waits=config.wait == "ready")

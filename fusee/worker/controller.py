@@ -9,13 +9,14 @@ from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.commands.restore_pause import PAUSED_TEXT
-from fusee.engine.encryption import NO_KEY, wants_encryption
+from fusee.engine.encryption import wants_encryption
 from fusee.io.host import fork
 from fusee.wire import worker_messages as messages
 from fusee.worker.detached_steps import DetachedSteps
 from fusee.worker.dispatcher import WorkerDispatcher
 from fusee.worker.holds import HoldReporter
 from fusee.worker.message_sender import MessageSender
+from fusee.worker.permits import RemotePermits
 from fusee.worker.routed_calls import RoutedCallHandler
 from fusee.worker.router import WorkerRouter
 from fusee.worker.shards import ShardOwner
@@ -63,11 +64,14 @@ class WorkerController:
         )
         self.holds = HoldReporter(core, link, log)
         self._routed = routed = RoutedCallHandler(runtime, local, link, index, hello.name)
+        self._permits = runtime.runner.replace_permits(partial(RemotePermits, link.send))
+        self._permits.register(runtime.registry.limits)
         core.table.is_encrypted = False
         self._handlers: dict[type, Callable[[Any], None]] = {
             messages.Committed: self._on_committed,
             messages.HeartbeatAck: self._on_ack,
             messages.ServerState: self._on_state,
+            messages.PermitsGranted: self._permits.on_granted,
             messages.Grant: self._on_grant,
             messages.Revoke: self._on_revoke,
             messages.Found: self._on_found,
@@ -150,6 +154,8 @@ class WorkerController:
         self._index.applied_op = self._log.committed_op
         self.shards.begin_session(welcome.lease_ms / 1000)
         self._on_state(welcome.state)
+        if self._takes_shards:
+            self._permits.begin_session()
         self.router.retry_waiting()
 
     def on_message(self, message: messages.ToWorker) -> None:
@@ -190,10 +196,7 @@ class WorkerController:
         core.is_paused = state.is_paused
         core.table.is_encrypted |= state.is_encrypted
         core.encrypts = core.table.is_encrypted or wants_encryption(core)
-        lacks_key = core.encrypts and core.table.codec.cipher is None
-        if lacks_key and not core.refuses_data and self._takes_shards:
-            LOGGER.warning("%s. Until then, the runs of this worker's shards are held", NO_KEY)
-        core.refuses_data = lacks_key
+        core.refuses_data = core.encrypts and core.table.codec.cipher is None  # Only a client can.
 
     def _on_grant(self, grant: messages.Grant) -> None:
         self._link.clock.correct(grant.now_us)

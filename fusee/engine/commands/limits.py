@@ -56,11 +56,28 @@ def change_limit(
     A `per_us` or `burst` of 0 keeps the value in force. The change applies once the returned ticket
     has committed.
     """
+    changed = plan_change(core, None, name, size, per_us, burst, request_id)
+    return core.log.appended if changed is None else _append(core, changed)
+
+
+def plan_change(
+    core: Core,
+    appended: LimitsChanged | None,
+    name: str,
+    size: int | None,
+    per_us: int,
+    burst: int,
+    request_id: str,
+) -> LimitsChanged | None:
+    """Return the record for `change_limit`, or None if the request is a repeat.
+
+    A server passes the record that it has `appended` last, which its table may not have yet.
+    """
     if core.log.format_level < FormatLevel.LIMITS:
         raise _refusal(core, UpgradeRequired(level_needed("changing a limit", FormatLevel.LIMITS)))
-    stored = _stored(core)
+    stored = appended or _stored(core)
     if request_id in stored.requests:
-        return core.log.appended
+        return None
     rules = {rule.name: rule for rule in stored.rules}
     current = _current(core, name, rules.pop(name, None))
     if size is not None:
@@ -72,8 +89,7 @@ def change_limit(
             raise _refusal(core, Overloaded(text))
         rules[name] = LimitRule(name, size, per_us or current.per_us, burst or current.burst)
     requests = (*stored.requests, request_id)[-LIMIT_REQUESTS_KNOWN:]
-    changed = replace(stored, at_us=core.log.now_us(), rules=(*rules.values(),), requests=requests)
-    return _append(core, changed)
+    return replace(stored, at_us=core.log.now_us(), rules=(*rules.values(),), requests=requests)
 
 
 def _current(core: Core, name: str, override: LimitRule | None) -> LimitRule:
