@@ -22,6 +22,7 @@ from fusee.base.errors import (
     Overloaded,
     RunHeld,
     RunStoreDamaged,
+    UnknownWorkflow,
 )
 from fusee.base.ids import Ticket
 from fusee.base.limits import INDEX_IDLE_S, PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
@@ -52,6 +53,7 @@ from fusee.engine.run_state import FinishedRun, RunState
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import AnyRecord, Closed, Outcome, Started, Status
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
@@ -270,6 +272,11 @@ class LocalDispatcher:
     async def _start(self, request: requests.StartRequest) -> StartReply:
         workflow_id, policy = request.workflow_id, StartPolicy(request.on_conflict, request.reuse)
         assert request.retention_s is not None, "the engine that has the workflow has set it"
+        if request.workflow == SCHEDULE_WORKFLOW and request.message is None:
+            raise UnknownWorkflow(
+                f"the workflow {SCHEDULE_WORKFLOW!r} is built in, and cannot be started directly;"
+                " create a schedule with engine.schedules.put or `fusee schedule create`"
+            )
         await self._admit()
         trace_context = request.trace_context
         if trace_context:

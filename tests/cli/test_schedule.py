@@ -72,3 +72,10 @@ def test_a_bad_definition_says_why(fusee, tmp_path, words, exit_code, text):
         refused = fusee("schedule", *CREATE, *words, "--dir", tmp_path)
 
     assert (refused.exit_code, text in refused.stderr) == (exit_code, True), refused.stderr
+
+
+def test_the_built_in_workflow_cannot_be_started_directly(fusee, tmp_path):
+    with live(tmp_path, [nightly]):
+        done = fusee("runs", "start", "fusee.schedule", "mine", "--dir", tmp_path)
+    assert done.exit_code == 9
+    assert "fusee schedule create" in done.stderr

@@ -171,3 +171,22 @@ async def test_any_replica_manages_schedules_across_a_failover(tmp_path):
             job, await engine.schedules.trigger("s", overlap="allow_all")
         ).result()
         assert [row.name for row in await engine.schedules.list()] == ["s"]
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_put_on_a_paused_engine_wakes_a_parked_schedule_afterwards(restarts):
+    async def set_paused(engine, is_paused):
+        engine.runtime.core.is_paused = is_paused
+        engine.runtime.core.wake()
+
+    async def scenario(world):
+        await world.call(lambda e: e.schedules.put("s", Every("365d"), job, "eu"))
+        await world.sleep(3600)
+        await world.call(lambda e: set_paused(e, True))
+        assert not await world.call(lambda e: e.schedules.put("s", Every("1h"), job, "us"))
+        await world.sleep(3600)
+        await (restart(world) if restarts else world.call(lambda e: set_paused(e, False)))
+        await world.sleep(3600)
+        assert (await world.call(lambda e: e.count("schedule = 's'"))).total >= 1
+
+    live(scenario)
