@@ -34,8 +34,9 @@ def lost_wakeups(core: Core) -> Iterator[str]:
     """Yield a message for each run or operation that nothing can wake."""
     if core.draining:
         return
-    for workflow_id, ordinal in core.table.sending:
-        yield f"run {workflow_id}/{ordinal} has ended, and nothing will deliver its messages"
+    for (workflow_id, ordinal), closed in core.table.sending.items():
+        if not _posted_by(core, closed):
+            yield f"run {workflow_id}/{ordinal} has ended, and nothing will deliver its messages"
     in_memory = core.table.open_runs()
     for run in in_memory:
         if run.held is not None:
@@ -87,10 +88,14 @@ def _can_wake(core: Core, run: RunState, op: PendingOp) -> bool:
         return any(
             op.position in where for where in (run.in_flight, run.timers, run.completions or ())
         )
+    if any(getattr(cause, "position", None) == op.position for cause in _posted_by(core, run)):
+        return True
     if op.kind is OpKind.CHILD:
         key = None if run.links is None else run.links.awaited.get(op.position)
         if run.links is None or key is None:
             return False
+        if core.remote is not None:
+            return True  # The child's outbox has the result, and its worker checks that.
         return _has_open_run(core, run.links.children[key].workflow_id)
     if op.kind is OpKind.WAIT:
         assert run.signals is not None
@@ -106,6 +111,13 @@ def _can_wake(core: Core, run: RunState, op: PendingOp) -> bool:
             return False  # A signal would not find it, though its timeout might.
         return not op.due_us or op.position in run.timers
     return bool(op.due_us) and op.position in run.timers
+
+
+def _posted_by(core: Core, run: object) -> list[object]:
+    """Return the causes of a run's messages that a worker is sending. Elsewhere there are none."""
+    channels = () if core.remote is None else core.remote.channels.values()
+    entries = (entry for one in channels for entry in (*one.in_call, *one.entries))
+    return [entry.cause for entry in entries if entry.run is run]
 
 
 def _has_open_run(core: Core, workflow_id: str) -> bool:
