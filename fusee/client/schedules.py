@@ -34,6 +34,7 @@ from fusee.base.limits import (
 )
 from fusee.base.names import check_name, check_reason
 from fusee.client.updates import result_of, send_update
+from fusee.engine.commands.restore_pause import RESTORED
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.sdk.schedules import messages
 from fusee.sdk.schedules.calendar import US_PER_S, seconds_up
@@ -97,8 +98,10 @@ class ScheduleClient:
             began = await self._caller.call(start)
             try:
                 return await self._send(name, messages.PUT, payload, update_id)
-            except RunHeld:  # The engine is paused, and the start has recorded the update (SC-9).
-                return began.started_by_me
+            except RunHeld as error:
+                if error.reason != RESTORED:
+                    raise
+                return began.started_by_me  # The start has recorded the update (SC-9).
             except ScheduleNotFound:  # The start has found a schedule that was being deleted.
                 if not attempts_left:
                     raise

@@ -39,7 +39,8 @@ class Schedules:
     """The schedules of an engine, as `engine.schedules` gives them.
 
     A call that changes a schedule returns once the change is durable. Every call that takes a name,
-    except `put`, raises `ScheduleNotFound` if there is no such schedule.
+    except `put`, raises `ScheduleNotFound` if there is no such schedule. A call on a held
+    schedule raises `RunHeld`.
     """
 
     __slots__ = ("_engine", "_options")

@@ -16,6 +16,7 @@ from fusee.engine.inbox import clear_inbox, record_inbox
 from fusee.engine.run_state import Hold
 from fusee.journal.history import DamagedJournal
 from fusee.journal.texts import woken_from_outside
+from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
 if TYPE_CHECKING:
     from fusee.base.errors import CodeError
@@ -90,6 +91,9 @@ def hold(core: Core, run: RunState, held: Hold) -> None:
     waiting, run.queries = run.queries, []
     for _, _, reply in waiting:
         core.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))
+    if run.updates is not None and run.workflow_id.startswith(SCHEDULE_ID_PREFIX):  # SC-9
+        for caller in run.updates.withdraw_waiting():
+            core.gate.when(run.last_ticket, caller.reply, RunHeld(held.text, held.reason))
     if run.is_open and not held.is_expected:
         _log_hold(core, run, held)
 

@@ -130,6 +130,15 @@ class UpdateIndex:
         """Add an update that is not validated yet."""
         self.entries[entry.update_id] = self.waiting[entry.update_id] = entry
 
+    def withdraw_waiting(self) -> list[UpdateCaller]:
+        """Drop the waiting updates that have no record, and return their callers."""
+        callers: list[UpdateCaller] = []
+        for entry in [entry for entry in self.waiting.values() if not entry.is_recorded]:
+            del self.waiting[entry.update_id], self.entries[entry.update_id]
+            self.deferred.discard(entry.update_id)
+            callers += entry.callers
+        return callers
+
     def read_groups(
         self, count: int, turn: Callable[[int], Sequence[AnyRecord]]
     ) -> list[UpdateEntry]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.errors import Backlogged, RunNotFound, UpgradeRequired, WorkflowFinished
+from fusee.base.errors import Backlogged, RunHeld, RunNotFound, UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import UPDATES_IN_FLIGHT_MAX
 from fusee.engine.encryption import unreadable_error
@@ -61,6 +61,8 @@ def update(
         _attach(core, owner, entry, caller)
         return
     run = find_open(core, workflow_id, ordinal)
+    if run.held is not None and workflow_id.startswith(SCHEDULE_ID_PREFIX):  # SC-9
+        raise CommandRefusal(RunHeld(run.held.text, run.held.reason), run.last_ticket)
     _check_room(core, run)
     _attach(core, run, asked, caller)
     _enqueue(core, run, asked)

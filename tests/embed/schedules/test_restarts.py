@@ -7,7 +7,9 @@ from datetime import timedelta
 
 import pytest
 
-from fusee import Context, Engine, Every, workflow
+from fusee import Context, Engine, Every, RunHeld, workflow
+from fusee.engine.run_state import Hold
+from fusee.runtime.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.testing.world.world import World
 from tests.admin.scrapes import scrape
@@ -190,3 +192,35 @@ def test_a_put_on_a_paused_engine_wakes_a_parked_schedule_afterwards(restarts):
         assert (await world.call(lambda e: e.count("schedule = 's'"))).total >= 1
 
     live(scenario)
+
+
+@pytest.mark.parametrize("is_held_on_load", [False, True])
+def test_a_change_of_a_held_schedule_is_refused_and_has_no_effect(is_held_on_load, monkeypatch):
+    def lacks_zone(self, run, machine):
+        return Hold("no-zone", "the zone is unknown") if is_broken else load(self, run, machine)
+
+    is_broken, load = [], Loader.load
+    monkeypatch.setattr(Loader, "load", lacks_zone)
+
+    async def scenario(world):
+        await world.call(lambda e: e.schedules.put("s", Every("365d"), job, "eu"))
+        await world.sleep(3600 if is_held_on_load else 0)
+        is_broken.append(True)
+        await restart(world)
+        with pytest.raises(RunHeld, match="the zone is unknown"):
+            await world.call(lambda e: e.schedules.put("s", Every("1h"), job, "us"))
+        is_broken.clear()
+        await world.call(lambda e: e.get(job, "fusee:schedule:s").retry())
+        run_id = await world.call(lambda e: e.schedules.trigger("s"))
+        assert await world.call(lambda e: e.get(job, run_id).result()) == "eu"
+
+    live(scenario)
+
+
+@pytest.mark.real
+@in_loop
+async def test_every_replica_of_a_paused_group_takes_a_put(tmp_path):
+    async with replicas(tmp_path, job) as group:
+        group.engines[await group.primary()].runtime.core.is_paused = True
+        puts = [e.schedules.put("s", Every("1h"), job, "eu") for e in group.engines.values()]
+        assert sorted(await asyncio.gather(*puts)) == [False, False, True]
