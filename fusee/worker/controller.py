@@ -57,7 +57,7 @@ class WorkerController:
         self.router = router = WorkerRouter(local, link, runtime.loop, self._check_usable)
         self._detached = DetachedSteps(core, runtime.runner, router.forward_outcomes, runtime.loop)
         self._messages = MessageSender(
-            core, runtime.loop, router.call, local.with_runs, runtime.backend.node.stop
+            runtime.scheduler, runtime.loop, router.call, local.with_runs, runtime.backend.node.stop
         )
         self.shards = ShardOwner(
             runtime, link, log, index, self._detached, self._messages.drop, local.end_calls

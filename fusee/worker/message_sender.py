@@ -20,9 +20,9 @@ from fusee.engine.outbox.remote import RemoteOutbox
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Container
 
-    from fusee.engine.core import Core
     from fusee.engine.outbox.messages import AnyMessage, Receipt
     from fusee.engine.outbox.remote import Channel
+    from fusee.engine.scheduler import RunScheduler
 
 LOGGER = logger("fusee")
 RETRY_S = 0.5
@@ -34,7 +34,7 @@ class MessageSender:
     """Drives the `RemoteOutbox` of a core. Use it on the core's loop.
 
     Args:
-        core: The worker's core. Its runs send all their messages through this object from now on.
+        scheduler: The worker's scheduler. Its runs send all their messages through this object.
         loop: The core's event loop.
         call: Executes a request on the owner of its ID.
         with_runs: Calls a function, and calls it again after fetching a run that it has missed.
@@ -43,13 +43,13 @@ class MessageSender:
 
     def __init__(
         self,
-        core: Core,
+        scheduler: RunScheduler,
         loop: asyncio.AbstractEventLoop,
         call: Callable[[MessagesRequest], Awaitable[list[Receipt]]],
         with_runs: Callable[[Callable[[], Any]], Awaitable[Any]],
         on_bug: Callable[[BaseException], None],
     ) -> None:
-        self._core = core
+        self._core = core = scheduler.core
         self._loop = loop
         self._call = call
         self._with_runs = with_runs
@@ -58,7 +58,9 @@ class MessageSender:
         self._bytes_in_flight = 0
         self._has_room = asyncio.Event()
         self._quiet_until_s = 0.0
-        self._outbox = core.remote = RemoteOutbox(core, self._activate)
+        self._outbox = core.remote = RemoteOutbox(
+            core, self._activate, lambda: scheduler.takeover is not None
+        )
 
     def drop(self, shards: Container[int]) -> None:
         """Stop sending for shards that this worker gives up. Their next owner sends the rest."""

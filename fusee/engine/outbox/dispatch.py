@@ -21,6 +21,7 @@ from fusee.engine.lookup import CommandRefusal
 from fusee.engine.outbox.closing import send_to
 from fusee.engine.outbox.links import leaves_messages, links_of
 from fusee.engine.outbox.requests import check_reattached, send_request
+from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.turns import close_if_ended
 from fusee.record.group import encode_outbox_end, split_journal
@@ -48,6 +49,9 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
             _send_requests(core, run, links)
         if run.closed_status is not None and links.is_due:
             _send_closing(core, run, links)
+    except IndexMiss as miss:
+        core.queue_when_known(run, miss)
+        return 0
     except (PayloadError, RunStoreDamaged) as error:
         # A result cannot be decrypted or read. Nothing was appended for this message (OB-8).
         links.is_due = False
@@ -64,7 +68,11 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
 
 def _send_requests(core: Core, run: RunState, links: Links) -> None:
     """Deliver the oldest messages of an open run. Once none is left, the run may go on."""
-    earlier = core.table.sending.get((run.workflow_id, run.ordinal - 1))
+    before = run.workflow_id, run.ordinal - 1
+    is_inheriting = core.remote is not None and core.remote.is_inheriting()
+    if is_inheriting and run.ordinal > 1:
+        _ensure_resumed(core, before)  # A worker loads the runs of a new shard in any order.
+    earlier = core.table.sending.get(before)
     if earlier is not None and earlier.links is not None and earlier.links.is_due:
         send_some(core, earlier, earlier.links)  # Its close policies may free the IDs (OB-6).
         return
@@ -120,9 +128,13 @@ def _end_outbox(core: Core, run: RunState, links: Links) -> None:
             core.gate.when(ticket, action, None)
 
 
-def is_sending(core: Core, closed: RunState | FinishedRun) -> bool:
+def _ensure_resumed(core: Core, key: tuple[str, int]) -> None:
+    if core.table.sending.get(key) is None and _is_sending(core, key):
+        resume_outbox(core, *key)
+
+
+def _is_sending(core: Core, key: tuple[str, int]) -> bool:
     """Return whether the outbox of a closed run may still have messages."""
-    key = closed.workflow_id, closed.ordinal
     if key in core.table.sending:
         return True
     row = core.table.index.row(*key)  # The engine may not have read it since it opened.
@@ -133,8 +145,7 @@ def when_sent(core: Core, closed: RunState | FinishedRun, action: Callable[[None
     """On a worker, call `action` once all messages of a closed run have their receipts."""
     assert core.remote is not None, "any other engine uses `send_before_deletion`"
     key = closed.workflow_id, closed.ordinal
-    if core.table.sending.get(key) is None and is_sending(core, closed):
-        resume_outbox(core, *key)
+    _ensure_resumed(core, key)
     if key in core.table.sending:
         core.remote.awaited.setdefault(key, []).append(action)
     else:
@@ -146,7 +157,7 @@ def send_before_deletion(core: Core, closed: RunState | FinishedRun) -> None:
 
     Raises `CommandRefusal` if that needs a missing key. A worker uses `when_sent` instead.
     """
-    if core.remote is not None or not is_sending(core, closed):
+    if core.remote is not None or not _is_sending(core, (closed.workflow_id, closed.ordinal)):
         return
     run = _sender_of(core, closed)
     assert run.closed_status is not None

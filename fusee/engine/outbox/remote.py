@@ -68,10 +68,14 @@ class Channel:
 class RemoteOutbox:
     """The channels of one worker. Not thread-safe: use it on the core's thread."""
 
-    def __init__(self, core: Core, activate: Callable[[Channel], object]) -> None:
+    def __init__(
+        self, core: Core, activate: Callable[[Channel], object], is_inheriting: Callable[[], bool]
+    ) -> None:
         """`activate` must arrange that `prepare` and then `finish` are called later."""
         self._core = core
         self._activate = activate
+        self.is_inheriting = is_inheriting
+        """Returns whether the active runs of a new shard are still being loaded."""
         self.channels: dict[tuple[str, str], Channel] = {}
         self._active: Counter[int] = Counter()
         self._queued: defaultdict[int, deque[Channel]] = defaultdict(deque)
