@@ -254,13 +254,15 @@ class Process:
 
         node.append = watched
 
+    def _make_permit_checker(self) -> PermitChecker | None:
+        runtime = self.engine.runtime
+        return PermitChecker(runtime.runner, runtime.environment.clock.monotonic_ns, self._blame)
+
     async def _main(self) -> None:
         try:
             async with self.engine:
                 self.is_open = self.has_opened = True
-                runtime = self.engine.runtime
-                clock = runtime.environment.clock
-                self._permits = PermitChecker(runtime.runner, clock.monotonic_ns, self._blame)
+                self._permits = self._make_permit_checker()
                 self.world.on_open(self)
                 await self._closing
             if not self.is_alive:
@@ -318,8 +320,8 @@ class Process:
             self.point("iteration")
             self.world.watcher.on_iterated(self)
             if self.is_idle:
-                assert self._permits is not None, "an idle process is open"
-                self._permits.check_idle()
+                if self._permits is not None:
+                    self._permits.check_idle()
                 self.world.watcher.on_idle(self)
             elif self.is_open and not self._closing.done() and self.engine.runtime.core.ready:
                 self.world.watcher.on_turned(self)

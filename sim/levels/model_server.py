@@ -1,0 +1,55 @@
+"""The model level in server mode: the server level with the programs of the model level."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from sim.levels import model_cluster, server
+from sim.levels.server import Options
+from sim.model import workload
+
+if TYPE_CHECKING:
+    from fusee.sdk.workflow import Workflow
+    from fusee.testing.checkers.ledger import Ledger
+    from fusee.testing.world.outcome import SeedOutcome
+    from sim.workloads.interpreter import Service
+
+NAME: Final = "model_server"
+LEFT_OUT: Final = frozenset({"retention"})
+FAMILIES: Final = tuple(sorted({*server.FAMILIES, *workload.FAMILIES} - LEFT_OUT))
+MARKS: Final = (*server.LEASE_MARKS, "check:permits")
+WORK: Final = {"workflows": 6, "steps": 20, "grants": 5}
+
+
+class Seed(server.Seed):
+    """One seed of this level."""
+
+    def __init__(self, seed: int, options: Options) -> None:
+        self.workload = workload.ModelWorkload(seed, options.without, model_cluster.LONG_MS)
+        options = replace(options, without=options.without | LEFT_OUT)
+        super().__init__(seed, options, self.workload.keys)
+
+    def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
+        """Return the workflow that executes generated programs."""
+        return self.workload.workflows(service, ledger)
+
+    def make_clients(self) -> list[Any]:
+        """Return the clients whose replies the model checks."""
+        return self.workload.clients(
+            self.callers,
+            self.world.wall_us,
+            self.options.clients_max,
+            model_cluster.PATIENCE_S,
+            has_big=self.weather.has_big,
+        )
+
+    def check_workload(self) -> None:
+        """Compare the seed with the model."""
+        self.workload.check()
+
+
+def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
+    """Run one seed to its verdict."""
+    lived = Seed(seed, options or Options())
+    return lived.workload.with_coverage(lived.run())

@@ -1,0 +1,1 @@
+"""Scenarios of server mode: leases, fencing and moves of shards."""

@@ -1,0 +1,44 @@
+"""The ledger of server mode, which checks the lease of each worker that calls the service."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from fusee.testing.checkers.ledger import Ledger
+from sim.cluster.service import GroupLedger
+from sim.server.permit_checker import SharedPermitChecker
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from sim.server.lease_checker import LeaseChecker
+
+
+class ServerLedger(GroupLedger):
+    """A worker that has lost a shard starts no step for it, so no caller is excused as deposed."""
+
+    leases: LeaseChecker
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.permits = SharedPermitChecker(self)
+        self._calls: set[tuple[str, int, int]] = set()
+        """The operation, the attempt and the lease number of each call."""
+
+    def on_input(
+        self,
+        key: str,
+        attempt: int,
+        given: Mapping[str, Any],
+        *,
+        is_deposed: bool = False,
+        operation: str = "",
+    ) -> None:
+        """Check the call of a step with side effects."""
+        assert self.caller is not None, "a worker is calling"
+        operation = operation or key
+        lease = self.leases.lease_of(self.caller.world.slot, operation.rsplit("/", 2)[0], key)
+        if (operation, attempt, lease) in self._calls:
+            self.blame(f"step {key} was called twice as attempt {attempt} under lease {lease}")
+        self._calls.add((operation, attempt, lease))
+        Ledger.on_input(self, key, attempt, given, operation=operation)
