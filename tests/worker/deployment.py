@@ -15,12 +15,25 @@ from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.server import Server
 from fusee.worker.backend import open_worker_backend
-from tests.server.scripted import LoopClock
 from tests.support.aio import let_pass, spin
+from tests.support.memory_worlds import MORNING_US
 from tests.support.pipes import Pipes
 
 LEASE_S = 60.0
 GRACE_S = 20.0
+
+
+class LoopClock:
+    """Both times follow the event loop's, which `let_pass` moves."""
+
+    def __init__(self):
+        self._time = asyncio.get_running_loop().time
+
+    def wall_us(self):
+        return MORNING_US + self.monotonic_ns() // 1000
+
+    def monotonic_ns(self):
+        return int(self._time() * 1e9)
 
 
 async def until(claim):

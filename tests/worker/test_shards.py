@@ -209,7 +209,7 @@ async def test_lists_show_the_runs_that_a_worker_holds(tmp_path):
         await ctx.wait_for("never")
 
     async def until_held(count):
-        while (await worker.count("status = 'held'")).total != count:
+        while (await worker.count("held IS NOT NULL")).total != count:
             await asyncio.sleep(0.01)
 
     async with deployed(tmp_path) as site:
