@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster test test-all lint types unit test-slow test-evict test-pythons \
-	test-floors test-loops test-s3 evict check-quick sim sim-seeds sim-groups sim-model sim-files tla tla-tools tla-nightly \
+	test-server test-floors test-loops test-s3 evict check-quick sim sim-seeds sim-groups sim-model sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-engines clean wheels docs test-ansible demo-ansible
 
 ifndef PYTHON
@@ -44,7 +44,7 @@ demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-aw
 
 test: lint types unit ## run lint, type checks, and every test that is not marked slow
 
-test-all: test test-slow test-evict test-pythons test-floors test-loops test-s3 ## also run the slow tests, and test other Pythons, the oldest dependencies and uvloop
+test-all: test test-slow test-evict test-server test-pythons test-floors test-loops test-s3 ## also run the slow tests, and test other Pythons, the oldest dependencies and uvloop
 
 lint: $(DEV) ## run ruff, and check the import layers and the purity of the cores
 	@$(BIN)/ruff check .
@@ -68,6 +68,15 @@ EVICTED := $(addprefix runs/test_,continue_as_new ends search_attributes starts)
 
 test-evict: $(DEV)
 	@$(PYTEST) --evict $(EVICTED:%=tests/embed/%.py)
+
+# The tests of the public API that `make test-server` runs on workers.
+SERVED := $(addprefix runs/test_,delete ends lists reset starts) \
+	$(addprefix messages/test_,completions queries updates) \
+	$(addprefix steps/test_,heartbeats retries steps timeouts) \
+	children/test_children control/test_cancel replay/test_nondeterminism
+
+test-server: $(DEV) ## run a part of the tests of the public API in server mode
+	@$(PYTEST) --server -m 'not real and not slow' $(SERVED:%=tests/embed/%.py)
 
 test-pythons: $(DEV) ## run the interpreter-dependent tests on each other supported Python
 	@.ci/other-pythons $(BIN)/python $(VERSIONS)

@@ -79,6 +79,10 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if config.getoption("server"):
+        from tests.support import server_mode
+
+        server_mode.skip_standalone_tests(items)
     if not config.getoption("evict"):
         return
     for item in items:

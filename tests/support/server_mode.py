@@ -37,6 +37,15 @@ LEASE_S = 600.0
 """No pause of the machine ends a session."""
 MANUAL_LEASE_S = 200 * 365 * 86_400.0
 """Nor does a test that moves its clock."""
+STANDALONE_ONLY = {
+    "test_an_outcome_that_is_recorded_and_not_seen_is_the_only_one_of_its_step": "takes turns",
+    "test_a_signal_that_comes_before_the_older_ones_have_moved_is_read_after_them": "uses Core",
+    "test_a_thousand_continuations_cost_what_the_last_one_costs": "reads the run table",
+    "test_a_handle_does_not_ask_for_each_deleted_run_behind_its_own": "counts reads of the store",
+    "test_a_message_to_another_run_joins_the_senders_atomic_group": "expects one ticket (SV-10)",
+    "test_finished_runs_leave_no_task_future_or_timer": "counts the cancelled timeouts of calls",
+}
+"""By name, the tests that look at something which only a standalone engine has."""
 _open_engine = Engine.open
 
 
@@ -44,6 +53,12 @@ def install() -> None:
     """Make `Engine.open` and `memory_worlds.opened` return workers."""
     Engine.open = staticmethod(open_with_server)
     memory_worlds.open_world = open_served_world
+
+
+def skip_standalone_tests(items: Sequence[pytest.Item]) -> None:
+    for item in items:
+        if (why := STANDALONE_ONLY.get(item.name.partition("[")[0])) is not None:
+            item.add_marker(pytest.mark.skip(reason=f"--server: the test {why}"))
 
 
 # ---------------------------------------------------------------- Engine.open
