@@ -139,7 +139,9 @@ class TakeoverReplay:
             if is_behind:  # Otherwise a new sleep could end before an overdue timeout around it.
                 self._later.setdefault(run, []).append(key)
             return is_behind
-        if self._may_fire(key, self._first()):
+        # An earlier timer may be free to fire by now, and not released yet.
+        is_behind = key.position > 0 and bool(self._withheld) and self._withheld[0] < key
+        if not is_behind and self._may_fire(key, self._first()):
             return False
         heappush(self._withheld, key)
         self._withheld_of[run] += 1
