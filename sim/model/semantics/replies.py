@@ -148,8 +148,10 @@ class ReplyChecker:
 
     def _query(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
         states = [state for since, state in run.states if since <= index]
-        if run.reset and (run.control.is_paused(index) or run.status_at(index) != "running"):
-            yield Result(error="QueryFailed")  # The copy may end in the middle of a turn.
+        is_delayed = run.control.options is not None and run.control.options.start_us > 0
+        is_suspended = is_delayed or run.control.is_paused(index)
+        if run.reset and (is_suspended or run.status_at(index) != "running"):
+            yield Result(error="QueryFailed")  # Its code may not finish the last copied turn.
         if _may_be_held(run, index):
             yield Result(error="RunHeld")
         if states:
