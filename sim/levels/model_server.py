@@ -46,7 +46,7 @@ class Seed(server.Seed):
 
     def check_workload(self) -> None:
         """Compare the seed with the model."""
-        self.workload.check()
+        self.workload.check(has_workers=True)
 
 
 def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:

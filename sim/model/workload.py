@@ -80,10 +80,12 @@ class ModelWorkload:
             )
         ]
 
-    def check(self) -> None:
+    def check(self, *, has_workers: bool = False) -> None:
         """Compare the finished seed with the model. The ledger gets the first difference."""
         events, requests = events_of(self._ledger.facts), self.caller.requests
-        system = SystemModel(events, requests, self._application.step_calls)
+        system = SystemModel(
+            events, requests, self._application.step_calls, has_workers=has_workers
+        )
         try:
             system.check()
             replies = ReplyChecker(system)

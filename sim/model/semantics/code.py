@@ -54,6 +54,7 @@ class Operation(Future):
         self.cancelled_index: int | None = None
         """The index of the turn in which the operation was cancelled."""
         self.position = 0
+        self.called_index = 0
         self.failed_attempts = 0
         self.heartbeats: list[Heartbeat] = []
         self.link: ChildLinked | None = None
@@ -112,13 +113,16 @@ class ModelHost:
     is_second_release = True
     """The turn in which the first release raises its bug is discarded, and leaves no trace."""
 
-    def __init__(self, program: Any, recorded: Callable[[str], Result | None]) -> None:
+    def __init__(
+        self, program: Any, recorded: Callable[[str], Result | None], *, is_on_worker: bool = False
+    ) -> None:
         """`recorded` looks up the outcome of a call that completes at once, by its name."""
         self.loop = Loop()
         self.pending: list[Operation] = []
         self.unrecorded: list[Operation] = []
         """The calls that the journal must show next."""
-        self.is_continuing = self._has_outbox = False
+        self.is_continuing = False
+        self._has_outbox = is_on_worker  # There, every signal goes through the outbox (OB-12).
         self.patches: list[str] = []
         """The markers that the journal must show next."""
         self.ending: tuple[str, Result] | None = None

@@ -56,6 +56,26 @@ class Links:
         require(op.link.ordinal <= len(runs), f"the run of {op.name} does not exist")
         return runs[op.link.ordinal - 1]
 
+    def window(self, op: Operation, receipt: Event) -> range:
+        """Return the indexes at which the message of an operation may have taken effect."""
+        return receipt.batch
+
+    def _may_have_caused(self, op: Operation, event: Event) -> bool:
+        return op.end is not None and op.end.index in event.batch
+
+    def _started_child(self, op: Operation) -> RunModel | None:
+        return self._child_of(op) if op.link and op.link.is_new else None
+
+    def _unexplained(
+        self, received: list[tuple[RunModel, Signalled]]
+    ) -> list[tuple[RunModel, Signalled]]:
+        """Return the signals that no run has sent, given those that have no receipt."""
+        return received
+
+    def _is_late(self, turn: Event, end: Event) -> bool:
+        """Return whether a child takes a turn when its parent's end should have reached it."""
+        return turn.index > end.batch[-1]
+
     # ------------------------------------------------------------ the causes of events
 
     def start_of(self, child: RunModel) -> Operation | None:
@@ -66,15 +86,14 @@ class Links:
     def is_cancelled_by_run(self, run: RunModel, event: Event) -> bool:
         """Return whether a cancellation that a run has sent explains an event."""
         return any(
-            op.details["id"] == run.workflow_id and op.end and op.end.index in event.batch
+            op.details["id"] == run.workflow_id and self._may_have_caused(op, event)
             for _, op in self._of_kind("cancel")
         )
 
     def is_closed_by_policy(self, run: RunModel, event: Event, policy: str) -> bool:
         """Return whether the end of the run's parent explains an event."""
         for parent, op in self._of_kind("child"):
-            is_owned = op.link and op.link.is_new and op.details["close_policy"] == policy
-            if is_owned and self._child_of(op) in chain_of(run):
+            if op.details["close_policy"] == policy and self._started_child(op) in chain_of(run):
                 return any(end.index <= event.batch[-1] for end in parent.ends_of_link(op))
         return False
 
@@ -92,12 +111,13 @@ class Links:
             if op.link is not None and not op.link.is_copy:
                 with about(op.link):
                     self._check_link(run, op)
-        require(not received, f"no run has sent {[signal for _, signal in received]}")
+        unexplained = [signal for _, signal in self._unexplained(received)]
+        require(not unexplained, f"no run has sent {unexplained}")
 
     def _check_message(
         self, op: Operation, end: Finished, received: list[tuple[RunModel, Signalled]]
     ) -> None:
-        """A message that succeeds arrives once, in the batch of its receipt. No other one does."""
+        """A message that succeeds arrives once, within its window. No other one does."""
         runs, error = self._by_id.get(op.details["id"], []), end.result.error
         call: Operation | None = op.details["child"]
         if call is not None:
@@ -107,12 +127,13 @@ class Links:
                 require(error == expected, f"the message should end with {expected!r}")
                 return
             runs = chain_of(child)
-        errors = {message_refusal(newest_at(runs, index), index) for index in end.batch}
+        window = self.window(op, end)
+        errors = {message_refusal(newest_at(runs, index), index) for index in window}
         if self._may_be_deleted(op.details["id"], end.batch[-1]):
             errors.add("RunNotFound")
         if op.kind == "cancel":
             require(error in errors or (call and not error), f"it should end with one of {errors}")
-            receivers = {newest_at(runs, index) for index in end.batch}
+            receivers = {newest_at(runs, index) for index in window}
             is_cancelled = any(one and one.control.cancellation(end.batch[-1]) for one in receivers)
             require(is_cancelled or errors != {""}, "the receiver is not cancelled")
             return
@@ -120,18 +141,18 @@ class Links:
         arrivals = [
             (run, signal)
             for run, signal in received
-            if run in runs and signal.value == op.details["value"] and signal.index in end.batch
+            if run in runs and signal.value == op.details["value"] and signal.index in window
         ]
         require(len(arrivals) == (not error), f"the message arrives as {arrivals}")
         if arrivals:
             received.remove(arrivals[0])
 
     def _refusals(self, parent: RunModel, op: Operation, event: Event) -> set[str]:
-        """Return what the ID policy of a child's start may have said during a batch."""
+        """Return what the ID policy of a child's start may have said before a receipt."""
         if op.details["id"] == parent.workflow_id:
             return {"AlreadyRunning"}
         runs = self._by_id.get(op.details["id"], [])
-        states = ((newest_at(runs, index), index) for index in event.batch)
+        states = ((newest_at(runs, index), index) for index in self.window(op, event))
         return {start_refusal(run and run.status_at(index), op.details) for run, index in states}
 
     def _check_child_outcome(self, parent: RunModel, op: Operation, end: Finished) -> None:
@@ -164,7 +185,7 @@ class Links:
         for run in chain_of(child):
             if run.reset and run.started.index > end.batch[0]:
                 break  # A client has revived the child.
-            turns = (e for e in run.events if isinstance(e, Delivered) and e.index > end.batch[-1])
+            turns = (e for e in run.events if isinstance(e, Delivered) and self._is_late(e, end))
             cancel = run.control.cancellation() if policy == "cancel" else None
             late |= {e.batch[0] for e in turns if cancel is None or e.index < cancel.index}
             if cancel is not None:

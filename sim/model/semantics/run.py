@@ -44,7 +44,14 @@ GRACE_US: Final = 30_000_000
 class RunModel:
     """One run. `apply` takes its events in the order of the log, and raises `Mismatch`."""
 
-    def __init__(self, started: Started, events: list[Event], step_calls: list[StepCall]) -> None:
+    def __init__(
+        self,
+        started: Started,
+        events: list[Event],
+        step_calls: list[StepCall],
+        *,
+        is_on_worker: bool,
+    ) -> None:
         """`events` are all events of the run, and `step_calls` all calls of the seed."""
         self.key = started.run
         self.workflow_id, _, ordinal = started.run.rpartition("/")
@@ -77,7 +84,7 @@ class RunModel:
         """The index of the turn in which the main task ended."""
         self.states: list[tuple[int, dict[str, Any]]] = []
         """Each state of the code, with the index from which it is durable."""
-        self.host = ModelHost(started.program, self._outcome_of)
+        self.host = ModelHost(started.program, self._outcome_of, is_on_worker=is_on_worker)
         self.control = Control()
         self.events = events
         self._step_calls = step_calls
@@ -247,7 +254,7 @@ class RunModel:
         unrecorded.remove(found[0])
         op = self.operations[event.position] = found[0]
         op.position, op.called_us, op.due_us = event.position, event.at_us, event.due_us
-        op.is_copy = event.is_copy
+        op.called_index, op.is_copy = event.index, event.is_copy
 
     def _on_patched(self, event: Patched) -> None:
         self._on_code_event(event)

@@ -11,6 +11,7 @@ from sim.model.semantics.links import Links
 from sim.model.semantics.outcomes import check_details
 from sim.model.semantics.resets import check_request, is_cause
 from sim.model.semantics.run import RunModel
+from sim.model.semantics.worker_links import WorkerLinks
 
 if TYPE_CHECKING:
     from sim.model.semantics.code import Operation
@@ -21,8 +22,14 @@ class SystemModel:
     """All runs of a seed."""
 
     def __init__(
-        self, events: list[Event], requests: list[Request], step_calls: list[StepCall]
+        self,
+        events: list[Event],
+        requests: list[Request],
+        step_calls: list[StepCall],
+        *,
+        has_workers: bool = False,
     ) -> None:
+        self._has_workers = has_workers
         self.runs: dict[str, RunModel] = {}
         self.by_id: dict[str, list[RunModel]] = defaultdict(list)
         self.effects: dict[str, Event] = {}
@@ -49,7 +56,8 @@ class SystemModel:
                     run.reset_from(self.by_id[run.workflow_id][-2], event)
                 else:
                     self.runs[event.run].apply(event)
-        self._links = Links(self.by_id, self.may_be_deleted)
+        links_class = WorkerLinks if self._has_workers else Links
+        self._links = links_class(self.by_id, self.may_be_deleted)
         for run in self.runs.values():
             require(run.closed, f"{run.key} never ends")
             self._check_causes(run)
@@ -64,7 +72,9 @@ class SystemModel:
             run.host.loop.close()
 
     def _on_started(self, event: Started) -> None:
-        run = self.runs[event.run] = RunModel(event, self._events_of[event.run], self._step_calls)
+        run = self.runs[event.run] = RunModel(
+            event, self._events_of[event.run], self._step_calls, is_on_worker=self._has_workers
+        )
         earlier = self.by_id[run.workflow_id]
         require(run.ordinal == len(earlier) + 1, "an ordinal is skipped or repeated")
         before = earlier[-1] if earlier else None
@@ -147,8 +157,9 @@ class SystemModel:
         if call is None:
             options = self._cause("start", run.started.name, run, run.started).options
         else:
-            assert call.link is not None
-            require(call.link.index in run.started.batch, "the child and its receipt are apart")
+            if call.link is not None:
+                window = self._links.window(call, call.link)
+                require(run.started.index in window, "the child and its receipt are apart")
             options = call.details
         require(run.started.program == options["program"], "the run has another input")
         closed = self.by_id[run.workflow_id][run.ordinal - 2].closed if run.ordinal > 1 else None
