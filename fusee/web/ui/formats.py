@@ -54,8 +54,10 @@ def duration(length: timedelta) -> str:
     hours, minutes = divmod(minutes, 60)
     days, hours = divmod(hours, 24)
     if days:
-        return f"{days:,} d {hours} h"
-    return f"{hours} h {minutes} min" if hours else f"{minutes} min {rest} s"
+        return f"{days:,} d {hours} h".removesuffix(" 0 h")
+    if hours:
+        return f"{hours} h {minutes} min".removesuffix(" 0 min")
+    return f"{minutes} min {rest} s".removesuffix(" 0 s")
 
 
 def number(value: int | None) -> str:

@@ -38,7 +38,7 @@ class TimelineRow:
 
 @dataclass(frozen=True)
 class Timeline:
-    """The rows of a page. `ticks` are evenly spaced times, counted from the start of the run."""
+    """The rows of a page. `ticks` are evenly spaced times, counted from the page's first call."""
 
     rows: list[TimelineRow]
     ticks: list[timedelta]
@@ -62,8 +62,7 @@ def timeline_of(page: JournalPage) -> Timeline:
             for kind, since, until in _periods(operation, state, end or entry.at)
         ]
         rows.append(TimelineRow(operation, waiting, state, end and end - entry.at, segments))
-    offset = start - page.info.started_at
-    return Timeline(rows, [offset + span * tick / TICKS for tick in range(TICKS + 1)])
+    return Timeline(rows, [span * tick / TICKS for tick in range(TICKS + 1)])
 
 
 def _end_of(operation: PageOperation, now: datetime, is_pending: bool) -> datetime | None:

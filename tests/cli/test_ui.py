@@ -1,0 +1,94 @@
+"""`fusee ui`, and the web UI of `fusee dev`."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+
+import pytest
+
+from cluster.local.ports import free_ports
+from fusee import Engine
+from tests.support import ui_shop as shop
+from tests.support.clusters import replicas
+from tests.web.test_ui import Browser
+
+pytestmark = pytest.mark.real
+APP = "tests.support.ui_shop:WORKFLOWS"
+WITHOUT_EXTRA = f"""
+import sys
+sys.modules["jinja2"] = None
+from fusee.cli.main import main
+sys.argv = ["fusee", "dev", "{APP}", "--dir", {{directory!r}}]
+sys.stderr = sys.stdout
+main()
+"""
+
+
+def browser_of(process):
+    line = process.stdout.readline()
+    assert "web UI" in line, process.communicate()
+    return Browser(int(line.rpartition(":")[2]))
+
+
+def start_ui(start_fusee, *options):
+    (port,) = free_ports(1)
+    process = start_fusee("ui", "--listen", f"127.0.0.1:{port}", *options)
+    return process, browser_of(process)
+
+
+def test_it_follows_a_directory_that_is_closed_opened_and_closed(start_fusee, tmp_path):
+    with Engine.open(tmp_path, workflows=shop.WORKFLOWS) as engine:
+        shop.start_waiting(engine, "a")
+    process, browser = start_ui(start_fusee, "--dir", tmp_path, "--actions")
+
+    assert browser.ids() == ["a"]
+    assert "Pending work" in browser.text("run", id="a")
+    assert "needs a running engine" in browser.text("limits", expect=503)
+    with Engine.open(tmp_path, workflows=shop.WORKFLOWS) as engine:
+        assert browser.form(id="a", do="signal")(name="approved", value="true").status == 303
+        engine.sync.get(shop.checkout, "a").result()
+        assert "payment-gateway" in browser.text("limits")
+        browser.text("run", expect=404, id="b")
+        browser.text(expect=400, q="status =")
+    assert "parcel-7731" in browser.text("run", id="a")
+
+    process.terminate()
+    assert (*process.communicate(timeout=300), process.returncode) == ("", "", 0)
+
+
+def test_it_shows_a_group_from_one_seed(start_fusee, tmp_path):
+    def look(seed):
+        _, browser = start_ui(start_fusee, "--seed", seed)
+        shop.until(lambda: b"count-1" in browser.get("run?id=a").data)
+        shop.until(lambda: b"Healthy" in browser.get("cluster").data)
+
+    async def main():
+        async with replicas(tmp_path, *shop.WORKFLOWS) as group:
+            primary = await group.primary()
+            await group.engines[primary].run(shop.counting, "a", 1)
+            await asyncio.to_thread(look, group.addresses[primary])
+
+    asyncio.run(main())
+
+
+def test_dev_uses_another_port_if_its_own_is_taken(start_fusee, tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        process = start_fusee("dev", APP, "--dir", tmp_path, "--ui-port", port)
+
+        assert "No runs yet" in browser_of(process).text()
+
+    process.terminate()
+    errors = process.communicate(timeout=300)[1]
+    assert "the web UI uses another port" in errors
+    assert "GET /" not in errors
+
+
+def test_dev_runs_without_the_extra(start_python, tmp_path):
+    with start_python(WITHOUT_EXTRA.format(directory=str(tmp_path))) as process:
+        assert any("running without the web UI" in line for line in process.stdout)
+        assert any(line.startswith("workflows ") for line in process.stdout)
+        process.terminate()
+        process.communicate(timeout=300)
+    assert process.returncode == 0

@@ -1,0 +1,111 @@
+"""The web UI in a real Chromium."""
+
+from __future__ import annotations
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.support import ui_shop as shop
+from tests.support.browser import chromium, find_chromium
+from tests.web.screenshots import PAGES
+
+playwright = pytest.importorskip("playwright.sync_api")
+pytestmark = [
+    pytest.mark.real,
+    pytest.mark.slow,
+    pytest.mark.skipif(find_chromium() is None, reason="there is no Chromium; run .ci/chromium"),
+]
+expect = playwright.expect
+HANG_MS = 300_000
+
+
+@pytest.fixture
+def visit(tmp_path):
+    """Yield an engine, a browser's page and the UI's URL. The page must keep to the CSP.
+
+    Playwright occupies the thread's event loop, so the engine must open first.
+    """
+    expect.set_options(timeout=HANG_MS)
+    with shop.filled_shop(tmp_path) as (engine, port), chromium() as browser:
+        page, url, problems = browser.new_page(), f"http://127.0.0.1:{port}/", []
+        page.set_default_timeout(HANG_MS)
+        page.on("pageerror", problems.append)
+        page.on("console", lambda line: "Content Security" in line.text and problems.append(line))
+        page.on("request", lambda sent: sent.url.startswith(url) or problems.append(sent.url))
+        yield in_thread(engine), page, url
+        assert problems == []
+
+
+def in_thread(engine):
+    """Return a function that calls `function(engine)` outside Playwright's event loop."""
+
+    def call(function):
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(function, engine).result()
+
+    return call
+
+
+def test_an_operator_finds_a_run_and_signals_it_by_keyboard(visit):
+    with_engine, page, url = visit
+    workflow_id = "../<img src=x onerror=alert(1)> \"a'&b=?#%2F+é"
+    with_engine(lambda engine: shop.start_waiting(engine, workflow_id))
+    page.goto(url)
+
+    page.keyboard.press("/")
+    page.keyboard.type("id STARTS WITH '../'\n")
+    expect(page.locator("tbody tr")).to_have_count(1)
+    page.get_by_role("link", name=workflow_id).press("Enter")
+    expect(page.locator("h1 .id")).to_have_text(workflow_id)
+    page.get_by_role("link", name="Signal").press("Enter")
+    expect(page.get_by_label("Name")).to_be_focused()
+    page.keyboard.type("approved\ttrue\t\t\n")
+
+    expect(page.locator("#result")).to_contain_text("parcel-7731")
+    expect(page.locator("main img")).to_have_count(0)
+    page.get_by_role("link", name="Reset").click()
+    page.get_by_label("Position or name").fill("send_receipt")
+    page.get_by_role("button", name="Show what runs again").click()
+    expect(page.locator("#plan")).to_contain_text("send_receipt")
+    page.get_by_role("button", name="Reset the run").click()
+    expect(page.locator(".facts")).to_contain_text("Reset of")
+
+
+def test_live_updates_keep_what_the_user_has_opened_and_report_failures(visit):
+    with_engine, page, url = visit
+    page.goto(f"{url}run?id=order-1043")
+    page.locator("#operation-2 summary").press("Enter")
+
+    page.route("**/run?*", lambda route: route.abort())
+    expect(page.locator("#stale")).to_contain_text("does not answer")
+    page.unroute("**/run?*")
+    with_engine(lambda one: one.sync.get(shop.checkout, "order-1043").signal(shop.approved, True))
+
+    expect(page.locator("#status")).to_have_text("Completed")
+    expect(page.locator("#stale")).to_be_hidden()
+    expect(page.locator("#live")).to_be_hidden()
+    expect(page.locator("#operation-2 .detail")).to_be_visible()
+    expect(page.locator("#operation-2 summary")).to_be_focused()
+    updated = page.locator("main").inner_text()
+    page.reload()
+    page.locator("#operation-2 summary").click()
+    assert page.locator("main").inner_text() == updated
+
+
+def test_pages_fit_a_narrow_window_and_remember_the_theme(visit):
+    with_engine, page, url = visit
+    with_engine(lambda engine: engine.sync.run(shop.counting, "long" * 40, 120))
+    page.set_viewport_size({"width": 360, "height": 700})
+    page.goto(url)
+    light = page.evaluate("getComputedStyle(document.body).backgroundColor")
+    page.locator("#theme").click()
+
+    for path in (*PAGES.values(), f"run?id={'long' * 40}"):
+        page.goto(url + path)
+        assert page.evaluate("document.documentElement.scrollWidth") <= 360, path
+        assert page.evaluate("getComputedStyle(document.body).backgroundColor") != light
+
+    expect(page.locator(".pager")).to_contain_text("71–120 of 120")
+    page.get_by_role("link", name="Earlier").click()
+    expect(page.locator(".operation .name").first).to_have_text("count-21")
