@@ -14,18 +14,18 @@ import statistics
 import sys
 import tempfile
 import time
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from bench import filled
-from fusee import Context, Engine, workflow
+from fusee import Context, Engine, WorkflowFinished, workflow
 
 OPERATIONS, RUNS = 100_000, 1_000_000
 PAGE_BOUND, STEP_BOUND = 2.0, 1.05
 SAMPLES = 15
 POLL_S = 2.0
 """The interval at which an open page updates itself."""
-STEP_PAIRS = 5
+UPDATES = 5
 
 
 async def add_one(number: int) -> int:
@@ -39,7 +39,7 @@ async def chain(ctx: Context, steps: int) -> None:
 
 
 @asynccontextmanager
-async def served(directory: Path):
+async def served(directory: Path | str):
     """Yield an engine, and a function that fetches a page and returns the CPU time in ms."""
     async with Engine.open(directory, workflows=[chain, *filled.WORKFLOWS]) as engine:
         port = int(engine.frontend.serve_ui(("127.0.0.1", 0)).rpartition(":")[2])
@@ -77,32 +77,28 @@ def list_cost(directory: Path, runs: int) -> tuple[float, float]:
     return asyncio.run(page_cost(directory, ["/"]))
 
 
-async def step_ratio(directory: Path, steps: int) -> float:
-    """Run chains of steps with and without open pages, by turns, and return the median ratio."""
-    async with served(directory) as (engine, get):
+async def step_ratio() -> float:
+    """Return the CPU of steps and of the updates of two open pages, over that of the steps alone.
 
-        async def cost(workflow_id: str, *, is_watched: bool) -> float:
+    One run keeps a core busy, in memory, where a step is cheapest. It is paused for each update, so
+    that the two costs can be told apart.
+    """
+    async with served(":memory:") as (engine, get):
+        ratios = []
+        for number in range(UPDATES):
             before_s = time.process_time()
-            run = await engine.start(chain, workflow_id, steps)
-            ended = asyncio.ensure_future(run.result())
-            while not ended.done():
-                await asyncio.wait([ended], timeout=POLL_S)
-                if is_watched:
-                    await get(f"/run?id={workflow_id}")
-                    await get("/")
-            await engine.count("")  # This waits for the store, whose work belongs to these steps.
-            return time.process_time() - before_s
-
-        await engine.run(chain, "warm", 100)
-        await get("/run?id=warm")
-        await get("/")
-        return statistics.median(
-            [
-                await cost(f"watched-{n}", is_watched=True)
-                / await cost(f"alone-{n}", is_watched=False)
-                for n in range(STEP_PAIRS)
-            ]
-        )
+            run = await engine.start(chain, f"watched-{number}", OPERATIONS)
+            while time.process_time() - before_s < POLL_S and engine.runtime.core.table.open_count:
+                await asyncio.sleep(0.05)
+            with suppress(WorkflowFinished):
+                await run.pause()
+            await engine.count("")  # This waits for the store, whose work belongs to the steps.
+            steps_ms = (time.process_time() - before_s) * 1000
+            pages_ms = await get(f"/run?id={run.id}") + await get("/")
+            ratios.append((steps_ms + pages_ms) / steps_ms)
+            with suppress(WorkflowFinished):
+                await run.terminate()
+        return statistics.median(ratios)
 
 
 def verdict(what: str, ratio: float, bound: float) -> bool:
@@ -118,7 +114,7 @@ def compare(what: str, size: int, cost_of) -> bool:
 
 
 def main(scale: int) -> int:
-    with tempfile.TemporaryDirectory(dir=".") as name:
+    with tempfile.TemporaryDirectory() as name:
         root = Path(name)
         held = [
             compare(
@@ -127,11 +123,7 @@ def main(scale: int) -> int:
                 lambda size: asyncio.run(run_page_cost(root / f"run-{size}", size)),
             ),
             compare("runs", RUNS // scale, lambda size: list_cost(root / f"list-{size}", size)),
-            verdict(
-                "a step with open pages",
-                asyncio.run(step_ratio(root / "steps", OPERATIONS // 4 // scale)),
-                STEP_BOUND,
-            ),
+            verdict("a step with open pages", asyncio.run(step_ratio()), STEP_BOUND),
         ]
     return 0 if all(held) else 1
 

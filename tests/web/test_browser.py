@@ -60,7 +60,8 @@ def test_an_operator_finds_a_run_and_signals_it_by_keyboard(visit):
     expect(page.locator("h1 .id")).to_have_text(workflow_id)
     page.get_by_role("link", name="Signal").press("Enter")
     expect(page.get_by_label("Name")).to_be_focused()
-    page.keyboard.type("approved\ttrue\t\t\n")
+    for key in (*"approved", "Tab", *"true", "Tab", "Tab", "Enter"):
+        page.keyboard.press(key)
 
     expect(page.locator("#result")).to_contain_text("parcel-7731")
     expect(page.locator("main img")).to_have_count(0)

@@ -123,7 +123,7 @@ async def _send(call: PageCall, name: str, info: RunInfo, form: Mapping[str, str
     if name == "signal":
         text = form.get("value", "").strip()
         payload = payload_of(parse_json(text.encode()) if text else None, target.format_level)
-        signal = check_name(form.get("name", ""), what="signal's name")
+        signal = check_name(form.get("name", "").strip(), what="signal's name")
         request = requests.SignalRequest(info.id, info.ordinal, signal, payload, request_id.hex())
         if await target.call(request):
             raise ValueError("this form has already sent another value; open it again")
