@@ -84,11 +84,11 @@ async def step_ratio() -> float:
     that the two costs can be told apart.
     """
     async with served(":memory:") as (engine, get):
-        ratios = []
+        table, ratios = engine.runtime.core.table, []
         for number in range(UPDATES):
             before_s = time.process_time()
             run = await engine.start(chain, f"watched-{number}", OPERATIONS)
-            while time.process_time() - before_s < POLL_S and engine.runtime.core.table.open_count:
+            while time.process_time() - before_s < POLL_S and table.open_count:  # noqa: ASYNC110
                 await asyncio.sleep(0.05)
             with suppress(WorkflowFinished):
                 await run.pause()

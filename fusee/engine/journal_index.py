@@ -9,8 +9,10 @@ from __future__ import annotations
 from array import array
 from collections import deque
 from itertools import islice
+from operator import attrgetter
 from typing import TYPE_CHECKING
 
+import msgspec
 from msgspec.structs import replace
 
 from fusee.base.durations import instant
@@ -63,6 +65,12 @@ if TYPE_CHECKING:
 
 _SIGNAL, _STEP, _UPDATE = Outcome.SIGNAL, OpKind.STEP, OpKind.UPDATE
 _OF_OPERATION = (Scheduled, Drawn, Described, Completed, Delivered, AttemptFailed, Patched)
+_BATCH_TURNS = 250
+"""So few decoded turns are freed before they can trigger a garbage collection."""
+_decode_chain = msgspec.msgpack.Decoder(list[tuple[Completed, Scheduled]]).decode
+_position, _op, _input = attrgetter("position"), attrgetter("op"), attrgetter("input")
+_payload, _attempt = attrgetter("payload"), attrgetter("attempt")
+_delivered = attrgetter("delivered")
 
 
 class JournalIndex:
@@ -106,11 +114,48 @@ class JournalIndex:
 
     def advance(self, turns_max: int) -> bool:
         """Index further turns, and return whether all are indexed. Raises `DamagedJournal`."""
-        turns = self.turns[self._indexed : self._indexed + turns_max]
-        if turns:
-            self._add_turns(self._indexed, self._decode(turns))
-            self._indexed += len(turns)
-        return self._indexed == len(self.turns)
+        end = min(self._indexed + turns_max, len(self.turns))
+        for first in range(self._indexed, end, _BATCH_TURNS):
+            turns = self.turns[first : min(first + _BATCH_TURNS, end)]
+            if not self._add_chain(first, turns):
+                self._add_turns(first, self._decode(turns))
+        self._indexed = end
+        return end == len(self.turns)
+
+    def _add_chain(self, first: int, turns: Sequence[bytes | memoryview]) -> bool:
+        """Index turns that each end a step and call the next, or return False and change nothing.
+
+        A chain of steps is the fastest way for a journal to grow. This avoids a Python loop over
+        its records, so that following such a run adds little to the cost of its steps.
+        """
+        history = self._history
+        last, count = history.position_last, len(turns)
+        running = history.scheduled.get(last)
+        if running is None or running.op != _STEP or history.heartbeats:
+            return False
+        try:
+            outcomes, calls = zip(*_decode_chain(encode_journal(turns)), strict=True)
+        except msgspec.ValidationError:
+            return False
+        positions = list(range(last, last + count + 1))
+        if not (
+            list(map(_position, outcomes)) == positions[:-1]
+            and list(map(_position, calls)) == positions[1:]
+            and set(map(_op, calls)) == {_STEP}
+            and set(map(_attempt, outcomes)) == {1}
+            and all(map(_delivered, outcomes))
+        ):
+            return False
+        numbers = array("L", range(first, first + count))
+        self._called_in += numbers
+        self._ended_in[-1:] = numbers
+        self._ended_in.append(0)
+        self._size_bytes += sum(map(len, map(_input, calls)))
+        self._size_bytes += sum(map(len, map(_payload, outcomes)))
+        del history.scheduled[last]
+        history.position_last = last + count
+        history.scheduled[last + count] = calls[-1]
+        return True
 
     def _decode(self, turns: Sequence[bytes | memoryview]) -> list[list[AnyRecord]]:
         return self._codec.decode_journal(self._head, encode_journal(turns))

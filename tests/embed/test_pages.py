@@ -121,6 +121,28 @@ def test_pages_agree_with_the_whole_journal_throughout_a_run(tmp_path):
     asyncio.run(main())
 
 
+@workflow
+async def chain(ctx: Context) -> None:
+    for number in range(1_300):
+        await ctx.step(echo, number)
+        if number == 700:
+            await ctx.sleep(0.001)
+
+
+def test_pages_of_a_long_chain_agree_with_the_whole_journal():
+    async def main():
+        async with Engine.open(":memory:", workflows=[chain]) as engine:
+            await engine.run(chain, "a")
+            call = engine.runtime.client.call
+            pages = [await call(JournalPageRequest("a", 1, first, 500)) for first in (1, 501, 1001)]
+            return pages, await call(ShowRequest("a", 1, True))
+
+    pages, (info, journal) = asyncio.run(main())
+
+    assert pages[0].info == info
+    assert [one.entry for page in pages for one in page.operations] == journal
+
+
 class CountingCodec(TurnCodec):
     __slots__ = ("turns",)
 
