@@ -93,7 +93,8 @@ class ServerDispatcher(LocalDispatcher):
         shard, tries = shard_of(workflow_id, self.core.table.shard_count), 0
         while True:
             reign = self._reign()
-            if reign.leases.owner_of(shard) is None and self._can_read(request):
+            is_unowned = reign.leases.owner_of(shard) is None
+            if (is_unowned and self._can_read(request)) or self._is_page_of_ended_run(request):
                 return await super().call(request)
             sent = _with_version(reign, request)
             encoded = _encode(sent)
@@ -105,6 +106,13 @@ class ServerDispatcher(LocalDispatcher):
             tries = tries + 1 if end.text == NO_WORKER else 0
             if tries >= NO_WORKER_TRIES and type(request) not in _UNLIMITED:
                 raise Overloaded(NO_WORKER)
+
+    def _is_page_of_ended_run(self, request: requests.Request[Any]) -> bool:
+        """An ended run never changes, and its owner would fetch the whole journal for each page."""
+        if not isinstance(request, requests.JournalPageRequest) or request.ordinal is None:
+            return False
+        row = self.core.table.index.row(request.workflow_id, request.ordinal)
+        return row is not None and row.status != 0
 
     def _can_read(self, request: requests.Request[Any]) -> bool:
         """Return whether the committed records answer a request, without the run's code."""
