@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import html
 import re
+import tempfile
+from pathlib import Path
 from urllib.parse import urlencode
 
 import pytest
@@ -12,7 +14,8 @@ from starlette.applications import Starlette
 from starlette.routing import Mount
 
 from cluster.local.ports import free_ports
-from fusee import Engine, WebConfig
+from fusee import Engine, EngineConfig, WebConfig
+from fusee.server import Server
 from fusee.web.access import AccessPolicy
 from fusee.web.server import WebServer
 from tests.support import ui_shop as shop
@@ -35,6 +38,7 @@ class Browser(Client):
     def form(self, **parameters):
         """Open a confirmation, and return a function that sends it."""
         reply = self.get(f"action?{urlencode(parameters)}")
+        assert reply.status == 200, reply.data.decode().partition("<main")[2]
         page, own_cookie = reply.data.decode(), reply.headers["set-cookie"].partition(";")[0]
         path = html.unescape(re.search(r'method="post" action="\./(.*?)"', page)[1])
         hidden = dict(re.findall(r'type="hidden" name="(\w+)" value="(.*?)"', page))
@@ -269,3 +273,27 @@ def test_a_backup_shows_the_runs_and_the_group(tmp_path):
         return reply.data.decode()
 
     asyncio.run(main())
+
+
+def test_a_server_and_its_worker_show_runs_and_take_actions(tmp_path):
+    config = EngineConfig(web=WebConfig(actions=True))
+
+    async def main():
+        async with (
+            Server.open(tmp_path, config=config, socket=Path(sockets, "s"), lease=600) as server,
+            Engine.open(server.url, workflows=shop.WORKFLOWS) as worker,
+        ):
+            run = await worker.start(shop.checkout, "a", shop.LARGE)
+            urls = [one.frontend.serve_ui(("127.0.0.1", 0)) for one in (server.engine, worker)]
+            browsers = [Browser(int(url.rpartition(":")[2])) for url in urls]
+            send = await asyncio.to_thread(browsers[0].form, id="a", do="signal")
+            await asyncio.to_thread(send, name="approved", value="true")
+            await run.result()
+
+            for browser in browsers:
+                assert "<b>2</b> <span>Completed" in await asyncio.to_thread(browser.text)
+                assert "parcel-7731" in await asyncio.to_thread(browser.text, "run", id="a")
+                assert "parcel-7731" in await asyncio.to_thread(browser.text, "run", id="a", run=1)
+
+    with tempfile.TemporaryDirectory() as sockets:
+        asyncio.run(main())
