@@ -119,17 +119,21 @@ sim-seeds: $(DEV)
 	@$(BIN)/python -m sim.swarm --level node --seeds 0:700
 	@$(BIN)/python -m sim.swarm --level group --seeds 0:300
 	@$(BIN)/python -m sim.swarm --level cluster --seeds 0:70
+	@$(BIN)/python -m sim.swarm --level server --seeds 0:20
+	@$(BIN)/python -m sim.swarm --level model_server --seeds 0:16
 	@$(BIN)/python -m sim.swarm --level schedules --seeds 0:30
 	@$(BIN)/python -m sim.swarm --level schedules_cluster --seeds 0:8
 	@$(BIN)/python -m sim.swarm --level model --seeds 0:150
 	@$(BIN)/python -m sim.swarm --level model_cluster --seeds 0:30
 
 # CI does not run this: about one new seed in a few thousand finds a bug unrelated to the change under test.
-sim-groups: $(DEV) ## simulate groups with new seeds for twenty minutes
+sim-groups: $(DEV) ## simulate groups and servers with new seeds for thirty minutes
 	@$(BIN)/python -m sim.swarm --level protocol --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level node --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level group --seeds fresh --minutes 5
 	@$(BIN)/python -m sim.swarm --level cluster --seeds fresh --minutes 5
+	@$(BIN)/python -m sim.swarm --level server --seeds fresh --minutes 5
+	@$(BIN)/python -m sim.swarm --level model_server --seeds fresh --minutes 5
 
 sim-model: $(DEV) ## check new generated programs against the model of the semantics for twenty minutes
 	@$(BIN)/python -m sim.swarm --level model --seeds fresh --minutes 12

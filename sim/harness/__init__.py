@@ -9,4 +9,5 @@ store            a run store; store_files has it in real files
 protocol         a group of replicas; checkpoint, reconfig, repair, pause and upgrade extend it
 node             the same with the real node
 cluster          three complete replicas; unreadable_batch extends it
+server           a server, alone or as a group, with two workers and a client
 """

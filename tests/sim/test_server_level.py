@@ -1,0 +1,40 @@
+"""Seeds of the server levels are clean, do some work, and are repeatable."""
+
+from __future__ import annotations
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from fusee.testing.world.outcome import SeedVerdict
+from sim.levels import model_server, server
+
+TRACES = """
+from sim.levels import model_server, server
+print([level.run_seed(seed).trace_hash for level in (server, model_server) for seed in (1, 2)])
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("level", [server, model_server])
+def test_seeds_with_workers_are_clean_and_move_shards(level):
+    outcomes = [level.run_seed(seed) for seed in range(4)]
+
+    assert [outcome for outcome in outcomes if outcome.verdict is not SeedVerdict.CLEAN] == []
+    assert sum(outcome.counters["steps"] for outcome in outcomes) > 20 * len(outcomes)
+    marks = {mark for outcome in outcomes for mark in outcome.marks}
+    assert {"server:group", "server:standalone", "lease:moved", "lease:reclaimed"} <= marks
+
+
+@pytest.mark.slow
+@pytest.mark.real
+def test_a_seed_with_workers_leaves_the_same_trace_under_another_hash_seed():
+    def traces(hash_seed: str) -> bytes:
+        environment = os.environ | {"PYTHONHASHSEED": hash_seed}
+        command = [sys.executable, "-c", TRACES]
+        return subprocess.check_output(command, env=environment, cwd=Path(__file__).parents[2])
+
+    assert traces("1") == traces("2")
