@@ -26,6 +26,7 @@ if TYPE_CHECKING:
 
     from fusee.base.errors import EngineStopped
     from fusee.client.local import LocalDispatcher
+    from fusee.engine.step_task import StepTask
     from fusee.runtime.lifecycle import Runtime
     from fusee.worker.commit_log import RemoteCommitLog
     from fusee.worker.link import ServerLink
@@ -64,7 +65,9 @@ class WorkerController:
         )
         self.holds = HoldReporter(core, link, log)
         self._routed = routed = RoutedCallHandler(runtime, local, link, index, hello.name)
-        self._permits = runtime.runner.replace_permits(partial(RemotePermits, link.send))
+        self._permits: RemotePermits[StepTask] = runtime.runner.replace_permits(
+            lambda on_grant, on_conflict: RemotePermits(link.send, on_grant, on_conflict)
+        )
         self._permits.register(runtime.registry.limits)
         core.table.is_encrypted = False
         self._handlers: dict[type, Callable[[Any], None]] = {

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
@@ -17,13 +17,20 @@ if TYPE_CHECKING:
     from pathlib import Path
 
 
+async def until_children(run: fusee.Run[Any], open_count: int) -> None:
+    """Wait for starts and results, which in server mode arrive after their causes commit."""
+    while (await run.describe()).open_children != open_count:
+        await asyncio.sleep(0.001)
+
+
 @in_loop
 async def test_a_description_names_the_parent_and_the_children() -> None:
     async with Engine.open(":memory:", workflows=FLOWS) as engine:
         assert [run async for run in engine.runs("parent = 'p'")] == []
         run = await engine.start(spawner, "p", "cancel", 2)
+        await until_children(run, 2)
         await engine.get(waiter, "p-1").signal(go, 3)
-        await engine.get(waiter, "p-1").result()
+        await until_children(run, 1)
 
         info, child = await run.describe(), await engine.get(waiter, "p-1").describe()
         first, second, _ = await run.journal()
@@ -95,6 +102,7 @@ async def test_a_failure_that_a_parent_receives_is_not_logged_as_unobserved(
 ) -> None:
     async with Engine.open(":memory:", workflows=FLOWS) as engine:
         run = await engine.start(awaiter, "p", "c")
+        await until_children(run, 1)
         await engine.get(waiter, "c").signal(go, -1)
         with pytest.raises(fusee.WorkflowFailed):
             await run.result()
@@ -108,6 +116,7 @@ def test_a_parent_replays_without_the_code_of_its_children(tmp_path: Path) -> No
         async with Engine.open(tmp_path, workflows=FLOWS) as engine:
             await engine.start(awaiter, "open", "a")
             run = await engine.start(awaiter, "done", "b")
+            await until_children(run, 1)
             await engine.get(waiter, "b").signal(go, 1)
             await run.result()
 
