@@ -1,7 +1,7 @@
 DESCRIPTION = "A run is parked while one of its steps runs, and is never reloaded."
 MODULE = "fusee.engine.residency.park"
 FRAGMENT = """\
-    if run.queued or run.inbox or run.in_flight or run.queries:
+    if run.queued or run.inbox or run.in_flight or run.queries or _is_sending(run):
         return False
 """
 INSTEAD = """\
