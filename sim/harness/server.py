@@ -14,7 +14,7 @@ async step function at a time.
 from __future__ import annotations
 
 from itertools import count
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT
@@ -25,9 +25,13 @@ from sim.harness.cluster import STEP_S, STEPS_MAX, ClusterHarness
 from sim.scenarios import ScenarioFailed
 from sim.server.deployment import Deployment
 from sim.server.faults import MS
+from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
+    from fusee.sdk.workflow import Workflow
+    from fusee.testing.checkers.ledger import Ledger
     from sim.server.workers import WorkerMachine
+    from sim.workloads.interpreter import Service
     from sim.workloads.programs import Program
 
 LEASE_MS: Final = 500
@@ -48,12 +52,20 @@ class ServerHarness(ClusterHarness):
     def __init__(self) -> None:
         workers = (Settings(restart_us_max=20_000, async_steps=1),) * 2
         self.group = Deployment(
-            0, self.settings, workers, LeaseTiming(LEASE_MS * MS, GRACE_MS * MS)
+            0,
+            self.settings,
+            workers,
+            LeaseTiming(LEASE_MS * MS, GRACE_MS * MS),
+            make_workflows=self.make_workflows,
         )
         for machine in self.group.machines:
             machine.timing = self.timing
         self.group.begin()
         self._ids = (f"order-{number}" for number in count())
+
+    def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
+        """Return the application. A scenario may override this."""
+        return workflows(service)
 
     async def settle(self) -> list[WorkerMachine]:
         """Wait until the shards are balanced, and return the workers."""
