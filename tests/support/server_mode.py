@@ -37,6 +37,7 @@ LEASE_S = 600.0
 """No pause of the machine ends a session."""
 MANUAL_LEASE_S = 200 * 365 * 86_400.0
 """Nor does a test that moves its clock."""
+_IN_ONE_BATCH = "expects a child to start in the batch that starts its parent"
 STANDALONE_ONLY = {
     "test_an_outcome_that_is_recorded_and_not_seen_is_the_only_one_of_its_step": "takes turns",
     "test_a_signal_that_comes_before_the_older_ones_have_moved_is_read_after_them": "uses Core",
@@ -44,6 +45,8 @@ STANDALONE_ONLY = {
     "test_a_handle_does_not_ask_for_each_deleted_run_behind_its_own": "counts reads of the store",
     "test_a_message_to_another_run_joins_the_senders_atomic_group": "expects one ticket (SV-10)",
     "test_finished_runs_leave_no_task_future_or_timer": "counts the cancelled timeouts of calls",
+    "test_a_description_names_the_parent_and_the_children": _IN_ONE_BATCH,
+    "test_a_failure_that_a_parent_receives_is_not_logged_as_unobserved": _IN_ONE_BATCH,
 }
 """By name, the tests that look at something which only a standalone engine has."""
 _open_engine = Engine.open
@@ -102,7 +105,8 @@ def open_with_server(path: Any = UNSET, **settings: Any) -> Engine:
     if not settings.get("workflows"):
         pytest.skip("--server: an engine without workflows is a client, and needs a worker")
     with tempfile.TemporaryDirectory() as sockets:
-        server = Server.open(path, socket=Path(sockets, "server.sock"), lease=LEASE_S)
+        socket, config = Path(sockets, "server.sock"), EngineConfig(blocked_after=None)
+        server = Server.open(path, config=config, socket=socket, lease=LEASE_S)
     engine: Any = _open_engine(server.url, **settings)
     engine.__class__, engine.server = EngineWithServer, server
     return engine
