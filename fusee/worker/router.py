@@ -153,7 +153,8 @@ class WorkerRouter(RetryingCaller):
         if is_full or self._link.heartbeats is None:
             raise RequestLost(may_have_begun=False)
         self._last_number = number = self._last_number + 1
-        future = self._pending[number] = self._loop.create_future()
+        future: asyncio.Future[bytes] = self._loop.create_future()
+        self._pending[number] = future
         self._size_bytes += len(data)
         self._link.send(Call(number, workflow_id, data, code))
         try:
