@@ -310,9 +310,12 @@ class Runtime:
             if self.stopped is None and self.is_ours():
                 await self._drain(drain_s)
         finally:
-            self._finish()
-            for service in reversed(self.services):
-                await service.wait_closed()
+            try:
+                self._finish()
+                for service in reversed(self.services):
+                    await service.wait_closed()
+            finally:
+                self._end.set_result(None)
 
     def is_ours(self) -> bool:
         """Whether this is the process that opened the directory, not a child forked later."""
@@ -334,7 +337,6 @@ class Runtime:
     def _finish(self) -> None:
         """Release everything without waiting, even if one of the releases raises."""
         with ExitStack() as releases:
-            releases.callback(self._end.set_result, None)
             releases.callback(self.backend.release)
             for service in self.services:
                 releases.callback(service.close)

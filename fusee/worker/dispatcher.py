@@ -55,6 +55,7 @@ class WorkerDispatcher(LocalDispatcher):
             link.confirm,
             python=environment.python,
         )
+        self.versions_of = runtime.registry.versions
         self._scopes: defaultdict[int, dict[asyncio.Timeout, None]] = defaultdict(dict)
         """By shard, a timeout without a deadline around each request, by which it can be ended."""
         self._handlers[MessagesRequest] = self._receive
