@@ -387,8 +387,9 @@ def close(core: Core, run: RunState, program: Program) -> None:
     elif records:
         core.append(run, records, marks)
     if ending.next_start is not None:
-        known = inherited_updates(core, run)
-        continue_as_new.start_next_run(core, run, ending.next_start(), ending.unseen, known)
+        started = ending.next_start()
+        updates = inherited_updates(core, run, len(started.input))
+        continue_as_new.start_next_run(core, run, started, ending.unseen, updates)
     if program.said:
         core.gate.when(run.last_ticket, core.say, program.take_log_lines())
     if (

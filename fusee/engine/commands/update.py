@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import Backlogged, RunHeld, RunNotFound, UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
-from fusee.base.limits import UPDATES_IN_FLIGHT_MAX
+from fusee.base.limits import ID_BYTES_MAX, NAME_BYTES_MAX, PAYLOAD_BYTES_MAX, UPDATES_IN_FLIGHT_MAX
 from fusee.engine.encryption import unreadable_error
 from fusee.engine.lookup import CommandRefusal, find_open, not_found, ticket_of
 from fusee.engine.ops.wait import signals_of
@@ -37,6 +37,9 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.record.kinds import AnyRecord
+
+_REQUEST_OVERHEAD_BYTES = ID_BYTES_MAX + NAME_BYTES_MAX + 64
+"""The most that an `UpdateRequested` record adds to its payload."""
 
 
 def check_level(core: Core, feature: str) -> None:
@@ -234,16 +237,32 @@ def _pass_on(core: Core, run: RunState, entry: UpdateEntry) -> None:
     if not entry.is_recorded:
         _enqueue(core, run, entry)
         return
-    request = UpdateRequested(entry.update_id, entry.name, entry.input, core.log.recent_us)
-    core.append(run, [request])
+    if entry.update_id not in index_of(core, run).entries:  # It did not fit into the first group.
+        core.append(run, [_request_of(core, entry)])
     copy = index_of(core, run).entries[entry.update_id]
     for caller in entry.callers:
         _attach(core, run, copy, caller)
 
 
-def inherited_updates(core: Core, run: RunState) -> list[AnyRecord]:
-    """Return the record that tells the next run of a chain which update IDs were used (UP-5)."""
+def _request_of(core: Core, entry: UpdateEntry) -> UpdateRequested:
+    return UpdateRequested(entry.update_id, entry.name, entry.input, core.log.recent_us)
+
+
+def inherited_updates(core: Core, run: RunState, input_bytes: int) -> list[AnyRecord]:
+    """Return the records about updates for the group that starts the next run of a chain.
+
+    They hold the update IDs that were used (UP-5), and the durable requests that are still waiting
+    (UP-6). The requests share the size limit of a value with that run's input of `input_bytes`.
+    """
     known = b"" if run.continues is None else known_in(run.groups[0])
     if run.updates is not None or (run.program is not None and run.program.updates is not None):
         known = known_after(known, index_of(core, run), run.ordinal)
-    return [UpdatesKnown(known, core.log.recent_us)] if known else []
+    records: list[AnyRecord] = [UpdatesKnown(known, core.log.recent_us)] if known else []
+    room_bytes = PAYLOAD_BYTES_MAX - input_bytes
+    for entry in () if run.updates is None else run.updates.waiting.values():
+        if entry.is_recorded:
+            if len(entry.input) > room_bytes:
+                break
+            room_bytes -= len(entry.input) + _REQUEST_OVERHEAD_BYTES
+            records.append(_request_of(core, entry))
+    return records

@@ -54,7 +54,7 @@ def start_next_run(
 ) -> None:
     """End a run and start its successor under one ticket, without a gap or an overlap (CN-1).
 
-    `updates` has the record of the update IDs that the chain has used, if it has used any.
+    `updates` has the records that the successor inherits about updates.
     """
     signals = run.signals
     assert signals is not None, "only a loaded run ends by itself"

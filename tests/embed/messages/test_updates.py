@@ -498,6 +498,29 @@ async def test_the_first_update_follows_a_run_that_continues_in_its_first_turn()
 
         assert (ordinal, len(accepted(world))) == (3, 1)
 
+    for kept in range(1, len(world.log) + 1):  # No caller repeats the update after these crashes.
+        async with opened(restless, log=world.log[:kept]) as again:
+            await again.settle()
+            assert (len(accepted(again)), len(again.records(UpdateRequested))) == (1, 3)
+
+
+@in_loop
+async def test_a_first_update_that_is_too_large_for_the_next_runs_first_group_follows_it() -> None:
+    measure = Update[str, int]("measure")
+    large = "x" * (PAYLOAD_BYTES_MAX - 1_000)
+
+    @workflow
+    async def growing(ctx: Context, text: str) -> str:
+        if not text:
+            return ctx.continue_as_new(large)
+        ctx.on_update(measure)(lambda value: len(value))  # noqa: PLW0108
+        return await ctx.wait_for(end)
+
+    async with opened(growing) as world:
+        _, length = await world.engine.update_with_start(growing, "g", measure, large, "")
+
+        assert length == len(large)
+
 
 @in_loop
 async def test_an_encrypted_result_is_returned_only_with_its_key(tmp_path: Path) -> None:
