@@ -60,7 +60,11 @@ class CrashGuard(Protocol):
         ...
 
     def review(self, run: RunState) -> None:
-        """End the trial of a run that has finished its interrupted work."""
+        """End the trial of a run that has finished its interrupted work, or suspend it."""
+        ...
+
+    def delays(self, task: StepTask, start: Callable[[], None]) -> bool:
+        """Return whether a step that has its permits must wait. The guard then calls `start`."""
         ...
 
     def on_timer(self) -> None:

@@ -428,6 +428,8 @@ def closed(core: Core, run: RunState, *, is_forced: bool = False) -> None:
     for action in core.table.awaited.pop((run.workflow_id, run.ordinal), ()):
         core.gate.when(run.last_ticket, action, run)
     core.gate.when(run.last_ticket, core.compact, run)
+    if core.crash_guard is not None:
+        core.crash_guard.review(run)
 
 
 def timer_fired(core: Core, run: RunState, position: int) -> None:

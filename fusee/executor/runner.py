@@ -90,6 +90,9 @@ class StepRunner:
         self._waiting_sync: deque[Attempt] = deque()
         self._waiting_process: deque[Attempt] = deque()
         self._queues = (self._waiting_async, self._waiting_sync, self._waiting_process)
+        self._delayed: deque[Attempt] = deque()
+        """Attempts that have their permits, and wait for the crash-loop guard (CL-4)."""
+        self._all_queues = (*self._queues, self._delayed)
         self._in_threads: set[Attempt] = set()
         self._admission: LagAdmission | None = None
         self._processes: ProcessPool | None = None
@@ -140,7 +143,7 @@ class StepRunner:
     @property
     def queued(self) -> list[Attempt]:
         """Attempts that have their permits, and wait for room or for the right to act."""
-        return [attempt for waiting in self._queues for attempt in waiting]
+        return [attempt for waiting in self._all_queues for attempt in waiting]
 
     # ------------------------------------------------------------ StepExecutor
 
@@ -177,7 +180,7 @@ class StepRunner:
 
     def _take_queued(self, task: StepTask) -> Attempt | None:
         """Remove and return the attempt of a task if it is in one of the queues."""
-        for waiting in self._queues:
+        for waiting in self._all_queues:
             for attempt in waiting:
                 if attempt.task is task:
                     waiting.remove(attempt)
@@ -190,7 +193,7 @@ class StepRunner:
         withdrawn = [task for task in tasks if self._limiter.withdraw(task) is not None]
         wanted = set(tasks).difference(self._attempts, withdrawn)
         removed: list[Attempt] = []
-        for waiting in self._queues if wanted else ():
+        for waiting in self._all_queues if wanted else ():
             removed += (attempt for attempt in waiting if attempt.task in wanted)
             kept = [attempt for attempt in waiting if attempt.task not in wanted]
             waiting.clear()
@@ -202,6 +205,20 @@ class StepRunner:
     def _permitted(self, attempt: Attempt) -> None:
         """Queue an attempt that has got its permits. It begins in a later callback."""
         attempt.has_permits = True
+        guard = self._core.crash_guard
+        if guard is not None:
+            self._delayed.append(attempt)
+            if guard.delays(attempt.task, functools.partial(self._end_delay, attempt)):
+                return
+            self._delayed.pop()
+        self._queue_permitted(attempt)
+
+    def _end_delay(self, attempt: Attempt) -> None:
+        if attempt in self._delayed:  # It may have been cancelled or withdrawn.
+            self._delayed.remove(attempt)
+            self._queue_permitted(attempt)
+
+    def _queue_permitted(self, attempt: Attempt) -> None:
         self._queue_of(attempt).append(attempt)
         if not self._is_start_scheduled:
             self._is_start_scheduled = True
@@ -246,7 +263,7 @@ class StepRunner:
         self._limiter.withdraw_all()
         for attempt in self.queued:
             self._return_permits(attempt)
-        for waiting in self._queues:
+        for waiting in self._all_queues:
             waiting.clear()
         for attempt in list(self._attempts.values()):
             self._heartbeats.flush(attempt)  # The next call of the step can resume from them.

@@ -121,6 +121,8 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
     if run.heartbeats and op.position in run.heartbeats:
         attempt.details = run.heartbeats[op.position].details
     core.steps.start(attempt)
+    if attempt.awaits_permit and core.crash_guard is not None:
+        core.crash_guard.review(run)
 
 
 def _cancelled(run: RunState, op: PendingOp) -> OpResult:

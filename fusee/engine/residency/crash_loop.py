@@ -10,6 +10,9 @@ Every run that was active at a crash gets the same count, so the last trials sep
     count 3         at most `SUSPECTS_MAX` such runs resume at a time
     count 4         the run resumes alone, after the process has survived `TRIAL_US` without it
     count 5         the run is held
+
+A run whose steps only wait for permits cannot be the cause of a crash, and proves nothing by
+surviving. Its trial is suspended, and begins again before one of those steps runs (CL-4).
 """
 
 from __future__ import annotations
@@ -21,7 +24,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import CRASHES_MAX
 from fusee.engine.core import WARNING
 from fusee.engine.lifecycle import hold, is_loading
-from fusee.engine.run_state import Hold, records_of
+from fusee.engine.run_state import AttemptState, Hold, records_of
 from fusee.engine.timers import TRIAL_POSITION, TimerKey
 from fusee.journal.crash_count import (
     calls_function,
@@ -33,10 +36,11 @@ from fusee.journal.texts import operation_text
 from fusee.record.kinds import Resumed
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
+    from collections.abc import Callable, Iterable
 
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
+    from fusee.engine.step_task import StepTask
     from fusee.journal.history import History
     from fusee.record.kinds import Scheduled
 
@@ -64,7 +68,9 @@ class CrashLoopGuard:
         "_core",
         "_is_takeover",
         "_may_blame",
+        "_permitted",
         "_suspects",
+        "_suspended",
         "_timer",
         "_trials",
         "_waiting",
@@ -83,9 +89,15 @@ class CrashLoopGuard:
         """The counts of those among them whose number is limited."""
         self._waiting: dict[RunState, _Work] = {}
         """The runs whose trial cannot begin yet."""
+        self._suspended: dict[RunState, _Work] = {}
+        """The runs whose interrupted steps all wait for permits."""
+        self._permitted: dict[RunState, list[Callable[[], None]]] = {}
+        """For runs that were suspended, what starts their steps once the new trial is durable."""
 
     def defers(self, run: RunState, history: History | None) -> bool:
         """Return whether a run must not be loaded now. The guard then queues or holds it."""
+        if run in self._suspended or run in self._permitted:
+            return False
         if run in self._waiting:
             return True
         if run in self._trials or not self._is_inherited(run):
@@ -112,11 +124,39 @@ class CrashLoopGuard:
         return True
 
     def review(self, run: RunState) -> None:
-        """End the trial of a run that has finished its interrupted work. Call it after a turn."""
+        """End the trial of a run that has finished its interrupted work, or suspend it.
+
+        Call this after a turn, and when a step of the run begins to wait for permits.
+        """
         trial = self._trials.get(run)
-        if trial is not None and not _is_working(run, trial[0], self._core.log.recent_us):
+        work = self._suspended.get(run) if trial is None else trial[0]
+        if work is None or _is_working(run, work, self._core.log.recent_us):
+            return
+        if not (run.is_open and any(position in run.in_flight for position in work.steps)):
             self._acquit(run)
-            self._advance()
+        elif trial is not None:
+            self._suspend(run)
+        else:
+            return
+        self._advance()
+
+    def delays(self, task: StepTask, start: Callable[[], None]) -> bool:
+        """Return whether a step that has its permits must wait. The guard then calls `start`."""
+        assert isinstance(task, AttemptState)
+        run = task.run
+        if run in self._permitted:
+            self._permitted[run].append(start)
+            return True
+        if run not in self._suspended or not run.is_open or self._core.draining:
+            return False
+        work, self._permitted[run] = self._suspended.pop(run), [start]
+        if self._has_room(work.crashes):
+            self._begin(run, work)
+        else:
+            self._waiting[run] = work
+            self._arm()
+            self._core.wake()
+        return True
 
     def on_timer(self) -> None:
         """End the trials that the process has survived, and begin those that have room."""
@@ -135,8 +175,9 @@ class CrashLoopGuard:
     def forget(self, runs: Iterable[RunState]) -> None:
         """End the trials of runs that move to another worker without a crash (CL-2)."""
         for run in runs:
-            self._waiting.pop(run, None)
-            if run in self._trials:
+            if self._waiting.pop(run, None) is not None:
+                self._start_steps(run)
+            if run in self._trials or run in self._suspended:
                 self._acquit(run)
         self._advance()
 
@@ -147,7 +188,7 @@ class CrashLoopGuard:
 
     def acquit_all(self) -> None:
         """End all trials, because the reign is about to end without a crash (CL-2)."""
-        for run in list(self._trials):
+        for run in [*self._trials, *self._suspended]:
             self._acquit(run)
 
     def _is_inherited(self, run: RunState) -> bool:
@@ -167,15 +208,18 @@ class CrashLoopGuard:
         return crashes < _FEW or (len(suspects) < SUSPECTS_MAX and _ALONE not in suspects)
 
     def _begin(self, run: RunState, work: _Work) -> None:
-        """Record the trial, and load the run once that record is durable."""
+        """Record the trial, and load the run or start its steps once that record is durable."""
         core = self._core
         now_us = core.log.now_us()
         self._trials[run] = work, now_us + TRIAL_US
         if work.crashes >= _FEW:
             self._suspects[run] = work.crashes
         ticket = core.append(run, [Resumed(now_us, work.crashes)])
-        run.queued = True  # It counts as loading, and nothing else can queue it early.
-        core.gate.when(ticket, self._queue, run)
+        if run in self._permitted:
+            core.gate.when(ticket, self._start_steps, run)
+        else:
+            run.queued = True  # It counts as loading, and nothing else can queue it early.
+            core.gate.when(ticket, self._queue, run)
         core.wake()
         self._arm()
 
@@ -183,8 +227,20 @@ class CrashLoopGuard:
         run.queued = False
         self._core.queue(run)
 
-    def _acquit(self, run: RunState) -> None:
+    def _start_steps(self, run: RunState) -> None:
+        for start in self._permitted.pop(run, ()):
+            start()
+
+    def _suspend(self, run: RunState) -> None:
+        """Take back the count of this trial, and give its place to another run (CL-4)."""
         work, _ = self._trials.pop(run)
+        self._suspects.pop(run, None)
+        self._suspended[run] = work
+        self._core.append(run, [Resumed(self._core.log.now_us(), work.crashes - 1)])
+        self._core.wake()
+
+    def _acquit(self, run: RunState) -> None:
+        work = self._suspended.pop(run, None) or self._trials.pop(run)[0]
         self._suspects.pop(run, None)
         if not run.is_open or run.is_parked:
             return  # Any record would unpark the run, and `Parked` clears the count as well.
@@ -198,8 +254,10 @@ class CrashLoopGuard:
         for run, work in list(self._waiting.items()):
             if len(self._suspects) >= SUSPECTS_MAX:
                 break
-            if not run.is_open:
+            # A run whose permitted step was cancelled may have been parked since.
+            if not run.is_open or (run in self._permitted and not run.in_flight):
                 del self._waiting[run]
+                self._start_steps(run)
             elif self._has_room(work.crashes):
                 del self._waiting[run]
                 self._begin(run, work)
@@ -209,7 +267,7 @@ class CrashLoopGuard:
         if self._timer is not None:
             core.timers.cancel(self._timer)
             self._timer = None
-        if not self._is_takeover:
+        if not (self._is_takeover or self._suspended):
             core.crash_guard = None
 
     def _arm(self) -> None:
@@ -222,17 +280,21 @@ class CrashLoopGuard:
 
 
 def _is_working(run: RunState, work: _Work, now_us: int) -> bool:
-    """Return whether a run has not finished its interrupted work yet."""
+    """Return whether a run is doing its interrupted work. A wait for permits is no work."""
     if not run.is_open:
         return False
-    if is_loading(run) or any(position in run.in_flight for position in work.steps):
+    attempts = [run.in_flight[position] for position in work.steps if position in run.in_flight]
+    if is_loading(run) or not all(attempt.awaits_permit for attempt in attempts):
         return True
     if run.program is None:
         return False
     if run.inbox or any(key.due_us <= now_us for key in run.timers.values()):
         return True
     pending = run.program.pending
-    return any(position in pending and position not in run.timers for position in work.steps)
+    return any(
+        position in pending and position not in run.timers and position not in run.in_flight
+        for position in work.steps
+    )
 
 
 def _waiting_text(run: RunState) -> str:

@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-from fusee import Context, Signal, workflow
+from fusee import Context, Limit, Signal, step, workflow
 from fusee.engine.residency.crash_loop import SUSPECTS_MAX
 from fusee.record.kinds import Resumed
 from tests.support.aio import in_loop
@@ -16,6 +16,7 @@ from tests.support.children import ROOT, environment
 from tests.support.memory_worlds import opened
 
 go: Signal[None] = Signal[None]("go")
+door = Limit("door", 1)
 
 
 class Host:
@@ -51,7 +52,16 @@ class Host:
             await ctx.wait_for(go)
             self.kill()
 
-        self.workflows = {"innocent": innocent, "in_step": in_step, "in_code": in_code}
+        @step(limit=door)
+        async def limited() -> None:
+            await poison()
+
+        @workflow
+        async def in_limited(ctx: Context) -> None:
+            await ctx.wait_for(go)
+            await ctx.step(limited)
+
+        self.workflows = {one.name: one for one in (innocent, in_step, in_code, in_limited)}
 
     def kill(self) -> None:
         if not (self.is_fixed or self._is_dead):
@@ -135,6 +145,45 @@ async def test_a_process_that_dies_for_another_reason_holds_no_run(seconds):
     host.slow_calls = 0
     await host.live()
     assert host.slow_calls == 2
+
+
+@in_loop
+async def test_a_run_that_only_waits_for_a_permit_is_not_blamed():
+    host = Host()
+
+    async def begin(engine) -> None:
+        await engine.limits.set(door, 0)
+        await host.begin("in_limited", 0)(engine)
+
+    await host.live(begin)
+
+    for seconds in (1, 1, 1, 15, 1):
+        assert await host.live(seconds=seconds) == {}
+
+
+@in_loop
+async def test_a_step_that_kills_its_process_after_a_long_wait_for_a_permit_is_held():
+    host = Host()
+
+    async def begin(engine) -> None:
+        await engine.limits.set(door, 0)
+        await host.begin("in_limited", 0)(engine)
+
+    async def open_door_later(engine) -> None:
+        world = host._world
+        for seconds in (11, 11, 11):
+            await world.settle()
+            world.advance(seconds)
+        await world.settle()
+        await engine.limits.set(door, 1)
+        await engine.limits.set(door, 0)
+        await world.settle()
+
+    await host.live(begin)
+    while (held := await host.live(open_door_later)) is None:
+        assert host.kills <= 5
+
+    assert held["guilty"].reason == "crash-loop"
 
 
 @in_loop
