@@ -29,7 +29,7 @@ class Browser(Client):
 
     def text(self, page="", expect=200, **parameters):
         reply = self.get(f"{page}?{urlencode(parameters)}")
-        assert reply.status == expect, reply.data
+        assert reply.status == expect, reply.data.decode().partition("<main")[2]
         return reply.data.decode()
 
     def ids(self, **parameters):

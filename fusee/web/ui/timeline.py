@@ -61,7 +61,8 @@ def timeline_of(page: JournalPage) -> Timeline:
             _segment(kind, (since - start) / span, (until - start) / span)
             for kind, since, until in _periods(operation, state, end or entry.at)
         ]
-        rows.append(TimelineRow(operation, waiting, state, end and end - entry.at, segments))
+        took = None if end is None else end - entry.at
+        rows.append(TimelineRow(operation, waiting, state, took, segments))
     return Timeline(rows, [span * tick / TICKS for tick in range(TICKS + 1)])
 
 
