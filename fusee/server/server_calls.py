@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 _ServerRequest = (
     requests.ListRunsRequest
     | requests.CountRunsRequest
+    | requests.StatusCountsRequest
     | requests.ListLimitsRequest
     | requests.ChangeLimitRequest
     | requests.BackupRequest
