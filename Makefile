@@ -2,9 +2,9 @@
 # Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster test test-all lint types unit test-slow test-evict test-pythons \
+.PHONY: help demo demo-cluster demo-server test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-floors test-loops test-s3 evict check-quick sim sim-seeds sim-groups sim-model sim-files tla tla-tools tla-nightly \
-	alerts dashboards bench bench-engines clean wheels docs test-ansible demo-ansible
+	alerts dashboards bench bench-server bench-engines clean wheels docs test-ansible demo-ansible
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -38,6 +38,9 @@ demo: $(PROJECT) ## kill an engine several times while it processes orders, and 
 
 demo-cluster: $(CLUSTER) ## kill the primary of a group five times while it processes orders, and check the result
 	@$(BIN)/python -m cluster.local.demo
+
+demo-server: $(CLUSTER) ## kill and pause workers and their server while they process orders, and check the result
+	@$(BIN)/python -m cluster.local.server_demo
 
 demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-away systemd hosts; needs root
 	@.venv-ansible/bin/python -m cluster.lab $(ARGS)
@@ -178,6 +181,9 @@ wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS
 
 bench: $(PROJECT) ## run the benchmarks of bench/README.md, which report ratios measured in one run
 	@$(BIN)/python -m bench $(ARGS)
+
+bench-server: $(CLUSTER) ## measure server mode: latency, scaling, recovery, and many workers and clients
+	@$(BIN)/python -m bench.server $(ARGS)
 
 bench-engines: $(PROJECT) ## compare with other engines, which it installs and starts on loopback
 	@$(BIN)/python -m bench.engines $(ARGS)

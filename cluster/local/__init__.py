@@ -12,4 +12,9 @@ app         its web server: the part that an application would write
 load        the customers, and the ledger of the answers that they received
 judge       compares the ledger with the payment log
 failover    measures failover times
+
+server_demo    `make demo-server`: kills and pauses a server and its workers, and checks the result
+server         starts a server, and polls its workers
+worker         the program of one worker
+fusee_command  the `fusee` command as a child process
 """

@@ -1,4 +1,4 @@
-"""The shop behind a web server: a Starlette application that is one replica of a group.
+"""The shop behind a web server: a Starlette application that is a replica or a worker.
 
     POST /orders              takes an order; a successful answer means that it is durable
     POST /orders/ID/review    {"agrees": true}
@@ -42,6 +42,9 @@ class State(TypedDict):
 @workflow
 async def ping(ctx: Context) -> None:
     """Do nothing. Starting this workflow costs one commit."""
+
+
+WORKFLOWS: list[Any] = [checkout, ping]
 
 
 async def order(request: Request) -> JSONResponse:
@@ -106,11 +109,16 @@ def open_engine(directory: str, workflows: list[Any], cluster: Cluster) -> Engin
 
 
 def make_app(directory: str, cluster: Cluster, opens: OpenEngine = open_engine) -> Starlette:
-    """Return the application of one replica. Its engine lives as long as the server."""
+    """Return the application of one replica."""
+    return app_around(lambda: opens(directory, WORKFLOWS, cluster))
+
+
+def app_around(opens: Callable[[], Engine]) -> Starlette:
+    """Return the application. Its engine lives as long as the web server."""
 
     @asynccontextmanager
     async def lifespan(app: Starlette) -> AsyncGenerator[State]:
-        async with opens(directory, [checkout, ping], cluster) as engine:
+        async with opens() as engine:
             yield {"engine": engine}
 
     return Starlette(

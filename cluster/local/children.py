@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import os
 import signal
 import sys
+import threading
 from contextlib import suppress
 from pathlib import Path
 from types import TracebackType
@@ -18,6 +20,19 @@ if TYPE_CHECKING:
 ROOT = Path(__file__).parents[2]
 CLOSE_S = 15.0
 """How long a replica may take to shut down cleanly before it is killed."""
+_PR_SET_PDEATHSIG = 1
+
+
+def end_with_parent() -> None:
+    """Exit as soon as the parent does. It holds our standard input open until then."""
+    if sys.platform == "linux":  # This also works while the process is paused.
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+    threading.Thread(target=_end_with_input, daemon=True).start()
+
+
+def _end_with_input() -> None:
+    os.read(0, 1)
+    os._exit(1)
 
 
 class Child:

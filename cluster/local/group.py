@@ -181,7 +181,7 @@ async def local_group(
             for place in places:
                 await links.lead(place.group, place.name)
         log = directory / "payments.jsonl"
-        url = await held.enter_async_context(_payments(log, places[0].outside))
+        url = await held.enter_async_context(payment_service(log, places[0].outside))
         replicas = [_replica(program, place, places, directory, url, own_disks) for place in places]
         for replica in replicas:
             await held.enter_async_context(replica.process)
@@ -212,7 +212,7 @@ def _replica(
 
 
 @asynccontextmanager
-async def _payments(log: Path, host: str) -> AsyncGenerator[str]:
+async def payment_service(log: Path, host: str) -> AsyncGenerator[str]:
     """Run the payment service; yield its URL."""
     async with child("payments", str(log), host) as service:
         assert service.stdout is not None

@@ -10,31 +10,13 @@ replica down cleanly.
 from __future__ import annotations
 
 import argparse
-import ctypes
-import os
-import signal
-import sys
-import threading
 
 import uvicorn
 
 from cluster.local.app import OpenEngine, make_app, open_engine
+from cluster.local.children import end_with_parent
 from fusee import Cluster
 from fusee.base.addresses import split_address
-
-_PR_SET_PDEATHSIG = 1
-
-
-def end_with_parent() -> None:
-    """Exit as soon as the parent does. It holds our standard input open until then."""
-    if sys.platform == "linux":  # This also works while the process is paused.
-        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-    threading.Thread(target=_end_with_input, daemon=True).start()
-
-
-def _end_with_input() -> None:
-    os.read(0, 1)
-    os._exit(1)
 
 
 def serve(opens: OpenEngine = open_engine) -> None:

@@ -16,7 +16,7 @@ from cluster.lab.load import request
 from cluster.lab.shell import wait_until
 from cluster.local.ports import free_port_range, free_ports
 from fusee import Engine
-from fusee.cli.main import main
+from fusee.cli.main import cli
 from fusee.cli.supervisor import restart_delay_s
 from fusee.io.net.dev_certificates import Authority
 from tests.admin.scrapes import Scrape
@@ -27,7 +27,7 @@ APP = "tests.server.supervised_app:job"
 
 
 def fusee(*arguments):
-    return CliRunner().invoke(main, [str(one) for one in arguments])
+    return CliRunner().invoke(cli, [str(one) for one in arguments])
 
 
 def status(directory, *options):
@@ -108,7 +108,7 @@ def test_the_delay_of_restarts_doubles_up_to_a_bound_and_is_reset_by_a_stable_wo
 def test_bad_options_are_refused_before_anything_starts(tmp_path, options, variables, text):
     variables = {"FUSEE_DIR": str(tmp_path / "data"), **variables}
 
-    done = CliRunner().invoke(main, ["run", APP, *options], env=variables)
+    done = CliRunner().invoke(cli, ["run", APP, *options], env=variables)
 
     assert (done.exit_code, text in done.output) == (2, True), done.output
     assert not (tmp_path / "data").exists()
