@@ -1,0 +1,1 @@
+"""The benchmarks of server mode: `python -m bench.server`."""
