@@ -21,3 +21,6 @@
       vars:
         fusee_monitoring_cluster: "{{ replica_vars.fusee_cluster_name }}"
         fusee_monitoring_targets: "{{ fusee_members | map(attribute='health') | list }}"
+        fusee_monitoring_worker_targets: >-
+          {{ fusee_members | fusee.cluster.worker_addresses(
+             replica_vars.fusee_worker_health_port | default(7010), replica_vars.fusee_workers | default(0)) }}

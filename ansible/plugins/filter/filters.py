@@ -46,6 +46,14 @@ def membership_differences(
     ]
 
 
+def worker_addresses(
+    members: Sequence[Mapping[str, str]], first_port: int | str, workers: int | str
+) -> list[str]:
+    """Return the health address of every worker of every host."""
+    ports = range(int(first_port), int(first_port) + int(workers))
+    return [f"{member['url_host']}:{port}" for member in members for port in ports]
+
+
 def toml_value(value: object) -> str:
     """Write a string, number or boolean as TOML, which spells these as JSON does."""
     return json.dumps(value, ensure_ascii=False)
@@ -76,5 +84,6 @@ class FilterModule:
             systemd_quote,
             toml_value,
             trust_bundle,
+            worker_addresses,
         )
         return {function.__name__: function for function in functions}

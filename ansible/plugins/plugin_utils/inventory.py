@@ -14,6 +14,9 @@ SHARED_VARIABLES = (
     "fusee_cluster_name",
     "fusee_peer_port",
     "fusee_health_port",
+    "fusee_workers",
+    "fusee_server_port",
+    "fusee_worker_health_port",
     "fusee_pki_dir",
     "fusee_pki_mode",
 )

@@ -9,8 +9,10 @@ fusee_releases_kept: 3
 fusee_python: python3
 fusee_packages: [python3-venv, openssl]
 
-fusee_command: uvicorn shop.app:app --host 0.0.0.0 --port {{ fusee_app_port }} --no-access-log
-fusee_app_port: 8000
+fusee_workers: 0
+fusee_workflows: shop.workflows:WORKFLOWS
+fusee_command: "{{ fusee_workers_command if fusee_workers | int else fusee_shop_command }}"
+fusee_app_port: "{{ 0 if fusee_workers | int else 8000 }}"
 fusee_environment: {}
 fusee_config: {}
 fusee_encryption_keys: []
@@ -21,6 +23,8 @@ fusee_root: /opt/fusee
 fusee_data_dir: /var/lib/fusee/data
 fusee_peer_port: 7001
 fusee_health_port: 7003
+fusee_server_port: 7002
+fusee_worker_health_port: 7010
 
 fusee_round_trip_max_us: 2000
 fusee_allow_shared_failure_domain: false

@@ -50,19 +50,26 @@ argument_specs:
         type: list
         elements: str
         default: [python3-venv, openssl]
+      fusee_workers:
+        description: With 1 to 64, each host runs a server and this many workers, instead of an application that embeds a replica.
+        type: int
+        default: 0
+      fusee_workflows:
+        description: With fusee_workers, the workflows to run, as MODULE:ATTR.
+        type: str
+        default: shop.workflows:WORKFLOWS
       fusee_command:
-        description: The command of the service. A relative program comes from the release. By default the example shop.
+        description: The command of the service. A relative program comes from the release. By default the example shop, or with fusee_workers `fusee run --workers`.
         type: str
       fusee_app_port:
-        description: The port that the application opens, or 0 if it has none.
+        description: The port that the application opens, or 0 if it has none. By default 8000, or 0 with fusee_workers.
         type: int
-        default: 8000
       fusee_environment:
         description: Environment variables of the service. Every user of the host can read them.
         type: dict
         default: {}
       fusee_config:
-        description: More settings for fusee.toml, with those of its table below the key cluster. A null value restores Fusee's default.
+        description: More settings for fusee.toml, with those of its tables below the keys cluster, backup and server. A null value restores Fusee's default.
         type: dict
         default: {}
       fusee_encryption_keys:
@@ -95,6 +102,14 @@ argument_specs:
         description: The port for probes and metrics.
         type: int
         default: 7003
+      fusee_server_port:
+        description: With fusee_workers, the port to which workers and clients connect.
+        type: int
+        default: 7002
+      fusee_worker_health_port:
+        description: The port for the probes and metrics of a host's first worker. The others use the following ports.
+        type: int
+        default: 7010
       fusee_round_trip_max_us:
         description: The longest round trip between replicas that a new replica accepts.
         type: int

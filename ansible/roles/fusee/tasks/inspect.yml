@@ -7,7 +7,7 @@
     packages: "{{ fusee_packages }}"
     me: "{{ fusee_me }}"
     members: "{{ fusee_members }}"
-    ports: "{{ [fusee_peer_port, fusee_health_port, fusee_app_port] | map('int') | select | list }}"
+    ports: "{{ ([fusee_peer_port, fusee_health_port, fusee_app_port] + fusee_worker_ports) | map('int') | select | list }}"
     probe_port: "{{ fusee_health_port }}"
   ignore_unreachable: true
   register: fusee_host

@@ -6,6 +6,11 @@
     health_port: "{{ fusee_health_port }}"
     whole_group: "{{ fusee_whole_group | default(true) }}"
 
+- name: Refuse a number of workers that is not valid
+  ansible.builtin.fail:
+    msg: fusee_workers must be a number from 0 to 64. With 0, the application embeds its replica.
+  when: not 0 <= fusee_workers | int <= 64
+
 - name: Refuse an encryption key that is not valid
   ansible.builtin.fail:
     msg: >-

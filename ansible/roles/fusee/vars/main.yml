@@ -1,6 +1,13 @@
 ---
 fusee_cli: /usr/local/bin/fusee
 fusee_seeds: "{{ fusee_members | map(attribute='peer') | list }}"
+fusee_shop_command: uvicorn shop.app:app --host 0.0.0.0 --port {{ fusee_app_port }} --no-access-log
+fusee_workers_command: >-
+  fusee run {{ fusee_workflows }} --workers {{ fusee_workers }}
+  --worker-health {{ fusee_me.url_host }}:{{ fusee_worker_health_port }}
+fusee_worker_ports: >-
+  {{ [fusee_server_port] + range(fusee_worker_health_port | int, fusee_worker_health_port | int + fusee_workers | int) | list
+     if fusee_workers | int else [] }}
 fusee_config_text: "{{ lookup('ansible.builtin.template', 'fusee.toml.j2') }}"
 fusee_unit_text: "{{ lookup('ansible.builtin.template', 'fusee.service.j2') }}"
 # The release that this play has built or chosen, or else the one that the host runs.

@@ -2,14 +2,19 @@
 fusee_aws_name: fusee-{{ fusee_cluster_name }}
 fusee_aws_numbers: "{{ range(1, fusee_aws_replicas | int + 1) | list }}"
 fusee_aws_has_partitions: "{{ fusee_aws_placement_strategy == 'partition' }}"
+fusee_aws_first_worker_port: "{{ fusee_worker_health_port | default(7010) | int }}"
+fusee_aws_worker_ports: >-
+  {{ [fusee_server_port | default(7002)]
+     + range(fusee_aws_first_worker_port, fusee_aws_first_worker_port + fusee_workers | int) | list
+     if fusee_workers | default(0) | int else [] }}
 fusee_aws_rules:
   - {proto: tcp, ports: [22], cidr_ip: "{{ fusee_aws_ssh_cidrs }}", rule_desc: SSH}
   - proto: tcp
-    ports: ["{{ fusee_peer_port | default(7001) }}", "{{ fusee_health_port | default(7003) }}"]
+    ports: "{{ [fusee_peer_port | default(7001), fusee_health_port | default(7003)] + fusee_aws_worker_ports }}"
     group_name: "{{ fusee_aws_name }}"
     rule_desc: Replication and probes between replicas
 fusee_aws_app_rule:
   proto: tcp
-  ports: ["{{ fusee_aws_app_port }}", "{{ fusee_health_port | default(7003) }}"]
+  ports: "{{ [fusee_aws_app_port, fusee_health_port | default(7003)] + fusee_aws_worker_ports }}"
   cidr_ip: "{{ fusee_aws_app_cidrs }}"
   rule_desc: The application, its probes and its metrics

@@ -12,6 +12,11 @@ argument_specs:
         type: list
         elements: str
         required: true
+      fusee_monitoring_worker_targets:
+        description: The health addresses of the servers' workers. The playbook sets them.
+        type: list
+        elements: str
+        default: []
       fusee_monitoring_listen:
         description: Where Prometheus listens. It has no authentication.
         type: str
