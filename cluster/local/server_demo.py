@@ -117,7 +117,7 @@ async def run(directory: Path, rounds: int, rate: float) -> int:
                 *(server.url, str(port)),
                 log=directory / f"worker-{number}.log",
                 enter=(),
-                **{URL_VARIABLE: payments, "FUSEE_WORKER_NAME": f"worker-{number}"},
+                **{URL_VARIABLE: payments},
             )
             for number, port in enumerate(ports, 1)
         ]

@@ -1,4 +1,4 @@
-"""The shop's HTTP API. The same code runs alone on a laptop and as one replica of a group.
+"""The shop's HTTP API. The same code runs alone, as a replica of a group, or as a server's worker.
 
 Every replica accepts every request. After a 503 or a lost connection, a client repeats its request
 at any replica. The client chooses the ID of its order, so a repetition never places a second one.

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import os
+import signal
 import subprocess
 import threading
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
@@ -13,7 +15,9 @@ import pytest
 from cluster.lab.load import request
 from cluster.lab.shell import wait_until
 from cluster.local.ports import free_ports
-from tests.support.children import ROOT, command, environment
+from tests.server.supervised import balanced, pid_of
+from tests.server.supervised import status as cluster_status
+from tests.support.children import ROOT, begin, command, environment
 
 pytestmark = pytest.mark.real
 TEA, KETTLES = {"product": "tea", "quantity": 2}, {"product": "kettle", "quantity": 10}
@@ -34,19 +38,21 @@ class Shop:
 
 
 @contextmanager
-def running_shop(directory, **variables):
+def running_shop(directory, *options, **variables):
     (port,) = free_ports(1)
     with subprocess.Popen(
-        command("uvicorn", "examples.shop.app:app", "--port", str(port), "--ws", "none"),
+        command("uvicorn", "examples.shop.app:app", "--port", str(port), "--ws", "none", *options),
         env=environment(FUSEE_DIR=str(directory), **variables),
         cwd=ROOT,
+        start_new_session=True,
     ) as process:
         try:
             shop = Shop(port, process)
             wait_until(lambda: process.poll() or shop.ask("GET", "/"), "the shop listens")
             yield shop
         finally:
-            process.kill()
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)  # With uvicorn's workers.
 
 
 @pytest.fixture(scope="module")
@@ -147,3 +153,31 @@ def test_an_order_that_waits_for_approval_survives_a_kill(tmp_path):
 
     assert (receipt["outcome"], receipt["total_cents"]) == ("paid", 69_000)
     assert receipt["payment"].startswith("invoice big/1/")
+
+
+@pytest.mark.slow
+def test_four_uvicorn_workers_share_a_server_and_survive_the_loss_of_one(tmp_path, payments):
+    data, orders = tmp_path / "data", [f"large-{number}" for number in range(24)]
+    url = f"fusee+unix://{data}/server.sock"
+    with (
+        begin("fusee.cli", "server", "--dir", str(data), "--log-level=error") as server,
+        ExitStack() as stack,
+    ):
+        stack.callback(server.kill)
+        # On a busy machine, uvicorn would take a worker that is still importing for a hung one.
+        options = "--workers=4", "--timeout-worker-healthcheck=120"
+        shop = stack.enter_context(running_shop(url, *options, SHOP_PAYMENTS_URL=payments[0]))
+        lost = next(iter(balanced(data, 4).values()))
+        for order in orders:
+            assert shop.ask("PUT", f"/orders/{order}", KETTLES)[0] == 202
+
+        os.kill(pid_of(lost), signal.SIGKILL)
+        wait_until(lambda: lost not in balanced(data, 4).values(), "uvicorn has replaced it")
+        for order in orders:
+            assert shop.ask("PUT", f"/orders/{order}/approval", {"approved": True})[0] == 204
+
+        assert {shop.receipt(order)["outcome"] for order in orders} == {"paid"}
+        assert {len(set(keys_of(order, payments))) for order in orders} == {1}
+        shop.process.terminate()
+        shop.process.wait()
+        assert cluster_status(data)["server"]["shards"]["free"] == 64

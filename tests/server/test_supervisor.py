@@ -5,9 +5,7 @@ from __future__ import annotations
 import json
 import os
 import signal
-import subprocess
-from contextlib import ExitStack, contextmanager
-from pathlib import Path
+from contextlib import ExitStack
 
 import pytest
 from click.testing import CliRunner
@@ -20,65 +18,18 @@ from fusee.cli.main import cli
 from fusee.cli.supervisor import restart_delay_s
 from fusee.io.net.dev_certificates import Authority
 from tests.admin.scrapes import Scrape
+from tests.server.supervised import (
+    APP,
+    balanced,
+    client,
+    fusee,
+    has_ended,
+    pid_of,
+    status,
+    supervised,
+)
 from tests.server.supervised_app import job
-from tests.support.children import ROOT, command, environment, run
-
-APP = "tests.server.supervised_app:job"
-
-
-def fusee(*arguments):
-    return CliRunner().invoke(cli, [str(one) for one in arguments])
-
-
-def status(directory, *options):
-    done = fusee("cluster", "status", "--dir", directory, "-o", "json", *options)
-    return json.loads(done.stdout or "{}")
-
-
-def balanced(directory, count, *options, without=()):
-    """Wait until `count` workers have equal shares, and return their addresses by name."""
-    found = {}
-
-    def is_balanced():
-        workers = (status(directory, *options).get("server") or {}).get("workers", [])
-        found.clear()
-        found.update({one["name"]: one["address"] for one in workers})
-        shares = [len(one["leases"]) for one in workers if one["address"] not in without]
-        return len(shares) == count and sum(shares) == 64 and max(shares) - min(shares) <= 1
-
-    wait_until(is_balanced, f"{count} workers share the shards")
-    return found
-
-
-def pid_of(address):
-    return int(address.removeprefix("unix:"))
-
-
-def has_ended(pid):
-    state = subprocess.run(["ps", "-o", "stat=", "-p", str(pid)], capture_output=True, check=False)
-    return state.stdout.strip()[:1] in (b"", b"Z")
-
-
-@contextmanager
-def supervised(directory: Path, count: int, *options: str, log=None, **variables: str):
-    variables = {"FUSEE_DIR": str(directory), "FUSEE_WORKER_NAME": "w"} | variables
-    with (
-        (log or directory.with_suffix(".log")).open("w") as output,
-        subprocess.Popen(
-            command("fusee.cli", "run", APP, f"--workers={count}", *options),
-            env=environment(**variables),
-            cwd=ROOT,
-            stderr=output,
-        ) as process,
-    ):
-        try:
-            yield process
-        finally:
-            process.kill()
-
-
-def client(directory):
-    return Engine.open(f"fusee+unix://{directory}/server.sock")
+from tests.support.children import run
 
 
 def test_the_delay_of_restarts_doubles_up_to_a_bound_and_is_reset_by_a_stable_worker():
@@ -217,7 +168,6 @@ def test_the_workers_of_a_group_follow_the_primary_over_tls(tmp_path):
         assert hosts[primary].wait() == 0
 
         assert f"{primary}/1" not in balanced(tmp_path, 2, *seeds)
-        done = fusee(
-            "runs", "start", "job", "one", json.dumps(str(tmp_path / "tls")), "--wait", *seeds
-        )
+        done = fusee("runs", "start", "job", "one", json.dumps(str(tmp_path / "tls")), *seeds)
         assert done.exit_code == 0, done.output
+        wait_until(lambda: "completed" in fusee("runs", "show", "one", *seeds).stdout, "it has run")
