@@ -1,4 +1,4 @@
-"""The three dashboards: their rows, panels and queries.
+"""The dashboards: their rows, panels and queries.
 
 No query ends with `or vector(0)`: that would hide a wrong name from the test, and a replica that
 is not scraped from the operator. Tiles come in rows of six, and other panels in rows of three.
@@ -562,4 +562,107 @@ RUNS = Dashboard(
     selects_workflow=True,
 )
 
-DASHBOARDS = (OVERVIEW, ONE_REPLICA, RUNS)
+WORKER = f'{GROUP},job="fusee-workers"'
+LEASES = f"fusee_server_worker_leases{{{GROUP}}}"
+WORKERS = Dashboard(
+    "fusee-workers",
+    "Fusee: workers",
+    {
+        "Server": [
+            Panel(
+                "Workers",
+                "Should be the number that you have started. Without one, no run makes progress.",
+                "none",
+                {"workers": f"max(fusee_server_workers{{{GROUP}}})"},
+                "tile",
+                red_below=1,
+            ),
+            Panel(
+                "Clients",
+                "Engines without workflows that are connected.",
+                "none",
+                {"clients": f"max(fusee_server_clients{{{GROUP}}})"},
+                "tile",
+            ),
+            Panel(
+                "Shards without a worker",
+                "Should be 0. The runs of these shards wait.",
+                "none",
+                {"shards": f'sum(fusee_server_shards{{{GROUP},state=~"reserved|free"}})'},
+                "tile",
+                red_from=1,
+            ),
+            Panel(
+                "Releases of Fusee",
+                "Should be 1, except during an upgrade.",
+                "none",
+                {"releases": f"count(count by (version) ({LEASES}))"},
+                "tile",
+            ),
+            Panel(
+                "Sets of workflow versions",
+                "Should be 1, except during a deploy.",
+                "none",
+                {"sets": f"max(fusee_server_workflow_sets{{{GROUP}}})"},
+                "tile",
+            ),
+            Panel(
+                "Server CPU",
+                "Near 100 %, the server is the limit, and more workers add no throughput.",
+                "percentunit",
+                {
+                    "CPU": f"max(rate(process_cpu_seconds_total{{{GROUP}}}[$__rate_interval])"
+                    f" and on (instance) fusee_server_workers{{{GROUP}}})"
+                },
+                "tile",
+                red_from=0.9,
+            ),
+        ],
+        "Leases": [
+            Panel(
+                "Leases by worker and release",
+                "The shares should differ by at most one, unless the workers have different code.",
+                "short",
+                {"{{worker}} {{version}}": f"max by (worker, version) ({LEASES})"},
+            ),
+            Panel(
+                "Shards by state",
+                "All should be held. Reserved shards wait for the lease of a lost worker to lapse.",
+                "short",
+                {"{{state}}": f"max by (state) (fusee_server_shards{{{GROUP}}})"},
+            ),
+            Panel(
+                "Sessions refused or cut off",
+                "Should be 0. A worker is silent if it is paused, cut off, or blocks its loop.",
+                "ops",
+                {"{{reason}}": rate("fusee_server_sessions_refused_total", GROUP, "reason")},
+            ),
+        ],
+        "Each worker": [
+            Panel(
+                "Steps",
+                "Workers with equal shares should do about equal work.",
+                "ops",
+                {"{{instance}}": rate("fusee_steps_total", WORKER, "instance")},
+            ),
+            Panel(
+                "CPU",
+                "A worker near 100 % delays all of its runs. Add workers.",
+                "percentunit",
+                {"{{instance}}": rate("process_cpu_seconds_total", WORKER, "instance")},
+            ),
+            Panel(
+                "Event loop lag, p99",
+                "Should be milliseconds. A worker that blocks for a lease period loses its shards.",
+                "s",
+                {
+                    "{{instance}}": quantile(
+                        0.99, "fusee_event_loop_lag_seconds", WORKER, "instance"
+                    )
+                },
+            ),
+        ],
+    },
+)
+
+DASHBOARDS = (OVERVIEW, ONE_REPLICA, RUNS, WORKERS)

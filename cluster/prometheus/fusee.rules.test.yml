@@ -322,3 +322,18 @@ tests:
             exp_annotations:
               summary: 'The backup of c has not been verified for 7 days'
               runbook: docs/monitoring.md#fuseebackupunverified
+
+  - name: a lease that lapses is no alert, and a server without workers is one
+    interval: 15s
+    input_series:
+      - {series: 'fusee_server_shards{cluster="c",state="reserved"}', values: 0x3 32 0x40}
+      - {series: 'fusee_server_shards{cluster="c",state="free"}', values: 0x19 64x25}
+    alert_rule_test:
+      - {alertname: FuseeShardsWithoutWorker, eval_time: 2m, exp_alerts: []}
+      - alertname: FuseeShardsWithoutWorker
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: c}
+            exp_annotations:
+              summary: 'Runs of c have no worker: see fusee cluster status'
+              runbook: docs/monitoring.md#fuseeshardswithoutworker

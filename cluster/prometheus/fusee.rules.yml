@@ -237,3 +237,12 @@ groups:
         annotations:
           summary: '{{ $labels.cluster }} is still paused after a restore, so no workflow runs'
           runbook: docs/monitoring.md#fuseerestorepaused
+  - name: fusee-workers
+    rules:
+      - alert: FuseeShardsWithoutWorker
+        expr: sum by (cluster) (fusee_server_shards{state=~"reserved|free"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Runs of {{ $labels.cluster }} have no worker: see fusee cluster status'
+          runbook: docs/monitoring.md#fuseeshardswithoutworker

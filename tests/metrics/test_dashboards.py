@@ -10,6 +10,7 @@ import json
 import math
 import os
 import re
+import socket
 import subprocess
 import time
 from contextlib import contextmanager, suppress
@@ -19,16 +20,19 @@ from urllib.parse import urlencode
 
 import pytest
 
-from cluster.local.ports import free_ports
+from cluster.local.ports import free_port_range, free_ports
 from fusee import BackupConfig, Context, Limit, RateLimit, RetriesExhausted, Retry, workflow
 from fusee.io.net.dev_certificates import Authority
 from tests.archive.helpers import archived, beside, document
+from tests.server.supervised import balanced, client, supervised
+from tests.server.supervised_app import job
 from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, replicas
 from tests.support.probes import ask
 
 ROOT = Path(__file__).parents[2]
 FILES = sorted((ROOT / "cluster/grafana/dashboards").glob("*.json"))
+OF_WORKERS = ROOT / "cluster/grafana/dashboards/fusee-workers.json"
 PROMETHEUS = os.environ.get("PROMETHEUS")
 PATIENCE_S = 90
 """Only a failing test waits this long."""
@@ -85,12 +89,19 @@ async def buggy(ctx: Context) -> None:
 
 
 @contextmanager
-def prometheus(directory: Path, targets: list[str], port: int):
-    job = {"job_name": "fusee", "honor_labels": True, "static_configs": [{"targets": targets}]}
+def prometheus(directory: Path, targets: list[str], port: int, workers: tuple[str, ...] = ()):
+    jobs = [
+        {
+            "job_name": name,
+            "honor_labels": True,
+            "static_configs": [{"targets": addresses, "labels": {"cluster": "fusee"}}],
+        }
+        for name, addresses in (("fusee", targets), ("fusee-workers", workers))
+    ]
     config = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
         "rule_files": [str(ROOT / "cluster/prometheus/fusee.rules.yml")],
-        "scrape_configs": [job],
+        "scrape_configs": jobs,
     }
     (directory / "prometheus.yml").write_text(json.dumps(config))
     command = [
@@ -168,7 +179,8 @@ async def test_every_query_has_data_from_a_group_under_load_with_a_failover(tmp_
                     "$instance": health[second],
                     "$workflow": ".*",
                 }
-                queries = {at: query for path in FILES for at, query in queries_of(path).items()}
+                files = [path for path in FILES if path != OF_WORKERS]
+                queries = {at: query for path in files for at, query in queries_of(path).items()}
                 assert len(queries) > 70
                 queries["the held run"] = 'fusee_runs_held{workflow="buggy",reason="hold_on"} == 1'
                 queries["its alert"] = 'ALERTS{alertname="FuseeRunsHeld",alertstate="pending"}'
@@ -182,3 +194,35 @@ async def test_every_query_has_data_from_a_group_under_load_with_a_failover(tmp_
             finally:
                 loading.cancel()
                 await asyncio.wait([loading])
+
+
+@pytest.mark.slow
+@pytest.mark.real
+@pytest.mark.skipif(not PROMETHEUS, reason="`make dashboards` runs it with Prometheus")
+def test_every_query_about_workers_has_data_and_workers_are_not_taken_for_replicas(tmp_path):
+    port, listen, health = free_ports(3)
+    first, data = free_port_range(2), tmp_path / "data"
+    workers = f"127.0.0.1:{first}", f"127.0.0.1:{first + 1}"
+    variables = {
+        "FUSEE_HEALTH": f"127.0.0.1:{health}",
+        "FUSEE_SERVER_LISTEN": f"127.0.0.1:{listen}",
+    }
+    queries = {
+        at: query.replace("$__rate_interval", "5m").replace("$cluster", "fusee")
+        for at, query in queries_of(OF_WORKERS).items()
+        if "View changes" not in at  # A standalone server has no views.
+    }
+    queries["one primary"] = "count(fusee_replica_is_primary == 1) == 1"
+
+    with (
+        prometheus(tmp_path, [variables["FUSEE_HEALTH"]], port, workers) as server,
+        supervised(data, 2, f"--worker-health={workers[0]}", **variables),
+    ):
+        balanced(data, 2)
+        with client(data) as engine:
+            engine.sync.run(job, "one", str(data))
+        with socket.create_connection(("127.0.0.1", listen)) as refused:
+            refused.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            refused.recv(1)
+
+        assert asyncio.run(without_data(server, queries)) == []

@@ -47,6 +47,8 @@ class _VitalsCollector(Collector):
     def _numbers(self) -> Iterator[Metric]:
         who = self._who
         for metric in (*CATALOGUE, *WORK_METRICS, *ARCHIVE_METRICS, *WORKER_METRICS):
+            if self._vitals.server_trouble is not None and metric.name.startswith("fusee_replica_"):
+                continue  # A worker that counted as a primary would hide the loss of the real one.
             family = _FAMILIES[metric.kind](metric.name, metric.help, labels=[*who, *metric.labels])
             for labels, value in metric.samples(self._vitals).items():
                 family.add_metric([*who.values(), *labels], value)
