@@ -133,6 +133,8 @@ class OwnerInfo(OwnerMessage, frozen=True, tag="info"):
     """The level that the group has committed; 0 from a release that does not report it."""
     workers: WorkerReport | None = None
     """Set only by a server that is the primary."""
+    is_confidential: bool = False
+    """Whether a command needs the key to send or see user data (EN-6)."""
 
 
 class RunListReply(OwnerMessage, frozen=True, tag="runs"):

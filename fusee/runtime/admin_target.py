@@ -70,6 +70,7 @@ class OwnerTarget:
             held_runs=sum(run.held is not None for run in open_runs),
             format_level=self.format_level,
             workers=runtime.report_workers(),
+            is_confidential=self.is_confidential,
         )
 
     @property

@@ -21,6 +21,7 @@ from tests.encryption.canaries import (
     WORKFLOWS,
     canaries_in,
     canaries_in_files,
+    canary,
     exercise,
 )
 from tests.encryption.groups import keyed_replicas
@@ -110,11 +111,14 @@ async def test_the_traffic_and_the_disks_of_a_group(key, tmp_path, key_file, com
         await exercise(group.engines[backup])
         without_key = await asyncio.to_thread(inspect, command, *seed)
         with_key = await asyncio.to_thread(inspect, command, *seed, "--key-file", key_file)
+        signal = ("runs", "signal", "waiter", "note", f'"{canary("keyless")}"')
+        signalled = await asyncio.to_thread(command, *signal, *seed)
 
     sent = set().union(*map(canaries_in, map(bytes, group.traffic)))
     assert {"result", "held-error"} <= with_key
+    assert signalled.exit_code == (8 if key else 0)
     if key is None:
-        assert sent >= STORED | SENT
+        assert sent >= STORED | SENT | {"keyless"}
     else:
         assert sent == without_key == canaries_in_files(tmp_path / "group") == set()
 

@@ -15,9 +15,10 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
-from fusee.admin.encryption import ask_encrypted
-from fusee.admin.messages import Answer, Refusal, RefusalKind, Request
+from fusee.admin.encryption import ask_encrypted, needs_key
+from fusee.admin.messages import Answer, AskInfo, OwnerInfo, Refusal, RefusalKind, Request
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
+from fusee.api.encryption import KEY_NEEDED
 from fusee.base.errors import DirectoryLocked
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
 from fusee.cli.group_target import GroupTarget, optional_group_options
@@ -35,6 +36,14 @@ F = TypeVar("F", bound=Callable[..., Any])
 SETTLE_S = 5.0
 """How long a command waits for a directory that is being opened or closed."""
 _RETRY_S = 0.05
+_CLEAR_S = 1.0
+"""How long a command that sends many requests relies on the answer that encryption is off."""
+
+
+class _ClearPeriod(msgspec.Struct):
+    """The time until which the engine is assumed to accept unencrypted data."""
+
+    until_s: float = 0.0
 
 
 class Target(msgspec.Struct, frozen=True):
@@ -46,6 +55,7 @@ class Target(msgspec.Struct, frozen=True):
     """If set, requests go to this group's replicas instead of the directory."""
     cipher: Cipher | None = None
     """If set, requests and answers are encrypted, and may have the data of encrypted runs."""
+    _clear: _ClearPeriod = msgspec.field(default_factory=_ClearPeriod)
 
     def ask(
         self,
@@ -56,6 +66,8 @@ class Target(msgspec.Struct, frozen=True):
         changes: bool = False,
     ) -> A | T:
         """Return the owner's answer, or what `otherwise` returns when there is no owner."""
+        if self.cipher is None and needs_key(request):
+            self._check_unencrypted()
         if self.group is not None:
             return _checked(self._ask_group(self.group, request, changes), expected)
         check_directory(self.directory)
@@ -92,6 +104,20 @@ class Target(msgspec.Struct, frozen=True):
             if failure.exit_code == ExitCode.UNKNOWN:
                 failure = CommandFailed(ExitCode.UNKNOWN, f"{failure.message}; {advice}")
             raise failure from error
+
+    def _check_unencrypted(self) -> None:
+        """Fail if the engine uses encryption, before any data is sent to it in clear (EN-6)."""
+        if time.monotonic() < self._clear.until_s:
+            return
+        try:
+            info = self.ask(AskInfo(), OwnerInfo, lambda: None)
+        except OwnerLost as error:  # The request itself has not been sent.
+            raise OwnerLost(str(error), was_sent=False) from None
+        if info is None:
+            return
+        if info.is_confidential:
+            raise failure_of_refusal(Refusal(RefusalKind.KEY_MISSING, KEY_NEEDED), changes=False)
+        self._clear.until_s = time.monotonic() + _CLEAR_S
 
     def _without_owner(self, otherwise: Callable[[], T]) -> T:
         """Call `otherwise`. If it needs an engine and the directory is a replica's, name --seed."""
