@@ -217,6 +217,10 @@ class ScheduleNotFound(RunNotFound):
     """No schedule has this name. It was never created, or it was deleted."""
 
 
+class ReservedId(WorkflowError, ValueError):
+    """The workflow ID belongs to Fusee's own runs, which do not take this call."""
+
+
 class StillRunning(WorkflowError):
     """The run cannot be deleted, because it is open or an open run needs it."""
 

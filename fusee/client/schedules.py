@@ -192,6 +192,8 @@ def id_of(name: str) -> str:
             f"the name {name!r} has an @, which separates the name from the time in the IDs of its"
             " runs; use another character"
         )
+    if name.startswith(SCHEDULE_ID_PREFIX):  # The IDs of its runs would be reserved.
+        raise ValueError(f"give the name of the schedule without {SCHEDULE_ID_PREFIX!r}")
     return SCHEDULE_ID_PREFIX + name
 
 

@@ -25,7 +25,7 @@ BASE_ERRORS = """
     OutcomeUnknown Overloaded PayloadError PayloadMismatch PayloadTooLarge PendingAtContinue
     QueryFailed ReadOnlyViolation Reject RetriesExhausted RetryAfter RunHeld RunNotFound
     RunStoreDamaged StartError StepCancelled StepError StepFailed StepTimeout StillRunning
-    ResetNotConfirmed ResetRefused
+    ReservedId ResetNotConfirmed ResetRefused
     StorageFull UnknownHandler UnknownWorkflow UpdateFailed UpdateRejected UpgradeRequired
     WorkflowCancelled WorkflowError WorkflowFailed WorkflowFinished WorkflowTerminated
     WorkflowTimedOut

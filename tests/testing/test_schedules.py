@@ -320,6 +320,28 @@ async def test_bad_calls_are_refused_and_create_nothing(sim, schedules):
 
 
 @simulated
+async def test_the_id_and_the_run_of_a_schedule_are_reserved(sim, schedules):
+    await schedules.put("s", Every("1m"), job)
+    own = sim.engine.get("fusee.schedule", "fusee:schedule:s")
+    replacing = sim.engine.options(on_conflict="terminate_existing")
+
+    for call in (
+        lambda: sim.engine.start(job, "fusee:schedule:new"),
+        lambda: replacing.start(job, "fusee:schedule:s"),
+        lambda: own.signal("anything", 1),
+        own.cancel,
+        own.pause,
+        own.delete,
+    ):
+        with pytest.raises(fusee.ReservedId):
+            await call()
+
+    with pytest.raises(ValueError, match="without 'fusee:schedule:'"):
+        await schedules.put("fusee:schedule:s", Every("1m"), job)
+    assert await schedules.trigger("s") is not None
+
+
+@simulated
 async def test_a_schedule_whose_own_run_was_terminated_is_gone(sim, schedules):
     await schedules.put("s", Every("1m"), job)
 

@@ -17,6 +17,7 @@ from fusee.engine.commands.pause import set_paused
 from fusee.engine.commands.terminate import terminate
 from fusee.engine.control import state_of
 from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
+from fusee.engine.reserved_ids import check_not_schedule
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.kinds import Action
 
@@ -60,6 +61,8 @@ def control(
     if is_retry and (earlier := _find_request(core, workflow_id, request_id)) is not None:
         return ControlResult(earlier.ordinal), ticket_of(core, earlier)
     run = _open_run(core, workflow_id, ordinal)
+    if action in (Action.CANCEL, Action.PAUSE):  # Terminating removes a schedule that is held.
+        check_not_schedule(core, run, action.name.lower())
     group_count = len(run.groups)
     if action is Action.TERMINATE:
         return ControlResult(run.ordinal), terminate(core, run, reason, request_id=request_id)

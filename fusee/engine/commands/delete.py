@@ -18,6 +18,7 @@ from fusee.base.ids import ShardId
 from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
 from fusee.engine.outbox.dispatch import send_before_deletion
+from fusee.engine.reserved_ids import check_not_schedule
 from fusee.engine.run_state import RunState
 from fusee.record.group import encode_deletion
 from fusee.record.kinds import Status
@@ -47,6 +48,7 @@ def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, 
         if not error.gone:
             raise CommandRefusal(error, core.log.appended)
         return Deleted(error.gone, was_there=False), core.log.appended
+    check_not_schedule(core, run, "delete a run of")
     _check_deletable(core, run)
     send_before_deletion(core, run)
     shard = ShardId(shard_of(workflow_id, core.table.shard_count))

@@ -12,6 +12,7 @@ from fusee.engine.encryption import unreadable_error
 from fusee.engine.lookup import CommandRefusal, find_open, ticket_of
 from fusee.engine.ops.continue_as_new import signals_in, was_read_before
 from fusee.engine.ops.wait import next_signal, offer, signals_of
+from fusee.engine.reserved_ids import check_not_schedule
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.codec.exact import is_same_payload
 from fusee.record.encryption.turns import Unreadable
@@ -66,6 +67,7 @@ def signal(
         if ended is None or past is None:
             raise
         return SignalAccepted(ticket_of(core, ended), input_differs=not past)
+    check_not_schedule(core, run, "signal")
     if core.encrypts and run.continues is not None and type(run.continues.known) is Unreadable:
         # The signal might repeat one that an earlier run of the chain has read.
         raise CommandRefusal(unreadable_error(run, run.continues.known), run.last_ticket)

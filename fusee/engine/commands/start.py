@@ -22,6 +22,7 @@ from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.lookup import CommandRefusal, ticket_of
+from fusee.engine.reserved_ids import check_start
 from fusee.engine.run_state import FinishedRun, records_of
 from fusee.journal.texts import operation_text
 from fusee.record.codec.exact import is_same_payload
@@ -33,6 +34,7 @@ from fusee.record.kinds import (
     Started,
     Status,
 )
+from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -81,6 +83,9 @@ def start(
     The groups in `along`, which belong to the run's parent, then share their ticket. A child is a
     part of a run in progress, so it may start when the disk is nearly full.
     """
+    # This test has no function call, because every start makes it.
+    if SCHEDULE_ID_PREFIX in workflow_id or started.workflow == SCHEDULE_WORKFLOW:
+        check_start(core, workflow_id, started.workflow)
     if not core.table.last_ordinal(workflow_id):
         return _begin(core, workflow_id, started, following, along)
     known = core.table.of_request(workflow_id, started.request_id)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.lookup import CommandRefusal, find_open
 from fusee.engine.ops.wait import next_signal, offer, signals_of
+from fusee.engine.reserved_ids import check_not_schedule
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
@@ -27,6 +28,7 @@ def stage(
     """
     try:
         receiver = find_open(core, target_id, None)
+        check_not_schedule(core, receiver, "signal")
         signals = signals_of(core, receiver)
         signal_id = f"{sender.key}/{position}"
         record = next_signal(core, receiver, signals, name, signal_id, payload, sender.key)

@@ -45,6 +45,7 @@ from fusee.engine.outbox.messages import (
     WatchChild,
 )
 from fusee.engine.outbox.results import end_link, note_recorded, record_in, refusal, result_of
+from fusee.engine.reserved_ids import check_not_schedule
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import RunState
 from fusee.journal.links import Links
@@ -342,6 +343,7 @@ def _signal(core: Core, workflow_id: str, message: SendSignal, delivery: Deliver
         run = child
     else:
         raise WorkflowFinished(f"the child {workflow_id!r} has finished; it takes no messages")
+    check_not_schedule(core, run, "signal")
     signals = signals_of(core, run)
     if signal_id not in signals.ids:
         record = next_signal(core, run, signals, message.name, signal_id, message.payload, sender)
@@ -365,6 +367,8 @@ def _stop(core: Core, workflow_id: str, message: StopRun, delivery: Delivery) ->
         if any(has_request(run, request_id) for run in earlier):
             return ACCEPTED
         run = find_open(core, workflow_id, None)
+        if not message.terminates:
+            check_not_schedule(core, run, "cancel")
     elif (child := _open_child(core, workflow_id, message.child)) is None:
         return ACCEPTED
     elif message.owner is None or not is_parent(message.owner, child):
