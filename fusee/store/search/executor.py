@@ -27,9 +27,9 @@ from fusee.engine.page_types import StatusCounts
 from fusee.engine.projection.fold import RunRow as StoredRow
 from fusee.engine.run_table import HIDDEN_IDS
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
-from fusee.record.schedules import SCHEDULE, SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW, SUMMARY
+from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
-from fusee.search.expressions import All, Compare, IsNull, QueryField, narrowed
+from fusee.search.expressions import All, AnyOf, Compare, IsNull, Not, QueryField, narrowed
 from fusee.search.parser import parse
 from fusee.search.resolve import resolve
 from fusee.search.tokenizer import bad
@@ -66,6 +66,7 @@ _WORDS = {number: RunStatus(word) for word, number in STATUSES.items()}
 _ID_COLUMN = StoredRow.__struct_fields__.index("id")
 _WORKFLOW = QueryField("workflow")
 _STATUS = QueryField("status")
+_HELD = QueryField("held")
 _GROUPS = {
     "status": "runs.status",
     "workflow": "runs.workflow",
@@ -155,8 +156,8 @@ class SearchExecutor:
             resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
             self._held = _held_runs(held)
             start = self._start(resolved.where)
-            if self._hides_schedules(resolved):
-                resolved = narrowed(resolved, [Compare(_WORKFLOW, "!=", SCHEDULE_WORKFLOW)])
+            if (schedules := self._hidden_schedules(resolved)) is not None:
+                resolved = narrowed(resolved, [Not(schedules)])
             found: list[tuple[Any, ...]] = []
             for leg in _legs(resolved, start, keys, cursor):
                 left = wanted.limit + 1 + len(HIDDEN_IDS) - len(found)
@@ -185,10 +186,10 @@ class SearchExecutor:
             resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
             self._held = _held_runs(held)
             hidden: Counter[Any] = Counter()
-            if self._hides_schedules(resolved):
+            if (schedules := self._hidden_schedules(resolved)) is not None:
                 # Subtracting them lets the main count use the same index as without schedules.
-                only = narrowed(resolved, [Compare(_WORKFLOW, "=", SCHEDULE_WORKFLOW)])
-                hidden = self._counts(only)
+                parts = schedules.conditions if isinstance(schedules, All) else (schedules,)
+                hidden = self._counts(narrowed(resolved, parts))
             counts = self._counts(resolved) - hidden
         if search.group is None:
             return RunCount(counts.total())
@@ -223,11 +224,7 @@ class SearchExecutor:
                 if sum(count for _, _, count in groups) == up_to:
                     partial += words
         if resolved.where is None:
-            reasons |= Counter(
-                reason
-                for (run, _), reason in held.items()
-                if not run.startswith(SCHEDULE_ID_PREFIX)
-            )
+            reasons |= Counter(held.values())
         return StatusCounts(dict(statuses), dict(reasons), partial)
 
     def _newest_by_status(
@@ -235,9 +232,9 @@ class SearchExecutor:
     ) -> list[tuple[int, str | None, int]]:
         """Return status, hold reason and count of each group among the newest matching runs."""
         start = self._start(search.where)
-        tests = [Compare(QueryField("id"), "!=", hidden) for hidden in HIDDEN_IDS]
-        if self._hides_schedules(search):
-            tests.append(Compare(_WORKFLOW, "!=", SCHEDULE_WORKFLOW))
+        tests: list[Condition] = [Compare(QueryField("id"), "!=", hidden) for hidden in HIDDEN_IDS]
+        if (schedules := self._hidden_schedules(search)) is not None:
+            tests.append(Not(schedules))
         newest = _by_number(narrowed(search, tests).where, start, None, is_descending=True)
         pattern = (
             f"SELECT runs.status, iif(runs.status = 0, {WHY_HELD}, NULL), count(*)"
@@ -286,14 +283,20 @@ class SearchExecutor:
             statement = sql(pattern, self._held, code, statement)
         return self._connection.execute(*statement).fetchall()
 
-    def _hides_schedules(self, search: Search) -> bool:
-        """Return whether the store has runs of schedules that the query does not ask for (SC-6)."""
+    def _hidden_schedules(self, search: Search) -> Condition | None:
+        """Return a condition for the runs of schedules that a query leaves out, if any (SC-6).
+
+        A query about holds sees the schedules that are held, because they need an operator too.
+        """
         tests = search.where.conditions if isinstance(search.where, All) else (search.where,)
         wanted = _WORKFLOW.name, "=", SCHEDULE_WORKFLOW
         if any(isinstance(t, Compare) and (t.field.name, t.how, t.value) == wanted for t in tests):
-            return False
+            return None
         one = sql("SELECT 1 FROM runs WHERE workflow = {} LIMIT 1", parameter(SCHEDULE_WORKFLOW))
-        return bool(self._execute(one))
+        if not self._execute(one):
+            return None
+        is_schedule = Compare(_WORKFLOW, "=", SCHEDULE_WORKFLOW)
+        return All((is_schedule, IsNull(_HELD))) if _tests_held(search.where) else is_schedule
 
     def _counts(self, resolved: Search) -> Counter[Any]:
         """Count the matching runs by group. Without `GROUP BY`, there is one group."""
@@ -348,6 +351,15 @@ class SearchExecutor:
             instant(row.closed_us) if row.closed_us else None,
             read_attributes(row.search),
         )
+
+
+def _tests_held(condition: Condition | None) -> bool:
+    """Return whether a condition uses the field `held`."""
+    if isinstance(condition, All | AnyOf):
+        return any(map(_tests_held, condition.conditions))
+    if isinstance(condition, Not):
+        return _tests_held(condition.condition)
+    return condition is not None and condition.field == _HELD
 
 
 def _held_runs(held: HoldReasons) -> Sql:

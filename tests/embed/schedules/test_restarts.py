@@ -209,6 +209,9 @@ def test_a_change_of_a_held_schedule_is_refused_and_has_no_effect(is_held_on_loa
         await restart(world)
         with pytest.raises(RunHeld, match="the zone is unknown"):
             await world.call(lambda e: e.schedules.put("s", Every("1h"), job, "us"))
+        for query, count in [("held IS NOT NULL", 1), ("held = 'no-zone'", 1), ("", 0)]:
+            assert (await world.call(lambda e, q=query: e.count(q))).total == count
+            assert len((await world.call(lambda e, q=query: e.list(q))).rows) == count
         is_broken.clear()
         await world.call(lambda e: e.get(job, "fusee:schedule:s").retry())
         run_id = await world.call(lambda e: e.schedules.trigger("s"))
