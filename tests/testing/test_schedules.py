@@ -331,7 +331,7 @@ async def test_the_id_and_the_run_of_a_schedule_are_reserved(sim, schedules):
         lambda: own.signal("anything", 1),
         own.cancel,
         own.pause,
-        own.delete,
+        lambda: sim.engine.delete("fusee:schedule:s"),
     ):
         with pytest.raises(fusee.ReservedId):
             await call()

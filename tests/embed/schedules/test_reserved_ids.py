@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from fusee import Context, ReservedId, Signal, workflow
+from fusee import Context, Signal, WorkflowFailed, workflow
 from fusee.engine.commands import start
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import opened
@@ -38,7 +38,7 @@ async def test_a_run_from_before_the_ids_were_reserved_keeps_working(monkeypatch
         await first.result()
         second = await engine.start(waiter, TAKEN)
         await second.cancel()
-        await first.delete()
+        await engine.delete(TAKEN, 1)
 
         assert (first.ordinal, second.ordinal) == (1, 2)
 
@@ -46,5 +46,5 @@ async def test_a_run_from_before_the_ids_were_reserved_keeps_working(monkeypatch
 @in_loop
 async def test_a_child_cannot_take_the_id_of_a_schedule():
     async with opened(parent, waiter) as world:
-        with pytest.raises(ReservedId):
+        with pytest.raises(WorkflowFailed, match="ReservedId"):
             await world.finish(world.engine.run(parent, "p"))

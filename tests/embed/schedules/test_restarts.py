@@ -39,6 +39,10 @@ async def restart(world: World, outage_s: float = 0) -> None:
     await world.sleep(5)
 
 
+async def listed(engine, query: str) -> list:
+    return [row async for row in engine.runs(query)]
+
+
 def live(scenario, registry_of=lambda: Registry([job])) -> None:
     world = World(1, registry_of)
     try:
@@ -211,7 +215,7 @@ def test_a_change_of_a_held_schedule_is_refused_and_has_no_effect(is_held_on_loa
             await world.call(lambda e: e.schedules.put("s", Every("1h"), job, "us"))
         for query, count in [("held IS NOT NULL", 1), ("held = 'no-zone'", 1), ("", 0)]:
             assert (await world.call(lambda e, q=query: e.count(q))).total == count
-            assert len((await world.call(lambda e, q=query: e.list(q))).rows) == count
+            assert len(await world.call(lambda e, q=query: listed(e, q))) == count
         is_broken.clear()
         await world.call(lambda e: e.get(job, "fusee:schedule:s").retry())
         run_id = await world.call(lambda e: e.schedules.trigger("s"))
