@@ -168,6 +168,8 @@ def test_the_workers_of_a_group_follow_the_primary_over_tls(tmp_path):
         assert hosts[primary].wait() == 0
 
         assert f"{primary}/1" not in balanced(tmp_path, 2, *seeds)
-        done = fusee("runs", "start", "job", "one", json.dumps(str(tmp_path / "tls")), *seeds)
+        done = fusee(
+            "runs", "start", "job", "one", json.dumps({"path": str(tmp_path / "tls")}), *seeds
+        )
         assert done.exit_code == 0, done.output
         wait_until(lambda: "completed" in fusee("runs", "show", "one", *seeds).stdout, "it has run")
