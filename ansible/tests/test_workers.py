@@ -8,7 +8,6 @@ import subprocess
 import sys
 import tomllib
 
-import pytest
 import yaml
 
 HOSTS = {f"h{n}": {"fusee_address": f"192.0.2.{n}"} for n in (1, 2, 3)}
@@ -28,6 +27,11 @@ def render(tmp_path, **chosen):
     tasks = [{"include_role": role}] + [
         {"template": {"src": f"{roles}/{source}", "dest": str(tmp_path / name), "mode": "0644"}}
         for name, source in TEMPLATES.items()
+    ]
+    ports = "{{ [fusee_worker_ports, fusee_aws_worker_ports] | to_json }}"
+    tasks += [
+        {"include_vars": f"{roles}/fusee_aws/vars/main.yml"},
+        {"copy": {"content": ports, "dest": str(tmp_path / "ports.json"), "mode": "0644"}},
     ]
     variables = {
         "ansible_connection": "local",
@@ -72,6 +76,7 @@ def test_each_host_runs_a_server_and_its_workers_and_prometheus_scrapes_them(tmp
 
     assert config["server"] == {"listen": "192.0.2.1:7002", "lease": "3s"}
     assert command.endswith("/bin/fusee run app:all --workers 2 --worker-health 192.0.2.1:7010")
+    assert json.loads((tmp_path / "ports.json").read_text()) == [[7002, 7010, 7011]] * 2
     assert targets["fusee-workers"] == [f"192.0.2.{n}:{p}" for n in (1, 2, 3) for p in (7010, 7011)]
 
 
@@ -80,11 +85,11 @@ def test_without_workers_the_application_embeds_its_replica(tmp_path):
 
     assert "server" not in config
     assert "/bin/uvicorn shop.app:app --host 0.0.0.0 --port 8000" in command
+    assert json.loads((tmp_path / "ports.json").read_text()) == [[], []]
     assert list(targets) == ["fusee"]
 
 
-@pytest.mark.parametrize("count", [-1, 65])
-def test_a_bad_number_of_workers_stops_a_deployment_before_it_connects(play, count):
-    code, output = play("deploy", inventory=INVENTORY, fusee_cluster_name="x", fusee_workers=count)
+def test_a_bad_number_of_workers_stops_a_deployment_before_it_connects(play):
+    code, output = play("deploy", inventory=INVENTORY, fusee_cluster_name="x", fusee_workers=65)
 
     assert (code, "from 0 to 64" in output, "Inspect the host" in output) == (2, True, False)

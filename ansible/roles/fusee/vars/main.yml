@@ -2,9 +2,10 @@
 fusee_cli: /usr/local/bin/fusee
 fusee_seeds: "{{ fusee_members | map(attribute='peer') | list }}"
 fusee_shop_command: uvicorn shop.app:app --host 0.0.0.0 --port {{ fusee_app_port }} --no-access-log
+# Ansible validates fusee_command before the inventory check has set fusee_me.
 fusee_workers_command: >-
   fusee run {{ fusee_workflows }} --workers {{ fusee_workers }}
-  --worker-health {{ fusee_me.url_host }}:{{ fusee_worker_health_port }}
+  --worker-health {{ fusee_me.url_host | default('') }}:{{ fusee_worker_health_port }}
 fusee_worker_ports: >-
   {{ [fusee_server_port] + range(fusee_worker_health_port | int, fusee_worker_health_port | int + fusee_workers | int) | list
      if fusee_workers | int else [] }}
