@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any, cast
+from typing import Any
 
 import msgspec
 
@@ -33,7 +33,7 @@ def encode_value(value: object) -> bytes:
 
 def _lowered(value: Any) -> Any:
     """Return a value as lists and dicts of encoded items."""
-    cls = cast("type", type(value))
+    cls: Any = value.__class__
     if cls in (list, tuple):
         return [_lowered(item) for item in value]
     if cls in (set, frozenset):

@@ -18,7 +18,7 @@ def report_workers(coordinator: Coordinator, clock: Clock) -> WorkerReport | Non
     if coordinator.reign is None:
         return None
     leases = coordinator.reign.leases
-    shards = dict.fromkeys(("held", "moving", "reserved", "free"), 0)
+    shards: dict[str, int] = dict.fromkeys(("held", "moving", "reserved", "free"), 0)
     for shard, lease in enumerate(leases.shards):
         if leases.owner_of(shard) is not None:
             shards["held"] += 1

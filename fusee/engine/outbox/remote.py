@@ -136,9 +136,9 @@ class RemoteOutbox:
             if channel.sender_shard in shards:
                 del self.channels[key]
                 self._active[channel.receiver_shard] -= channel.is_active
-        for key in list(self.awaited):
-            if shard_of(key[0], self._core.table.shard_count) in shards:
-                del self.awaited[key]
+        for run_key in list(self.awaited):
+            if shard_of(run_key[0], self._core.table.shard_count) in shards:
+                del self.awaited[run_key]
         for shard, queued in self._queued.items():
             self._queued[shard] = deque(one for one in queued if one.sender_shard not in shards)
             self._activate_queued(shard)
