@@ -313,8 +313,12 @@ def _start_successor(
     parts: list[Part] = []
     open_source = source if isinstance(source, RunState) and source.is_open else None
     if open_source is not None:
-        while inherit(core, open_source, signals_in(open_source)[0]):
-            pass  # The new run can copy only the signals that the source has recorded.
+        try:
+            while inherit(core, open_source, signals_in(open_source)[0]):
+                pass  # The new run can copy only the signals that the source has recorded.
+        except UnreadableTurn as error:
+            unreadable = unreadable_error(source, error.unreadable)
+            raise CommandRefusal(unreadable, ticket_of(core, source)) from None
         verb = "retried" if position is None else "reset"
         parts.append(begin_termination(core, open_source, f"{verb} as run {source.ordinal + 1}"))
     records = all_records(source)  # With the outcomes that were waiting for a turn.
