@@ -59,7 +59,7 @@ argument_specs:
         type: str
         default: shop.workflows:WORKFLOWS
       fusee_command:
-        description: The command of the service. A relative program comes from the release. By default the example shop, or with fusee_workers `fusee run --workers`.
+        description: The command of the service. A relative program comes from the release. By default the example shop, or the server and its workers.
         type: str
       fusee_app_port:
         description: The port that the application opens, or 0 if it has none. By default 8000, or 0 with fusee_workers.
