@@ -138,7 +138,7 @@ class Archiver:
         self._wakeup.set()
 
     def request_base(self, since_us: int, op: int) -> None:
-        """Upload a base that includes `op`, unless one was begun at `since_us` or later."""
+        """Upload a base, unless one that includes `op` was begun at `since_us` or later."""
         if since_us > self._wanted_base[0]:
             self._wanted_base, self._base_due_s = (since_us, op), 0.0
             self.wake()
@@ -192,7 +192,7 @@ class Archiver:
         return view.leads and (
             view.committed_op != self.head.end.op
             or bool(self._errors)
-            or self.head.bases[-1].begun_us < self._wanted_base[0]
+            or self._wants_newer(self.head.bases[-1])
             or self.upload is not None
         )
 
@@ -276,6 +276,11 @@ class Archiver:
         """Whether the log no longer has the batch that the archive needs next."""
         return self._buffer.lost_op == head.end.op + 1
 
+    def _wants_newer(self, base: Base) -> bool:
+        """Whether an operator has asked for a later base. A recent one may lack committed ops."""
+        wanted_us, wanted_op = self._wanted_base
+        return base.begun_us < wanted_us or base.at.op < wanted_op
+
     def _start_base(self, archive: Archive, head: Head | None) -> None:
         view = self._source.view
         if self.upload is not None or not view.leads or self._now_s() < self._base_due_s:
@@ -287,7 +292,7 @@ class Archiver:
         else:
             newest = head.bases[-1]
             is_old = view.now_us - newest.begun_us >= self._policy.base_interval_s * 1e6
-            is_due = (is_old and head.end.op > newest.at.op) or newest.begun_us < wanted_us
+            is_due = (is_old and head.end.op > newest.at.op) or self._wants_newer(newest)
             is_cut_off = self._is_cut_off(head)
             if not is_cut_off and (self._is_closing or not is_due):
                 return

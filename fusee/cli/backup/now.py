@@ -38,7 +38,8 @@ def now(wait_s: float, target: Target, output: str) -> None:
             if not report.url:
                 text = "the engine has no backup configured: set backup.url, and restart it"
                 raise CommandFailed(ExitCode.REFUSED, text)
-            if report.base_us >= first.now_us and report.archived_op >= first.committed_op:
+            covered_op = min(report.base_op, report.archived_op)
+            if report.base_us >= first.now_us and covered_op >= first.committed_op:
                 progress("base", 100, 100)
                 break
             if report.error_us > first.now_us:
