@@ -19,7 +19,7 @@ from fusee.engine.run_table import RunTable
 from fusee.engine.timers import TimerKey, Timers
 from fusee.engine.turn_monitor import TurnMonitor
 from fusee.engine.turn_split import CHUNK_BYTES_MAX, split_turn
-from fusee.journal.links import ChildLimits
+from fusee.journal.links import ChildLimits, Links
 from fusee.journal.machine import USUAL_LIMITS
 from fusee.record.group import CLOSES, ENCODED_MARKS, encode_records
 
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from fusee.base.ids import ShardId, Ticket
     from fusee.engine.commit_log import CommitLog
     from fusee.engine.meter import Meter
-    from fusee.engine.outbox.remote import RemoteOutbox
     from fusee.engine.permits import PermitTable
     from fusee.engine.program import PendingOp, Program, RandomSource
     from fusee.engine.run_index import IndexMiss
@@ -77,6 +76,23 @@ class CrashGuard(Protocol):
 
     def acquit_all(self) -> None:
         """End all trials, because the reign is about to end without a crash."""
+        ...
+
+
+class MessageQueue(Protocol):
+    """Takes the messages that a worker sends through its server: `outbox.remote.RemoteOutbox`."""
+
+    awaited: dict[tuple[str, int], list[Callable[[None], object]]]
+    """By closed run, the actions that wait until its outbox is empty."""
+    is_inheriting: Callable[[], bool]
+    """Returns whether the worker is still loading the outboxes of shards that it has gained."""
+
+    def post_requests(self, run: RunState, links: Links) -> None:
+        """Take the new messages of an open run."""
+        ...
+
+    def post_closing(self, run: RunState, links: Links) -> None:
+        """Take the new messages of a closed run."""
         ...
 
 
@@ -154,7 +170,7 @@ class Core:
         """Called when a run has been held."""
         self.shards: set[int] | None = None
         """The shards whose runs a worker executes now; None outside server mode. See `owns`."""
-        self.remote: RemoteOutbox | None = None
+        self.remote: MessageQueue | None = None
         """Takes all messages between runs on a worker; None in any other engine."""
         self.table = table
         self.gate = Gate()

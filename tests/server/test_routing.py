@@ -11,9 +11,7 @@ from fusee import KeyMissing, Overloaded, RunNotFound
 from fusee.admin import messages as admin
 from fusee.api import requests
 from fusee.engine.commands.restore_pause import PAUSE_ID, pause_groups
-from fusee.engine.run_table import ENCRYPTION_MARKER
 from fusee.record.failure.encode import decode_failure
-from fusee.record.group import DELETES
 from fusee.runtime.admin_target import OwnerTarget
 from fusee.wire import worker_messages as m
 from fusee.wire.calls import CallReply, SignalReply, StartReply
@@ -22,7 +20,6 @@ from tests.server.scripted import (
     V2,
     close,
     encode,
-    group,
     id_in,
     park,
     pass_time,
@@ -235,10 +232,12 @@ async def test_without_a_worker_operators_can_read_runs_but_not_change_them(tmp_
 @with_manual_time
 async def test_with_encryption_the_server_relays_ciphertext_and_refuses_plain_data(tmp_path):
     async with served(tmp_path) as site:
-        worker, target = await site.owner(), OwnerTarget(site.server.runtime)
-        marker = ENCRYPTION_MARKER
-        await worker.append(start(marker), close(marker), group(marker, 1, DELETES))
-        assert (await worker.expect(m.ServerState)).is_encrypted
+        worker, target = await site.connect(), OwnerTarget(site.server.runtime)
+        worker.say_hello(takes_shards=True, workflows=[V1], has_key=True, begins_encryption=True)
+        await worker.expect(m.WorkerWelcome)
+        await worker.beat()
+        await worker.until(lambda: len(worker.leases) == 64)
+        assert site.server.coordinator.reign.is_encrypted
         question, answer = (admin.encode_message(admin.EncryptedMessage(x)) for x in (b"q", b"a"))
 
         asking = asyncio.create_task(target.answer(question))

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.engine.outbox.remote import RemoteOutbox
 from fusee.engine.run_index import Due
 from fusee.engine.run_state import RunState
 from fusee.engine.timers import (
@@ -115,7 +116,7 @@ def _can_wake(core: Core, run: RunState, op: PendingOp) -> bool:
 
 def _posted_by(core: Core, run: object) -> list[object]:
     """Return the causes of a run's messages that a worker is sending. Elsewhere there are none."""
-    channels = () if core.remote is None else core.remote.channels.values()
+    channels = core.remote.channels.values() if isinstance(core.remote, RemoteOutbox) else ()
     entries = (entry for one in channels for entry in (*one.in_call, *one.entries))
     return [entry.cause for entry in entries if entry.run is run]
 
