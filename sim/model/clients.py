@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
-from fusee.record.kinds import Action, Controlled, OpKind, Resumed, Scheduled, Status
+from fusee.record.kinds import Action, Configured, Controlled, OpKind, Resumed, Scheduled, Status
 from fusee.testing.world.outcome import Stuck
 from sim.model.caller import address
 from sim.model.programs import POLICIES, SIGNALS
@@ -112,9 +112,19 @@ class Clients:
             before, count = count, self._ledger.facts.record_count
             idle_s = idle_s + pause_s if count == before else 0.0
             pause_s = min(pause_s * 1.5, self._patience_s / 30)
-            if idle_s > self._patience_s:
+            if idle_s > self._patience_s + self._longest_grace_s():
                 waiting = [request for request in self._caller.requests if request.reply is None]
                 raise Stuck(f"the runs {self._open_runs()} or the calls {waiting[-3:]} do not end")
+
+    def _longest_grace_s(self) -> float:
+        """Return how long a held run may stay open after its time limit. It cannot be retried."""
+        graces_us = [
+            options.grace_us
+            for key in self._open_runs()
+            for options in self._records_of(key, Configured)
+            if options.deadline_us
+        ]
+        return max(graces_us, default=0) / 1e6
 
     # ------------------------------------------------------------ choosing a run
 

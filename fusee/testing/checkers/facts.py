@@ -95,6 +95,8 @@ class Facts:
         self._at_us: dict[str, int] = {}
         """The latest time that each run's code has seen."""
         self.is_encrypted = False
+        self._may_encrypt = False
+        """Whether the encryption marker is in the current batch or an earlier one."""
         self.batch_count = 0
         self.record_count = 0
         self.batches: list[list[tuple[str, AnyRecord]]] = []
@@ -104,8 +106,11 @@ class Facts:
         """Add what a durable batch holds."""
         self.batch_count += 1
         self.batches.append([])
-        for _, section in sections(batch):
-            for group in decode_section(section):
+        decoded = [decode_section(section) for _, section in sections(batch)]
+        # Sections are sorted by shard, so the marker may follow ciphertext of its own batch.
+        self._may_encrypt |= any(g.workflow_id == ENCRYPTION_MARKER for s in decoded for g in s)
+        for section in decoded:
+            for group in section:
                 if group.workflow_id == ENCRYPTION_MARKER:
                     self.is_encrypted = True
                     continue
@@ -129,7 +134,7 @@ class Facts:
             if self.is_encrypted and has_data(records):
                 self.contradictions.append(f"{run}: plaintext after encryption was turned on")
             return cast("list[AnyRecord]", records)
-        if not self.is_encrypted:
+        if not self._may_encrypt:
             self.contradictions.append(f"{run}: ciphertext before encryption was turned on")
         return _test_codec().decode(group_head(group.workflow_id, group.ordinal), turn, strict=True)
 

@@ -1,7 +1,7 @@
 DESCRIPTION = "A step's idempotency key omits the run's ordinal."
-MODULE = "fusee.engine.step_task"
+MODULE = "fusee.engine.run_state"
 FRAGMENT = """\
-        return f"{self.workflow_id}/{self.ordinal}/{self.position}"
+        return f"{self.workflow_id}/{ordinal}/{self.position}"
 """
 INSTEAD = """\
         return f"{self.workflow_id}/1/{self.position}"
