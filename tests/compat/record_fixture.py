@@ -4,6 +4,8 @@
 
 A fixture holds a standalone directory that was closed, one that was killed, the directories of a
 group that was killed, an export, and what that commit said of each run. It is never rewritten.
+From format version 4 on, it also holds the runs of `level_4_runs`: in a killed directory, in an
+encrypted one, and in the backup of the latter.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from pathlib import Path
 import msgspec
 
 from fusee import Cluster, Engine
+from tests.compat import level_4_runs
 from tests.compat import workflows as app
 
 FIXTURES = Path(__file__).with_name("fixtures")
@@ -77,8 +80,20 @@ async def record_runs(engine, report):
     report.write_text(json.dumps(said, indent=1))
 
 
+async def write_level_4(kind, place):
+    settings = {"key": level_4_runs.KEY, "backup": place / "backup"} if kind == "encrypted" else {}
+    workflows = level_4_runs.WORKFLOWS
+    async with Engine.open(place / kind, workflows=workflows, drain=0, **settings) as engine:
+        (place / f"{kind}.json").write_text(json.dumps(await level_4_runs.record_runs(engine)))
+        if kind == "level-4":
+            os.kill(os.getpid(), signal.SIGKILL)
+
+
 async def write(kind, place):
     app.is_recording = True
+    if kind in ("level-4", "encrypted"):
+        await write_level_4(kind, place)
+        return
     report = place / f"{kind}.json"
     if kind == "group":
         async with AsyncExitStack() as stack:
@@ -120,9 +135,9 @@ def record(version, commit):
         place.mkdir()
         writers = [
             subprocess.Popen([sys.executable, "-m", __spec__.name, "write", kind, place], cwd=code)
-            for kind in ("closed", "killed", "group")
+            for kind in ("closed", "encrypted", "killed", "group", "level-4")
         ]
-        assert [writer.wait() for writer in writers] == [0, -signal.SIGKILL, -signal.SIGKILL]
+        assert [writer.wait() for writer in writers] == [0, 0, *[-signal.SIGKILL] * 3]
         export = ["export", place / "export", "--dir", place / "closed"]
         subprocess.run([sys.executable, "-m", "fusee.cli", *export], cwd=code, check=True)
         FIXTURES.mkdir(exist_ok=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import fcntl
 import json
 import socket
@@ -16,8 +17,9 @@ import pytest
 from fusee import Cluster, Engine, RunNotFound, WorkflowFailed
 from fusee.base.addresses import split_address
 from fusee.testing import Replayer
+from tests.compat import level_4_runs
 from tests.compat import workflows as app
-from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF
+from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF, fusee_command
 from tests.support.aio import in_loop
 
 pytestmark = pytest.mark.real
@@ -25,7 +27,7 @@ CHARGED = "9.90 charged then"
 """The result that the fixture holds. A step that ran again would say "now"."""
 
 
-@pytest.fixture(params=sorted(FIXTURES.glob("*.tar.xz")), ids=lambda path: path.name.split(".")[0])
+@pytest.fixture(params=sorted(FIXTURES.glob("format-*")), ids=lambda path: path.name.split(".")[0])
 def stored(request, tmp_path):
     with tarfile.open(request.param) as archive:
         archive.extractall(tmp_path, filter="data")
@@ -131,6 +133,21 @@ async def test_a_group_opens_and_its_runs_finish(stored):
             engine = await stack.enter_async_context(opened)
         await check_recorded_state(engine, said)
         await check_runs_finish(engine, said)
+
+
+@pytest.mark.parametrize("stored", [FIXTURES / "format-4.tar.xz"], ids=["format-4"], indirect=True)
+@pytest.mark.parametrize("kind", ["level-4", "encrypted", "restored"])
+@in_loop
+async def test_the_runs_of_level_4_finish(stored, kind):
+    if kind == "restored":
+        fusee_command("backup", "restore", stored / kind, "--url", stored / "backup")
+    is_encrypted = kind != "level-4"
+    said = json.loads((stored / f"{'encrypted' if is_encrypted else kind}.json").read_text())
+    key = level_4_runs.KEY if is_encrypted else None
+    async with Engine.open(stored / kind, workflows=level_4_runs.WORKFLOWS, key=key) as engine:
+        if kind == "restored":
+            await asyncio.to_thread(fusee_command, "backup", "resume", "--dir", stored / kind)
+        await level_4_runs.check_runs_finish(engine, said)
 
 
 def test_an_export_replays_with_its_code_and_with_no_other(stored):
