@@ -141,7 +141,11 @@ class Links:
         arrivals = [
             (run, signal)
             for run, signal in received
-            if run in runs and signal.value == op.details["value"] and signal.index in window
+            if run in runs
+            and signal.value == op.details["value"]
+            and signal.index in window
+            # After a reset, the same instruction may send the same value again in this batch.
+            and signal.signal_id.rpartition("/")[2] == str(op.position)
         ]
         require(len(arrivals) == (not error), f"the message arrives as {arrivals}")
         if arrivals:

@@ -228,6 +228,8 @@ class SystemModel:
         """No step with effects starts once its cancellation, a pause or the end is durable."""
         calls = run.calls_of(op)
         for call in calls:
+            if not op.has_effects and call.index < run.started.index:
+                continue  # It may belong to another start of this ordinal, which a crash has lost.
             key = run.key_of(op.position)
             require(call.key == key, f"step {call.operation} has the key {call.key}, not {key}")
             if call.is_deposed or not op.has_effects:
