@@ -9,7 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.program import OpResult
-from fusee.record.kinds import CANCEL_POSITION, Completed, OpKind, Outcome
+from fusee.engine.run_state import records_of
+from fusee.record.kinds import CANCEL_POSITION, Completed, OpKind, Outcome, Scheduled
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -83,11 +84,24 @@ def _drop_late_timers(run: RunState) -> None:
         if isinstance(item, str) or item.position == CANCEL_POSITION:
             is_behind = True
         elif not item.recorded and run.program is not None:
+            # A turn that held the run has left no record, but may have cancelled the operation.
             op = run.program.pending.get(item.position)
-            if op is None or op.kind not in (OpKind.SLEEP, OpKind.WAIT):
+            kind, due_us = (
+                _recorded_call(run, item.position) if op is None else (op.kind, op.due_us)
+            )
+            if kind not in (OpKind.SLEEP, OpKind.WAIT):
                 continue
-            if is_behind or 0 < deadline_us < op.due_us:
+            if is_behind or 0 < deadline_us < due_us:
                 run.inbox.remove(item)
+
+
+def _recorded_call(run: RunState, position: int) -> tuple[int, int]:
+    """Return the kind and the due time of an operation from the journal, or zeros."""
+    for records in records_of(run):
+        for record in records:
+            if type(record) is Scheduled and record.position == position:
+                return record.op, record.due_us
+    return 0, 0
 
 
 def release_weight(core: Core, arrival: OpResult) -> None:

@@ -54,7 +54,7 @@ from fusee.record.kinds import (
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.program import Program
+    from fusee.engine.program import PendingOp, Program
     from fusee.journal.history import History
 
 SIGNAL = Outcome.SIGNAL
@@ -348,7 +348,10 @@ def _finish_view(core: Core, run: RunState, program: Program) -> None:
 def _may_close(core: Core, run: RunState, program: Program) -> bool:
     """Return whether no pending operation blocks the end. Otherwise start the grace period."""
     if program.cancelled_children and run.finishing:
-        return False  # Do not visit all children again for the end of each.
+        # Do not visit all children again for the end of each. Other tasks may still call steps.
+        called = [op for op in program.called if program.pending.get(op.position) is op]
+        _cancel_if_failed(core, run, program, called)
+        return False
     effects = [op for op in program.pending.values() if HANDLERS[op.kind].blocks_close(op)]
     if not effects:
         return True
@@ -358,12 +361,18 @@ def _may_close(core: Core, run: RunState, program: Program) -> bool:
     is_unlimited = program.ending.status is Status.CANCELLED or program.cancelled_children
     if not is_unlimited and GRACE_POSITION not in run.timers:
         core.arm_timer(run, GRACE_POSITION, core.log.now_us() + GRACE_US)
+    _cancel_if_failed(core, run, program, effects)
+    return not any(HANDLERS[op.kind].blocks_close(op) for op in effects)
+
+
+def _cancel_if_failed(core: Core, run: RunState, program: Program, ops: list[PendingOp]) -> None:
+    """Cancel those of the operations that block the end, unless the code has returned."""
+    assert program.ending is not None
     if program.ending.status not in (Status.COMPLETED, Status.CONTINUED):
-        for op in effects:
-            if not op.cancel_requested:
+        for op in ops:
+            if not op.cancel_requested and HANDLERS[op.kind].blocks_close(op):
                 op.cancel_requested = True
                 HANDLERS[op.kind].cancel(core, run, op)
-    return not any(HANDLERS[op.kind].blocks_close(op) for op in effects)
 
 
 def close(core: Core, run: RunState, program: Program) -> None:

@@ -63,3 +63,13 @@ def test_a_feature_that_is_left_out_is_not_used():
     assert outcome.is_clean
     assert outcome.counters["workflows"] > 0
     assert [name for name in outcome.counters if name.startswith("used:")] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "seed",
+    [528651953619, 528651954658],
+    ids=["a step while the run waits for a child", "a timer that a discarded turn cancelled"],
+)
+def test_a_seed_that_found_a_bug_is_clean(seed):
+    assert model.run_seed(seed, model.Options()).violations == ()

@@ -174,6 +174,33 @@ def test_a_cancelled_parent_cancels_an_awaited_child_and_waits_for_its_cleanup()
     check(scenario)
 
 
+def test_a_cancelled_parent_starts_no_step_while_it_waits_for_its_child() -> None:
+    calls = []
+
+    async def late() -> None:
+        calls.append("late")
+
+    @fusee.workflow
+    async def parent(ctx: fusee.Context) -> None:
+        async def background() -> None:
+            await ctx.sleep("10m")
+            await ctx.step(late)
+
+        task = asyncio.create_task(background())
+        await ctx.child(waiter, "c")
+        await task
+
+    async def scenario(sim: Simulator) -> None:
+        run = await sim.engine.start(parent, "p")
+        await sim.advance("9m 59s")
+        await run.cancel()
+        with pytest.raises(fusee.WorkflowCancelled):
+            await run.result()
+        assert calls == []
+
+    check(scenario, parent)
+
+
 def test_a_parent_parks_while_it_waits_for_a_result_and_for_a_cleanup() -> None:
     async def scenario(sim: Simulator) -> None:
         run = await sim.engine.start(awaiter, "p", "c")
