@@ -349,7 +349,7 @@ def _may_close(core: Core, run: RunState, program: Program) -> bool:
     """Return whether no pending operation blocks the end. Otherwise start the grace period."""
     if program.cancelled_children and run.finishing:
         # Do not visit all children again for the end of each. Other tasks may still call steps.
-        called = [op for op in program.called if program.pending.get(op.position) is op]
+        called = [op for op in program.called if op.position in program.pending]
         _cancel_if_failed(core, run, program, called)
         return False
     effects = [op for op in program.pending.values() if HANDLERS[op.kind].blocks_close(op)]
