@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
 import sysconfig
 from dataclasses import asdict, replace
@@ -45,6 +46,7 @@ def resolve_config(
         check_config(config)
         if is_server_url(config):
             return _for_worker(config, cluster, given), None
+        _refuse_other_url(config)
         return config, _checked_cluster(config, cluster)
     # Imported here: an engine that is given a directory has no use for a TOML parser.
     from fusee.runtime.config_loader import load_config
@@ -56,12 +58,23 @@ def resolve_config(
     check_config(config)
     if is_server_url(config):
         return _for_worker(config, cluster, given), None
+    _refuse_other_url(config)
     return config, _checked_cluster(config, cluster or cluster_of(replace(loaded, config=config)))
 
 
 def is_server_url(config: EngineConfig) -> bool:
     """Return whether a checked configuration is that of a worker or client."""
     return parse_server_url(os.fspath(config.dir)) is not None
+
+
+def _refuse_other_url(config: EngineConfig) -> None:
+    """Refuse a misspelt URL, which would otherwise silently become a new standalone directory."""
+    path = os.fspath(config.dir)
+    if re.match(r"[A-Za-z][A-Za-z0-9+.-]+://", path) and not os.path.isdir(path):
+        raise ConfigError(
+            f"{path!r} is neither a directory nor the URL of a server; write fusee://HOST:PORT or"
+            " fusee+unix:///path/to/server.sock"
+        )
 
 
 def _for_worker(

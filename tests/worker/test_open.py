@@ -244,3 +244,9 @@ async def test_a_worker_follows_the_primary_and_its_function_runs_once(tmp_path)
             assert (await result, held.calls, held.cancelled) == (7, ["charge"], [])
     finally:
         await asyncio.gather(*(server.close() for server in servers))
+
+
+@pytest.mark.parametrize("url", ["fuse://127.0.0.1", "http://127.0.0.1:7117", "unix:///a.sock"])
+def test_a_misspelt_url_does_not_become_a_directory(url):
+    with pytest.raises(ConfigError, match="neither a directory nor the URL of a server"):
+        Engine.open(url, workflows=[])
