@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 import fusee
-from fusee import Cluster, Context, Engine, WorkerConfig, workflow
+from fusee import Cluster, ConfigError, Context, Engine, WorkerConfig, workflow
 from fusee.admin.health.checks import ProbeOptions, passes
 from fusee.api.requests import ResultRequest, StartRequest
 from fusee.base.addresses import ServerUrl, parse_server_url
