@@ -25,6 +25,7 @@ from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.scheduler import RunScheduler
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.clock import SystemClock
+from fusee.loop.current_loop import RunningLoop
 from fusee.offline.runs import OfflineDirectory
 from fusee.record.kinds import Status
 from fusee.runtime.backends.standalone import open_memory_backend
@@ -109,7 +110,8 @@ class Replay:
         """Replay every run, open or finished."""
         result = ReplayResult()
         for found in list(self._core.table.all()):
-            reason, text = self._one(found)
+            with RunningLoop(None):  # Each turn leaves its run's loop as the running one.
+                reason, text = self._one(found)
             key = f"{found.workflow_id}/{found.ordinal}"
             if reason == NO_CODE:
                 result.without_code.append(key)
