@@ -9,13 +9,13 @@ copies the record, as a reset does, gets a token that the old one does not revea
 
 from __future__ import annotations
 
-import base64
 import hmac
 from typing import Annotated
 
 import msgspec
 from msgspec import Meta
 
+from fusee.base.base64_text import decode_base64, encode_base64
 from fusee.base.errors import CompletionNotFound
 from fusee.base.limits import ID_BYTES_MAX, ORDINAL_MAX
 
@@ -44,7 +44,7 @@ class Token(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def text(self) -> str:
         """Return the token as users see it. It needs no quoting in a URL or a shell."""
-        return PREFIX + base64.urlsafe_b64encode(msgspec.msgpack.encode(self)).decode().rstrip("=")
+        return PREFIX + encode_base64(msgspec.msgpack.encode(self))
 
 
 class CompletionInput(msgspec.Struct, frozen=True, gc=False):
@@ -81,7 +81,7 @@ def parse_token(text: str) -> Token:
     text = text.strip()
     if text.startswith(PREFIX) and len(text) <= TOKEN_CHARS_MAX:
         try:
-            token = _decode_token(base64.urlsafe_b64decode(text.removeprefix(PREFIX) + "=="))
+            token = _decode_token(decode_base64(text.removeprefix(PREFIX)))
         except (ValueError, RecursionError, msgspec.DecodeError):
             pass
         else:

@@ -7,11 +7,11 @@ same on every page.
 
 from __future__ import annotations
 
-from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from fusee.base.base64_text import decode_base64, encode_base64
 from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import BadQuery
@@ -50,13 +50,13 @@ def hash_of(search: Search) -> bytes:
 
 def cursor_text(cursor: Cursor) -> str:
     """Encode a cursor as URL-safe text."""
-    return urlsafe_b64encode(_encode(cursor)).rstrip(b"=").decode()
+    return encode_base64(_encode(cursor))
 
 
 def read_cursor(text: str, search: Search) -> Cursor:
     """Decode a cursor. Raises `BadQuery` if it is malformed or belongs to another query."""
     try:
-        cursor = _decode(urlsafe_b64decode(text + "=" * (-len(text) % 4)))
+        cursor = _decode(decode_base64(text))
     except (ValueError, msgspec.MsgspecError):
         raise BadQuery(
             f"{text[:40]!r} is not a cursor; pass one that a list has returned"

@@ -16,6 +16,7 @@ import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, cast
 
+from fusee.base.base64_text import decode_base64
 from fusee.base.errors import ConfigError
 from fusee.base.limits import KEY_FILE_BYTES_MAX, KEYS_MAX
 from fusee.record.encryption.cipher import KEY_ID_BYTES
@@ -105,7 +106,7 @@ def key_in_line(line: str) -> bytes | None:
     if _HEXADECIMAL.fullmatch(word):
         return bytes.fromhex(word)
     if _BASE64.fullmatch(word):
-        return base64.urlsafe_b64decode(word.rstrip("=") + "=")  # It accepts both alphabets.
+        return decode_base64(word)
     return None
 
 
