@@ -8,6 +8,7 @@ import os
 import socket
 import struct
 import sys
+import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, cast
 
@@ -18,6 +19,7 @@ from fusee.base.limits import SESSION_BACKLOG_BYTES, WAITING_FOR_HELLO_MAX
 from fusee.io.host import fork
 from fusee.io.net.listener import Listener
 from fusee.io.net.tls import names_of
+from fusee.server.busy_poll import BusyPoller, has_spare_core
 from fusee.server.session import Peer
 from fusee.wire.certificate_roles import check_worker_certificate
 from fusee.wire.packets import encode_hello
@@ -176,6 +178,7 @@ class _Connection(asyncio.Protocol):
         self._listener = listener
         self._attached: tuple[Coordinator, Session] | None = None
         self._linger: asyncio.TimerHandle | None = None
+        self._poller: BusyPoller | None = None
 
     # ------------------------------------------------------------ called by asyncio
 
@@ -189,9 +192,13 @@ class _Connection(asyncio.Protocol):
             self.close()
             return
         peer = self._listener.peer_of(self._transport)
+        if peer.is_same_host and has_spare_core():
+            self._poller = BusyPoller(asyncio.get_running_loop(), time.monotonic)
         self._attached = coordinator, coordinator.connect(self, peer)
 
     def data_received(self, data: bytes) -> None:
+        if self._poller is not None:
+            self._poller.on_read(len(data))
         if self._attached is not None:
             self._attached[0].on_data(self._attached[1], data)
 
@@ -215,6 +222,8 @@ class _Connection(asyncio.Protocol):
     def write(self, data: bytes) -> None:
         if not self._transport.is_closing():
             self._transport.write(data)
+            if self._poller is not None:
+                self._poller.on_write()
 
     def get_write_buffer_size(self) -> int:
         return 0 if self._transport.is_closing() else self._transport.get_write_buffer_size()

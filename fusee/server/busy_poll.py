@@ -1,0 +1,60 @@
+"""Keep the server's event loop awake while a worker is about to send its next step (SV-15).
+
+A process that sleeps between the steps of a chain must be woken for each one, and then runs with
+cold caches. That costs about a sixth of the step's time. Polling avoids it, but uses a core, so the
+server polls only for a connection that has just answered several times quickly and briefly.
+"""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING
+
+from fusee.base.limits import KIB
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+POLL_S = 0.0005
+"""The longest time for which the loop polls after a write."""
+QUICK_REPLIES_MIN = 4
+REPLY_BYTES_MAX = KIB
+"""A worker with more to send is busy with many runs, and does not wait for one commit."""
+
+
+def has_spare_core() -> bool:
+    """Return whether polling can leave a core for the worker."""
+    affinity = getattr(os, "sched_getaffinity", None)
+    return (len(affinity(0)) if affinity else os.cpu_count() or 1) > 1
+
+
+class BusyPoller:
+    """Watches the writes and reads of one connection, and polls between them if that pays."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, now_s: Callable[[], float]) -> None:
+        self._loop = loop
+        self._now_s = now_s
+        self._quick_replies = 0
+        self._reply_by_s = 0.0
+        """Until when a reply to the last write counts as quick; 0 once a reply has arrived."""
+        self._is_polling = False
+
+    def on_write(self) -> None:
+        """The server has sent a packet."""
+        self._reply_by_s = self._now_s() + POLL_S
+        if self._quick_replies >= QUICK_REPLIES_MIN and not self._is_polling:
+            self._is_polling = True
+            self._loop.call_soon(self._poll)
+
+    def on_read(self, size_bytes: int) -> None:
+        """Bytes have arrived."""
+        is_quick = size_bytes <= REPLY_BYTES_MAX and self._now_s() < self._reply_by_s
+        self._quick_replies = self._quick_replies + 1 if is_quick else 0
+        self._reply_by_s = 0.0
+
+    def _poll(self) -> None:
+        """A loop with a ready callback checks its sockets without sleeping."""
+        self._is_polling = self._now_s() < self._reply_by_s
+        if self._is_polling:
+            self._loop.call_soon(self._poll)
