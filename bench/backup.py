@@ -1,6 +1,9 @@
 """Measure the cost of a backup, and of a restore.
 
-    cpu        the process's CPU time for a step, with a backup over without one
+    cpu        the process's CPU time for a step, with a backup over without one. On a shared
+               machine this varies by more than its bound, so a steadier figure follows: the same
+               ratio, with each side divided by the time of the loop's thread. It counts the
+               backup's threads, and misses what the backup adds to the loop
     lag        the age of the oldest commit that is not archived, sampled during that load
     restore    the CPU time and peak memory of `fusee backup restore`, for growing backups
 
@@ -69,20 +72,22 @@ async def until_archived(engine):
 
 
 async def step_cost(directory, backup, seconds):
-    """Return the CPU seconds of a dependent step, including the last upload, and the worst lag."""
+    """Return the CPU seconds of a dependent step, the worst lag, and the loop's share of CPU."""
     async with Engine.open(directory, workflows=[chain], backup=backup) as engine:
         if backup is not None:
             await until_archived(engine)
         await engine.run(chain, "warm-up", 200, "")
         steps, lag_s = 0, 0.0
         began_s, ends_s = time.process_time(), time.monotonic() + seconds
+        loop_began_s = time.thread_time()
         while time.monotonic() < ends_s:
             await engine.run(chain, f"chain-{steps}", 200, "")
             steps += 200
             lag_s = max(lag_s, (await report_of(engine)).lag_s)
     cpu_s = time.process_time() - began_s
+    loop_s = time.thread_time() - loop_began_s
     shutil.rmtree(directory)
-    return cpu_s / steps, lag_s
+    return cpu_s / steps, lag_s, loop_s / cpu_s
 
 
 async def fill(directory, url, sizes_mib):
@@ -122,11 +127,11 @@ def main() -> int:
     parser.add_argument("--config", help="a file whose [backup] table the CPU and lag rows use")
     parser.add_argument("--quick", action="store_true", help="a smoke test without bounds")
     given = parser.parse_args()
-    rounds, seconds, sizes_mib = (1, 0.5, (1, 2, 4)) if given.quick else (4, 4.2, (16, 64, 192))
+    rounds, seconds, sizes_mib = (1, 0.5, (1, 2, 4)) if given.quick else (8, 4.2, (16, 64, 192))
     with tempfile.TemporaryDirectory(prefix=".fusee-bench-", dir=given.dir) as place:
         folder = Path(place)
         backup = load_config(given.config, {}).config.backup if given.config else folder / "steps"
-        costs, ratios, lags = [], [], []
+        costs, ratios, lags, steady = [], [], [], []
         for number in range(rounds):
             order = (None, backup) if number % 2 else (backup, None)  # This cancels a drift.
             found = {
@@ -136,9 +141,14 @@ def main() -> int:
             costs.append(found[False][0])
             ratios.append(found[True][0] / found[False][0])
             lags.append(found[True][1])
+            steady.append(found[False][2] / found[True][2])
         print(
             f"CPU of a step: {median(costs) * 1e6:.1f} us without a backup, {median(ratios):.3f}"
             f" times that with one (from {min(ratios):.3f} to {max(ratios):.3f})"
+        )
+        print(
+            f"relative to the loop's thread: {median(steady):.3f}"
+            f" (from {min(steady):.3f} to {max(steady):.3f})"
         )
         print(f"largest lag: {max(lags):.2f} s")
         asyncio.run(fill(folder / "data", folder / "backup", sizes_mib))

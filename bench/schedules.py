@@ -3,8 +3,11 @@
     python -m bench.schedules DIR [COUNT]
 
 Each kind is created and parked, and its directory is then opened by a new process, which measures
-the opening and some idle seconds. The exit code is 1 if the schedules take more memory or CPU than
+some idle seconds. The exit code is 1 if the schedules take more memory or CPU than
 the runs, beyond the noise, or if the list has loaded a schedule.
+
+The memory that counts is what Python still holds after the idle seconds. The resident size is only
+reported, because it also has the freed buffers with which the open read the log's last segment.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ import asyncio
 import json
 import sys
 import time
+import tracemalloc
 from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
 from pathlib import Path
@@ -23,7 +27,7 @@ from fusee import Context, Cron, Engine, workflow
 COUNT = 10_000
 CALLERS = 500
 IDLE_S = 3.0
-NOISE_MIB, NOISE_MS = 2.0, 30.0
+NOISE_MIB, NOISE_MS = 0.25, 30.0
 
 
 @workflow
@@ -44,17 +48,19 @@ async def fill(directory: Path, kind: str, count: int) -> None:
 
 
 async def reopen(directory: Path, kind: str) -> dict[str, float]:
-    before_mib, before_s = resident_mib(), time.process_time()
+    tracemalloc.start()
+    before_mib = resident_mib()
     async with Engine.open(directory, workflows=[sleeper]) as engine:
         opened_s = time.process_time()
         await asyncio.sleep(IDLE_S)
         table = engine.runtime.core.table
         figures: dict[str, float] = {
             "open": table.open_count,
-            "open_cpu_ms": round((opened_s - before_s) * 1e3),
             "idle_cpu_ms": round((time.process_time() - opened_s) * 1e3),
             "grown_mib": round(resident_mib() - before_mib, 1),
+            "held_mib": round(tracemalloc.get_traced_memory()[0] / 2**20, 2),
         }
+        tracemalloc.stop()
         if kind == "schedules":
             schedules, before_s = engine.schedules, time.process_time()
             figures["listed"] = len(await schedules.list())
@@ -78,7 +84,7 @@ def main() -> None:
     print(json.dumps(figures))
     runs, schedules = figures["runs"], figures["schedules"]
     sys.exit(
-        schedules["grown_mib"] > runs["grown_mib"] + NOISE_MIB
+        schedules["held_mib"] > runs["held_mib"] + NOISE_MIB
         or schedules["idle_cpu_ms"] > runs["idle_cpu_ms"] + NOISE_MS
         or (schedules["listed"], schedules["in_memory"]) != (count, 0)
     )
