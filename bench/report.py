@@ -1,7 +1,7 @@
 """Regenerate the tables and plots of docs/performance.md from saved results.
 
-It reads engines.json, ratios.json and scale.json, and rewrites the text between each pair of
-`<!-- begin NAME -->` and `<!-- end NAME -->` lines. It leaves the rest of the page as it is.
+It reads engines.json, ratios.json, scale.json and server.json, and rewrites the text between each
+pair of `<!-- begin NAME -->` and `<!-- end NAME -->` lines. The rest of the page stays as it is.
 """
 
 from __future__ import annotations
@@ -93,7 +93,7 @@ def render(results: Path, page: Path) -> dict[Path, str]:
         sections["throughput"] = tables.throughput_table(engines)
         sections["load"] = f"{rising}\n\n{tables.load_table(engines)}"
         sections["settings"] = tables.settings_table(engines)
-    for name in ("ratios", "scale"):
+    for name in ("ratios", "scale", "server"):
         if document := load(results / f"{name}.json", Rows):
             machines[name] = document.machine
             sections[name] = tables.bounds_table(document.rows)

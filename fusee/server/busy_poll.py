@@ -55,6 +55,7 @@ class BusyPoller:
 
     def _poll(self) -> None:
         """A loop with a ready callback checks its sockets without sleeping."""
-        self._is_polling = self._now_s() < self._reply_by_s
+        is_chain = self._quick_replies >= QUICK_REPLIES_MIN
+        self._is_polling = is_chain and self._now_s() < self._reply_by_s
         if self._is_polling:
             self._loop.call_soon(self._poll)
