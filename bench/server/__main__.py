@@ -10,8 +10,7 @@ import traceback
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-import msgspec
-
+from bench.__main__ import save
 from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
 from bench.rows import Row, checked, exit_code, failed_row, table
 from bench.server.measures import MEASURES, Plan
@@ -53,10 +52,10 @@ def main() -> int:
             began_s = time.monotonic()
             rows += rows_of(name, Plan(Path(scratch), given.quick))
             print(f"{name} took {time.monotonic() - began_s:.0f} s", file=sys.stderr)
-    print(f"\n{table(rows)}\n{warning(share.foreign())}")
+    foreign = share.foreign()
+    print(f"\n{table(rows)}\n{warning(foreign)}")
     if given.json is not None:
-        saved = msgspec.json.encode({"machine": machine, "quick": given.quick, "rows": rows})
-        given.json.write_bytes(msgspec.json.format(saved) + b"\n")
+        save(given.json, machine | {"foreign_cpu_during": foreign, "quick": given.quick}, rows)
     return exit_code(rows)
 
 
