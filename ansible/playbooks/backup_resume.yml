@@ -4,6 +4,7 @@
   hosts: fusee
   gather_facts: false
   become: true
+  any_errors_fatal: true
   vars:
     fusee_whole_group: false
   tasks:

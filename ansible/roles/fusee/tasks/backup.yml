@@ -1,4 +1,26 @@
 ---
+# The unit can write only to a directory that exists when the service starts. The role does not
+# create it, because a local directory would hide a shared file system that is not mounted.
+- name: Check the directory of the backup
+  when:
+    - fusee_backup_dir | length > 0
+    - not ansible_check_mode
+  block:
+    - name: Test whether the service's user can write to it
+      ansible.builtin.command:
+        argv: [runuser, --user, "{{ fusee_user }}", --, test, -w, "{{ fusee_backup_dir }}/"]
+      register: fusee_backup_dir_test
+      changed_when: false
+      failed_when: false
+
+    - name: Refuse a directory that the service cannot write to
+      ansible.builtin.fail:
+        msg: >-
+          On {{ inventory_hostname }}, {{ fusee_backup_dir }} is not a directory that the user {{ fusee_user }}
+          can write to. Create it on a file system that all hosts share, or change fusee_backup_url.
+          No replica was changed.
+      when: fusee_backup_dir_test.rc != 0
+
 - name: Install the credentials of the object store
   ansible.builtin.copy:
     dest: "{{ fusee_backup_credentials_path }}"

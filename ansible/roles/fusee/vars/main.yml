@@ -14,6 +14,8 @@ fusee_unit_text: "{{ lookup('ansible.builtin.template', 'fusee.service.j2') }}"
 # The release that this play has built or chosen, or else the one that the host runs.
 fusee_target_release: "{{ fusee_built.release | default(fusee_host.current_release) }}"
 fusee_backup_credentials_path: /etc/fusee/backup-credentials.toml
+# Empty unless the backup goes to a directory.
+fusee_backup_dir: "{{ fusee_backup_url | regex_replace('^file://', '') if fusee_backup_url is match('(file://)?/') else '' }}"
 fusee_backup_is_verified_here: >-
   {{ fusee_backup_url | length > 0 and fusee_backup_verify_calendar | length > 0
      and inventory_hostname == groups['fusee'][0] }}
