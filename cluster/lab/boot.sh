@@ -1,9 +1,9 @@
 #!/bin/bash
 # Process 1 of a throw-away host: assemble its root file system, then become its systemd.
-# Usage: boot.sh NAME IMAGE DIRECTORY DISK PUBLIC_KEY WHEELS
+# Usage: boot.sh NAME IMAGE DIRECTORY DISK PUBLIC_KEY WHEELS SHARED
 set -eu
 [ $$ = 1 ] || { echo "boot.sh must be process 1 of new namespaces; run make demo-ansible" >&2; exit 2; }
-name=$1 image=$2 directory=$3 disk=$4 public_key=$5 wheels=$6
+name=$1 image=$2 directory=$3 disk=$4 public_key=$5 wheels=$6 shared=$7
 
 cd "$directory"
 mkdir upper work root
@@ -42,6 +42,8 @@ for unit in systemd-sysctl.service systemd-binfmt.service systemd-modules-load.s
 done
 
 cp -r "$wheels" opt/wheels  # In place of a package index.
+mkdir -p srv/shared
+mount --bind "$shared" srv/shared  # In place of a network file system.
 
 mkdir .outer
 pivot_root . .outer

@@ -16,6 +16,7 @@ DIRECTORY = ROOT / ".fusee-lab"
 LOG = DIRECTORY / "ansible.log"
 IMAGE = DIRECTORY / "bookworm"
 IMAGE_PYTHON = "3.11"
+EXTRAS = ("server", "backup")
 IMAGE_PACKAGES = (
     "systemd,systemd-sysv,dbus,openssh-server,sudo,iproute2,procps,e2fsprogs,xfsprogs,"
     "python3,python3-apt,python3-venv,openssl,prometheus"
@@ -27,8 +28,8 @@ def _requirements() -> list[str]:
         tomllib.loads((directory / "pyproject.toml").read_text())["project"]
         for directory in (ROOT, ROOT / "examples/shop")
     )
-    server = fusee["optional-dependencies"]["server"]
-    return [*fusee["dependencies"], *server, *shop["dependencies"]]
+    extras = [line for name in EXTRAS for line in fusee["optional-dependencies"][name]]
+    return [*fusee["dependencies"], *extras, *shop["dependencies"]]
 
 
 def dependencies_dir() -> Path:

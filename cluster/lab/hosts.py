@@ -13,6 +13,8 @@ from cluster.lab.shell import run, wait_until
 WORK = Path("/run/fusee-lab")
 """In a tmpfs that only the session sees."""
 SSH_KEY = WORK / "key"
+SHARED = WORK / "shared"
+"""Every host mounts this directory at /srv/shared. It outlives the hosts."""
 CONTROLLER_ADDRESS = "10.77.0.1"
 DISK_BYTES = 2 << 30
 _BOOT = Path(__file__).with_name("boot.sh")
@@ -23,6 +25,8 @@ def create_network() -> None:
     """Prepare the session's own mount and network namespaces."""
     run("mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", WORK.parent)
     WORK.mkdir()
+    SHARED.mkdir()
+    SHARED.chmod(0o1777)
     run("ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", SSH_KEY)
     run("ip", "link", "set", "lo", "up")
     run("ip", "link", "add", "bridge0", "up", "type", "bridge")
@@ -52,8 +56,9 @@ class Host:
         cgroup.mkdir()
         disk, wheels = self._attach_disk(), cache.dependencies_dir()
         arguments = (self.name, cache.IMAGE, self._directory, disk, f"{SSH_KEY}.pub", wheels)
+        boot = (_BOOT, *arguments, SHARED)
         unshare = ("unshare", "--mount", "--pid", "--uts", "--ipc", "--cgroup", "--net")
-        command = ("sh", "-c", _JOIN_CGROUP, cgroup, *unshare, "--kill-child", _BOOT, *arguments)
+        command = ("sh", "-c", _JOIN_CGROUP, cgroup, *unshare, "--kill-child", *boot)
         self._process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL)
         pid = self._process.pid
         wait_until(self._init_pid, f"{self.name} has its namespaces", 30)

@@ -55,6 +55,12 @@ class Payments(ThreadingHTTPServer):
         super().__init__(address, Handler)
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
+    def require_one_each(self, orders: Sequence[str]) -> None:
+        """Check that each order was charged under exactly one key."""
+        charges = Counter(key.partition("/")[0] for key in list(self.keys))
+        wrong = [order for order in orders if charges[order] != 1]
+        require(not wrong, f"these orders were not charged exactly once: {wrong[:5]}")
+
 
 class Load:
     """Places orders, one after another, at the replicas whose `/readyz` passes.
@@ -88,9 +94,7 @@ class Load:
         require(self.accepted, "no order was accepted")
         require(self._retries or not self.failures, f"requests failed: {self.failures[:5]}")
         versions = Counter(self._version_when_paid(order) for order in self.accepted)
-        charges = Counter(key.partition("/")[0] for key in list(payments.keys))
-        wrong = [order for order in self.accepted if charges[order] != 1]
-        require(not wrong, f"these orders were not charged exactly once: {wrong[:5]}")
+        payments.require_one_each(self.accepted)
         return versions
 
     def _version_when_paid(self, order: str) -> str:

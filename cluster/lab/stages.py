@@ -4,19 +4,25 @@ from __future__ import annotations
 
 import json
 import re
+import secrets
 import shlex
+import shutil
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 from cluster.lab.controller import INVENTORY_DIR, Controller, changes_in
-from cluster.lab.hosts import WORK, Host
-from cluster.lab.load import Load, Payments
+from cluster.lab.hosts import SHARED, WORK, Host
+from cluster.lab.load import ORDER, Load, Payments
 from cluster.lab.shell import require, run, wait_until
 
 TLS = "/etc/fusee/tls"
 FIRST_DRAIN = "Drain the replica]"
 STOP_SSH = "systemctl kill --signal=KILL ssh; systemctl stop ssh"
+WORKERS = 2
+LARGE_ORDER = {"product": "kettle", "quantity": 10}
+"""This order waits for an approval."""
 AFTER_DRAIN = "Give the load balancer time to notice]"
 
 
@@ -59,6 +65,32 @@ class Lab:
     def load(self, *, retries: bool = False) -> Load:
         """Return customers, who order while the context is open."""
         return Load([host.address for host in self.hosts], retries=retries)
+
+    def wipe_all(self) -> None:
+        """Replace every host with a blank one."""
+        for host in self.hosts:
+            host.destroy()
+            host.boot()
+        for host in self.hosts:
+            host.wait_for_ssh()
+
+    def place_orders(self, count: int, order: object = ORDER) -> list[str]:
+        """Start runs with the `fusee` command, at each host in turn, and return their IDs."""
+        orders = [secrets.token_hex(8) for _ in range(count)]
+        arguments = shlex.quote(json.dumps({"order": order}))
+        for number, name in enumerate(orders):
+            host = self.hosts[number % len(self.hosts)]
+            host.run(f"fusee runs start checkout {name} {arguments}")
+        return orders
+
+    def require_paid(self, orders: Sequence[str]) -> None:
+        """Wait until the orders are paid, and check that each has one payment."""
+        for order in orders:
+            wait_until(partial(self._is_paid, order), f"the order {order} is paid", 60)
+        self.payments.require_one_each(orders)
+
+    def _is_paid(self, order: str) -> bool:
+        return '"paid"' in self.hosts[0].run(f"fusee runs show {order} -o json")
 
     def require_blank(self) -> None:
         """Check that no playbook has left anything on a host or on the controller."""
@@ -232,11 +264,65 @@ def replacement(lab: Lab) -> str:
     return f"the primary's host was wiped; {orders} orders, none lost, {len(load.failures)} resent"
 
 
-def _require_monitored(lab: Lab) -> None:
-    def query(expression: str) -> str:
-        return lab.hosts[0].run(f"promtool query instant http://127.0.0.1:9090 '{expression}'")
+def workers(lab: Lab) -> str:
+    """Blank hosts become servers with workers, encryption and a backup, and are upgraded."""
+    lab.wipe_all()
+    lab.controller.shop_version = 1
+    lab.controller.build_wheels()
+    lab.controller.variables |= {
+        "fusee_workers": WORKERS,
+        "fusee_encryption_keys": [secrets.token_hex(32)],
+        "fusee_backup_url": "file:///srv/shared/backup",
+    }
+    shutil.rmtree(SHARED / "backup", ignore_errors=True)
+    lab.controller.play("deploy", refusal="is not a directory that the user fusee can write to")
+    lab.hosts[0].run("install -d -o fusee /srv/shared/backup")
+    lab.controller.play("deploy")
+    count = WORKERS * len(lab.hosts)
+    _require_monitored(lab)
+    _wait_for_metric(lab, 'sum(up{job="fusee-workers"})', count)
+    orders, waiting = lab.place_orders(3), lab.place_orders(3, LARGE_ORDER)
+    lab.controller.shop_version = 2
+    lab.controller.build_wheels()
 
-    wait_until(lambda: "=> 3 " in query("count(fusee_replica_info)"), "three replicas are scraped")
+    def order_during_upgrade() -> None:
+        orders.extend(lab.place_orders(3))
+
+    lab.controller.play("rolling_upgrade", trigger=(AFTER_DRAIN, order_during_upgrade))
+    _wait_for_metric(lab, "max(fusee_server_workers)", count)
+    for order in waiting:
+        lab.hosts[1].run(f"fusee runs signal {order} approval true")
+    orders += waiting + lab.place_orders(3)
+    lab.require_paid(orders)
+    return f"{count} workers; {len(orders)} orders around a rolling upgrade, each paid once"
+
+
+def restore(lab: Lab) -> str:
+    """All hosts are lost, and blank ones continue from the backup."""
+    paid, waiting = lab.place_orders(3), lab.place_orders(3, LARGE_ORDER)
+    lab.require_paid(paid)
+    lab.controller.play("backup_now")
+    lab.hosts[0].run("systemctl start fusee-backup-verify")
+    objects = [path.read_bytes() for path in SHARED.rglob("*") if path.is_file()]
+    require(any(waiting[0].encode() in data for data in objects), "the backup lacks an order")
+    require(not any(b"kettle" in data for data in objects), "the backup has a plaintext payload")
+    lab.controller.play("restore", refusal="has a replica's data or a running replica")
+    lab.wipe_all()
+    lab.controller.play("restore")
+    lab.controller.play("backup_resume")
+    for order in waiting:
+        lab.hosts[1].run(f"fusee runs signal {order} approval true")
+    lab.require_paid(paid + waiting + lab.place_orders(3))
+    return "all three hosts were wiped; finished orders are kept, and waiting ones complete"
+
+
+def _wait_for_metric(lab: Lab, expression: str, value: int) -> None:
+    query = f"promtool query instant http://127.0.0.1:9090 '{expression}'"
+    wait_until(lambda: f"=> {value} " in lab.hosts[0].run(query), f"{expression} is {value}")
+
+
+def _require_monitored(lab: Lab) -> None:
+    _wait_for_metric(lab, "count(fusee_replica_info)", 3)
     lab.hosts[0].run(
         "ls /var/lib/grafana/dashboards/fusee/*.json /etc/grafana/provisioning/*/*.yml"
     )
@@ -255,5 +341,7 @@ STAGES: dict[str, Callable[[Lab], str]] = {
         unreachable,
         rotation,
         replacement,
+        workers,
+        restore,
     )
 }
