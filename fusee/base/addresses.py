@@ -27,6 +27,11 @@ class ServerUrl(NamedTuple):
     is_unix: bool
 
 
+def is_written_as_url(text: str) -> bool:
+    """Return whether a text begins like the URL of a server, even if it is malformed."""
+    return _SERVER_URL.fullmatch(text.strip()) is not None
+
+
 def parse_server_url(text: str) -> ServerUrl | None:
     """Return the addresses in a URL, or None for the path of a directory. Raises ValueError."""
     url = _SERVER_URL.fullmatch(text.strip())

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from fusee.admin.handler import answer_request, encode_answer
 from fusee.admin.messages import OwnerInfo, Refusal, RefusalKind, decode_request
 from fusee.api.requests import BackupRequest, EndRestorePauseRequest, Request, StartRequest
+from fusee.base.addresses import is_written_as_url
 from fusee.base.errors import UnknownWorkflow, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
 from fusee.base.logging import logger
@@ -100,9 +101,10 @@ class OwnerTarget:
     def checked_start(self, request: StartRequest) -> StartRequest:
         """Choose the version and check the arguments, which the command cannot do without code."""
         check_id(request.workflow_id, what="workflow ID")
-        if self.is_server:
-            return request  # The worker that gets it has the code, and does the rest.
         registry = self._runtime.registry
+        is_client = registry.is_empty and is_written_as_url(os.fspath(self._runtime.config.dir))
+        if self.is_server or is_client:
+            return request  # The worker that gets it has the code, and does the rest.
         newest = registry.newest(request.workflow)
         workflow = registry.find(request.workflow, request.version) if request.version else newest
         if workflow is None:

@@ -180,11 +180,7 @@ def _with_version(reign: Reign, request: requests.Request[Any]) -> requests.Requ
     """Give a start without a version the one that the newest worker with its workflow prefers."""
     if not isinstance(request, requests.StartRequest) or request.version:
         return request
-    for worker in reversed(reign.leases.workers.values()):
-        versions = [version for name, version in worker.workflows if name == request.workflow]
-        if versions:
-            return replace(request, version=versions[-1])
-    return request
+    return replace(request, version=reign.preferred_version(request.workflow))
 
 
 def _reply_of(encoded: bytes) -> CallReply | Unread:

@@ -158,6 +158,14 @@ class Reign:
         assert self._runtime.local.search is not None, "a server has a run store"
         return self._runtime.local.search.open_code()
 
+    def preferred_version(self, workflow: str) -> str:
+        """Return the version that the newest worker with a workflow prefers; empty without one."""
+        for worker in reversed(self.leases.workers.values()):
+            versions = [version for name, version in worker.workflows if name == workflow]
+            if versions:
+                return versions[-1]
+        return ""
+
     def _publish_code(self) -> None:
         """Let lists show a run as held if no worker has its code, unless there is no worker."""
         workers, search = self.leases.workers.values(), self._runtime.local.search
@@ -231,6 +239,9 @@ class Reign:
         call = self.router.accept(session, message)
         if call is None:
             return
+        if call.code is not None and not call.code[1]:
+            # The owner chooses the version, but the shard may first have to move to it (SV-8).
+            call.code = call.code[0], self.preferred_version(call.code[0])
         if call.workflow_id is not None:
             self.router.route(call)
             return

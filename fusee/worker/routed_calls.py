@@ -127,6 +127,11 @@ class RoutedCallHandler(RequestExecutor):
                 miss = raised
             await self._wait_for_index(miss)
 
+    def _checked_start(self, sent: StartRequest) -> StartRequest:
+        if sent.retention_s is None:  # The origin has no code: it is the HTTP API of a client.
+            sent = self._target.checked_start(sent)
+        return super()._checked_start(sent)
+
     def _retention_without_code(self, sent: StartRequest) -> int:
         if self._accepts_unknown_workflows:
             return super()._retention_without_code(sent)

@@ -21,8 +21,8 @@ from tests.support.aio import in_loop
 from tests.support.clusters import NAMES, found, free_ports
 from tests.support.steps import Held
 from tests.support.timings import PATIENT
-from tests.worker.deployment import shards_of, until
-from tests.worker.flows import one_step
+from tests.worker.deployment import deployed, id_of, shards_of, until
+from tests.worker.flows import one_step, sleeper
 
 
 @workflow
@@ -110,6 +110,48 @@ async def test_an_operator_starts_a_run_through_the_server(tmp_path):
         await call(StartRequest("a", "double", "", b'{"number":4}', bytes(16), "fail", "reject"))
 
         assert (await call(ResultRequest("a", None)))[1].payload == b"8"
+
+
+@pytest.mark.parametrize("is_encrypted", [False, True])
+@pytest.mark.parametrize("version", ["", "1"])
+@in_loop
+async def test_the_http_api_of_a_client_starts_a_run(tmp_path, version, is_encrypted):
+    if is_encrypted:
+        pytest.importorskip("cryptography", reason="cryptography is not for this platform")
+    key = bytes(range(32)) if is_encrypted else None
+    async with (
+        serve(tmp_path) as server,
+        Engine.open(server.url, workflows=[double], key=key) as worker,
+        Engine.open(server.url, key=key) as client,
+    ):
+        await until(lambda: shards_of(worker))
+
+        def start(name, arguments):
+            request = StartRequest("a", name, version, arguments, bytes(16), "fail", "reject")
+            return OwnerTarget(client.runtime).call(request)
+
+        with pytest.raises(fusee.UnknownWorkflow, match="registered: double"):
+            await start("triple", b"")
+        with pytest.raises(fusee.PayloadMismatch, match="no parameter 'x'"):
+            await start("double", b'{"number":4,"x":1}')
+        await start("double", b'{"number":4}')
+        await start("double", b'{"number":4}')  # A retry has no effect.
+
+        assert await client.get(double, "a").result() == 8
+
+
+@in_loop
+async def test_a_clients_start_without_a_version_reaches_the_worker_with_the_code(tmp_path):
+    async with deployed(tmp_path) as deployment:
+        old, new = await deployment.join(sleeper), await deployment.join(sleeper, double)
+        client = await deployment.join()
+        await until(lambda: len(shards_of(old)) == len(shards_of(new)) > 0)
+        run_id = id_of(old)
+
+        request = StartRequest(run_id, "double", "", b'{"number":4}', bytes(16), "fail", "reject")
+        await OwnerTarget(client.runtime).call(request)
+
+        assert await client.get(double, run_id).result() == 8
 
 
 @in_loop
