@@ -17,7 +17,7 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import GroupView
 from fusee.admin.status.poll import NoAnswer, poll_group
 from fusee.admin.status.replies import PollFailure, PollResult, Reply, group_of
-from fusee.base.addresses import join_address, split_address
+from fusee.base.addresses import is_written_as_url, join_address, split_address
 from fusee.base.errors import DirectoryRefused
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.host_config import config_defaults
@@ -201,7 +201,8 @@ def _seeds_instead_of(directory: Path, seeds: tuple[str, ...]) -> tuple[str, ...
     if _is_on_command_line("seeds"):
         return seeds
     source = click.get_current_context().get_parameter_source("directory")
-    if source is not click.core.ParameterSource.DEFAULT:
+    is_workers_url = is_written_as_url(str(directory)) and not _is_on_command_line("directory")
+    if source is not click.core.ParameterSource.DEFAULT and not is_workers_url:
         return ()
     if (cluster := config_defaults().cluster) is not None:
         return seeds or _addresses_of(cluster)
@@ -304,9 +305,9 @@ def _target_in(directory: Path, tls: Tls | None) -> GroupTarget:
     try:
         superblock = read_superblock(directory)
     except NoFuseeDirectory as error:
-        raise CommandFailed(
-            ExitCode.NOT_FOUND, f"no replica is known: name one with --seed ADDRESS ({error})"
-        ) from None
+        text = f"no replica is known: name one with --seed ADDRESS ({error})"
+        is_url = is_written_as_url(str(directory))
+        raise CommandFailed(ExitCode.NOT_FOUND, str(error) if is_url else text) from None
     members = superblock.members
     if not members:
         raise StandaloneDirectory(directory)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -63,6 +64,6 @@ def config_defaults() -> EngineConfig:
     return config
 
 
-def configured_directory() -> Path:
-    """Return the data directory that the configuration names, or the default one."""
-    return Path(config_defaults().dir)
+def configured_directory() -> str:
+    """Return the configuration's `dir`, as text because a `Path` would drop a slash of a URL."""
+    return os.fspath(config_defaults().dir)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, TypeVar
@@ -10,6 +11,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import click
 
 from fusee.base import durations
+from fusee.base.addresses import is_written_as_url, parse_server_url
 from fusee.base.limits import ORDINAL_MAX
 from fusee.base.names import check_id, check_name, check_reason
 from fusee.cli.host_config import configured_directory
@@ -28,16 +30,58 @@ output_option = click.option(
     show_default=True,
     help="The output format.",
 )
-dir_option = click.option(
-    "--dir",
-    "directory",
-    type=click.Path(path_type=Path),
-    envvar="FUSEE_DIR",
-    show_envvar=True,
-    default=configured_directory,
-    show_default="dir of the configuration, or ./.fusee",
-    help="The engine's data directory.",
-)
+
+
+class _DirectoryOrSocket(click.Path):
+    """An option type for a data directory, which the URL of its server's socket also names.
+
+    Workers and commands read the same setting, and on a worker's host it holds a URL.
+    """
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
+        """Return the directory. Any other URL is left for the command that uses it to refuse."""
+        if isinstance(value, str) and is_written_as_url(value):
+            value = _directory_of_socket(value) or value
+        return super().convert(value, param, ctx)
+
+
+def _directory_of_socket(text: str) -> Path | None:
+    # Imported here, because most commands are given no URL.
+    from fusee.log import superblock
+    from fusee.wire.worker_messages import SERVER_SOCKET_FILE
+
+    try:
+        url = parse_server_url(text)
+    except ValueError:
+        return None
+    if url is None or not url.is_unix:
+        return None
+    socket = Path(url.addresses[0])
+    is_default = socket.name == SERVER_SOCKET_FILE
+    return socket.parent if is_default and os.path.exists(socket.parent / superblock.FILE) else None
+
+
+def _dir_option(kind: click.Path) -> Callable[[F], F]:
+    return click.option(
+        "--dir",
+        "directory",
+        type=kind,
+        envvar="FUSEE_DIR",
+        show_envvar=True,
+        default=configured_directory,
+        show_default="dir of the configuration, or ./.fusee",
+        help="The engine's data directory.",
+    )
+
+
+def dir_option(command: F) -> F:
+    """Add `--dir` to a command that inspects or changes the directory of another process."""
+    return _dir_option(_DirectoryOrSocket(path_type=Path))(command)
+
+
+def own_dir_option(command: F) -> F:
+    """Add `--dir` to a command that runs workflows. It must not take over a server's directory."""
+    return _dir_option(click.Path(path_type=Path))(command)
 
 
 class Seconds(click.FloatRange):

@@ -10,8 +10,14 @@ from contextlib import closing
 import pytest
 
 from cluster.local.ports import free_ports
+from fusee import Context, Engine, workflow
 from tests.server.page_worker import PageWorker
 from tests.support.probes import probe
+
+
+@workflow
+async def double(ctx: Context, number: int) -> int:
+    return 2 * number
 
 
 def wait_for_line(process, part):
@@ -87,3 +93,41 @@ def test_a_workers_certificate_has_its_own_kind_of_name(fusee, tmp_path):
     assert fusee(*certs, "--worker", "jobs").exit_code == 0
     assert fusee(*certs, "--worker", "a").exit_code == 5
     assert fusee(*certs, "b", "--worker", "b").exit_code == fusee(*certs).exit_code == 2
+
+
+@pytest.mark.parametrize("source", ["flag", "variable", "file"])
+def test_the_url_of_a_servers_socket_names_its_directory(fusee, tmp_path, source):
+    with Engine.open(tmp_path / "data", workflows=[double]) as engine:
+        engine.sync.run(double, "a", 1)
+    url = f"fusee+unix://{tmp_path}/data/server.sock"
+    (tmp_path / "fusee.toml").write_text(f'dir = "{url}"\n')
+
+    if source == "flag":
+        result = fusee("runs", "count", "--dir", url)
+    elif source == "variable":
+        result = fusee("runs", "count", FUSEE_DIR=url)
+    else:
+        result = fusee("--config", tmp_path / "fusee.toml", "runs", "count")
+
+    assert (result.exit_code, result.stdout) == (0, "1\n"), result.stderr
+    refused = fusee("dev", "tests.cli.test_server:double", FUSEE_DIR=url)
+    assert (refused.exit_code, "`fusee run`" in refused.stderr) == (2, True), refused.stderr
+
+
+@pytest.mark.parametrize("command", [("runs", "list"), ("cluster", "status")])
+@pytest.mark.parametrize("url", ["fusee://127.0.0.1:1", "fusee+unix://{}/server.sock"])
+def test_a_command_says_what_to_give_in_place_of_another_url(fusee, tmp_path, command, url):
+    result = fusee(*command, FUSEE_DIR=url.format(tmp_path))
+
+    assert result.exit_code == 9
+    assert "a URL for workers and clients" in result.stderr
+
+
+def test_seeds_apply_where_the_directory_is_a_workers_url(fusee):
+    seed = f"127.0.0.1:{free_ports(1)[0]}"
+
+    result = fusee(
+        "runs", "list", "--timeout", "0.2", FUSEE_DIR="fusee://127.0.0.1:1", FUSEE_SEED=seed
+    )
+
+    assert seed in result.stderr

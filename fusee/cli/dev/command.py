@@ -15,6 +15,7 @@ import click
 import msgspec
 
 import fusee
+from fusee.base.addresses import is_written_as_url
 from fusee.base.addresses import WEB_PORT
 from fusee.cli.app_loader import load_workflows
 from fusee.cli.dev.reload import run_reloading
@@ -23,7 +24,7 @@ from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
 from fusee.cli.host_config import config_defaults
 from fusee.cli.key_option import key_file, key_option
-from fusee.cli.options import Seconds, dir_option, output_option
+from fusee.cli.options import Seconds, output_option, own_dir_option
 from fusee.cli.output import JSON, TABLE, print_json, print_tsv
 from fusee.embed.engine import Engine
 from fusee.sdk.workflow import Workflow
@@ -55,7 +56,7 @@ class StartupBanner(msgspec.Struct, frozen=True):
 
 @click.command()
 @click.argument("target", metavar="MODULE:ATTR")
-@dir_option
+@own_dir_option
 @key_option
 @click.option(
     "--drain",
@@ -106,6 +107,11 @@ def dev(
     Open runs in the data directory resume. On Ctrl-C or SIGTERM, running step functions may finish.
     A second signal interrupts them, and they run again after the next start.
     """
+    if is_written_as_url(str(directory)):
+        raise click.UsageError(
+            "the directory setting is the URL of a server; start a worker with `fusee run`, or give"
+            " this command a directory with --dir"
+        )
     keys = key_file()
     if reloads:
         arguments = ["--dir", str(directory), "--drain", str(drain_s), "--output", output, "--"]
