@@ -15,8 +15,7 @@ import click
 import msgspec
 
 import fusee
-from fusee.base.addresses import is_written_as_url
-from fusee.base.addresses import WEB_PORT
+from fusee.base.addresses import WEB_PORT, is_written_as_url
 from fusee.cli.app_loader import load_workflows
 from fusee.cli.dev.reload import run_reloading
 from fusee.cli.dev.web_ui import serve_ui
