@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
 
 from fusee.api.encryption import needs_key, without_key
@@ -16,7 +17,7 @@ from fusee.api.requests import (
     SignalRequest,
     StartRequest,
 )
-from fusee.base.addresses import join_address, split_address
+from fusee.base.addresses import is_written_as_url, join_address, split_address
 from fusee.base.errors import EngineStopped, KeyMissing
 from fusee.runtime.admin_target import OwnerTarget
 
@@ -24,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.api.requests import Request
+    from fusee.base.worker_report import WorkerReport
     from fusee.io.net.tls import Tls
     from fusee.runtime.backends.standalone import OpenProgress
     from fusee.runtime.lifecycle import Runtime
@@ -72,6 +74,14 @@ class WebTarget(Caller, Protocol):
         """Return where the replicas are, or None for a standalone engine."""
         ...
 
+    def server_url(self) -> str | None:
+        """Return the URL of the server if the target is a worker or a client."""
+        ...
+
+    async def workers(self) -> WorkerReport | None:
+        """Return the workers if the target is a standalone server."""
+        ...
+
 
 class EngineTarget:
     """An engine in this process. Requests run on the engine's loop, whichever loop sends them."""
@@ -95,6 +105,19 @@ class EngineTarget:
             return None
         seeds = (join_address(*split_address(one)) for one in opening.cluster.replicas.values())
         return GroupAddress(tuple(seeds), opening.tls, opening.group_id)
+
+    def server_url(self) -> str | None:
+        """See `WebTarget.server_url`."""
+        place = os.fspath(self._runtime().config.dir)
+        return place if is_written_as_url(place) else None
+
+    async def workers(self) -> WorkerReport | None:
+        """See `WebTarget.workers`."""
+
+        async def report(runtime: Runtime) -> WorkerReport | None:
+            return runtime.report_workers()
+
+        return await self.run_on_engine(report)
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""

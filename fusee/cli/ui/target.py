@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, NoReturn, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -18,6 +18,7 @@ from fusee.web.target import GroupAddress, returns_no_data
 
 if TYPE_CHECKING:
     from fusee.api.requests import ClientRequest, Request
+    from fusee.base.worker_report import WorkerReport
     from fusee.cli.runs.target import Target
 
 R = TypeVar("R")
@@ -58,6 +59,20 @@ class CommandTarget:
         seeds = tuple(member.address for member in superblock.members)
         return GroupAddress(seeds, None, superblock.group_id) if seeds else None
 
+    def server_url(self) -> None:
+        """Return None: a command is no worker or client."""
+
+    async def workers(self) -> WorkerReport | None:
+        """See `WebTarget.workers`."""
+        return await asyncio.get_running_loop().run_in_executor(self._threads, self._workers)
+
+    def _workers(self) -> WorkerReport | None:
+        try:
+            info = self._reading_target.ask(AskInfo(), OwnerInfo, lambda: None)
+        except Exception as error:
+            _raise_as_engine(error, "")
+        return None if info is None else info.workers
+
     async def call(self, request: Request[R]) -> R:
         """Execute a request. Raises the errors that an engine in this process would raise."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, self._call, request)
@@ -77,12 +92,17 @@ class CommandTarget:
             message = SendCall(cast("ClientRequest", request))
             answer = target.ask(message, CallResult, from_files, changes=changes)
         except Exception as error:
-            is_converted = isinstance(error, CommandFailed)
-            failure = error if is_converted else failure_of(error, changes=changes)
-            if not isinstance(failure, CommandFailed):
-                raise
-            raise _error_of(failure, request.identity) from error
+            _raise_as_engine(error, request.identity)
         return request.result_of(answer.answer)
+
+
+def _raise_as_engine(error: Exception, request_id: str) -> NoReturn:
+    """Raise a command's error as an engine would. Only a request that writes has an ID."""
+    is_converted = isinstance(error, CommandFailed)
+    failure = error if is_converted else failure_of(error, changes=bool(request_id))
+    if not isinstance(failure, CommandFailed):
+        raise error
+    raise _error_of(failure, request_id) from error
 
 
 def _error_of(failure: CommandFailed, request_id: str) -> errors.FuseeError:

@@ -10,6 +10,7 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.admin.status.replies import NoReply, group_of
 from fusee.admin.status.view_history import changes_of
+from fusee.admin.status.workers import with_workers, worker_reasons
 from fusee.api.requests import ListLimitsRequest
 from fusee.base.errors import EngineError, KeyMissing, ScheduleNotFound
 from fusee.client.schedules import ScheduleClient
@@ -51,20 +52,25 @@ async def limits_page(call: PageCall) -> Page:
 
 
 async def cluster_page(call: PageCall) -> Page:
-    """Poll the replicas, and return the state and the history of their group."""
+    """Return the state and the history of a group, and the workers of a server."""
     group = call.target.group()
     if group is None:
-        return Page("cluster.html", {"view": None})
+        url, report = call.target.server_url(), await call.target.workers()
+        reasons = () if report is None else worker_reasons(report)
+        values = {"view": None, "server_url": url, "report": report, "reasons": reasons}
+        return Page("cluster.html", values)
     asked = await poll_group(group.seeds, group.tls)
     view = evaluate_group(asked, (), group.group_id or group_of(asked, group.seeds))
     if view is None:
-        reasons = "".join(f"\n{one.text}" for one in asked if isinstance(one, NoReply))
-        raise EngineError(f"no replica answers{reasons}")
+        lines = "".join(f"\n{one.text}" for one in asked if isinstance(one, NoReply))
+        raise EngineError(f"no replica answers{lines}")
+    view = await with_workers(view, group.tls)
     members = [one for one in view.replicas if one.is_reachable and view.is_initialised]
     histories = await asyncio.gather(*(_history_of(one, group.tls) for one in members))
     changes = changes_of({one.slot: views for one, views in zip(members, histories, strict=True)})
     names = {one.slot: one.name for one in view.replicas}
-    return Page("cluster.html", {"view": view, "changes": changes, "names": names})
+    values = {"view": view, "report": view.workers, "changes": changes, "names": names}
+    return Page("cluster.html", values)
 
 
 async def _history_of(replica: ReplicaView, tls: Tls | None) -> tuple[ViewBegun, ...]:
