@@ -131,6 +131,8 @@ def failure_of(error: Exception, *, changes: bool = False) -> CommandFailed | No
             return CommandFailed(code, text)
         case OSError() if error.errno in (errno.ENOTDIR, errno.ENAMETOOLONG, errno.ELOOP):
             return CommandFailed(ExitCode.REFUSED, f"{error.filename}: {error.strerror}")
+        case OSError() if error.errno in (errno.EADDRINUSE, errno.EADDRNOTAVAIL):
+            return CommandFailed(ExitCode.REFUSED, error.strerror or str(error))
         case _:
             return None
     return CommandFailed(code, escape_message(str(error)))

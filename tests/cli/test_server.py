@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import signal
+import socket
 import time
 from contextlib import closing
 
@@ -131,3 +132,28 @@ def test_seeds_apply_where_the_directory_is_a_workers_url(fusee):
     )
 
     assert seed in result.stderr
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("setting", ["health =", "[server]\nlisten ="])
+def test_a_port_in_use_is_not_reported_as_a_bug(start_fusee, tmp_path, setting):
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        port = taken.getsockname()[1]
+        config = tmp_path / "fusee.toml"
+        config.write_text(f'dir = "data"\n{setting} "127.0.0.1:{port}"\n')
+
+        server = start_fusee("server", "--config", config)
+        errors = server.communicate()[1]
+
+    assert server.returncode == 5, errors
+    assert str(port) in errors
+    assert "bug" not in errors
+
+
+def test_the_status_of_a_stopped_server_says_to_start_it(fusee, tmp_path):
+    with Engine.open(tmp_path, workflows=[double]):
+        pass
+
+    result = fusee("cluster", "status", "--dir", tmp_path)
+
+    assert (result.exit_code, "start `fusee server`" in result.stderr) == (9, True)

@@ -88,9 +88,11 @@ def _ask(standalone: StandaloneDirectory) -> tuple[OwnerInfo, RunCounts | None]:
             except OwnerLost:
                 return info, None
     except NoOwner:
-        raise CommandFailed(
-            ExitCode.NOT_FOUND, f"no server is running: {standalone.message}"
-        ) from None
+        text = (
+            f"no server is running in {standalone.directory}, which belongs to a standalone engine"
+            " or server; start `fusee server`, or for a group name a replica with --seed ADDRESS"
+        )
+        raise CommandFailed(ExitCode.NOT_FOUND, text) from None
     except OwnerLost as error:
         raise CommandFailed(ExitCode.UNREACHABLE, str(error)) from None
 
