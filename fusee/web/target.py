@@ -124,6 +124,11 @@ class EngineTarget:
 
         def call(runtime: Runtime) -> Awaitable[R]:
             owner = OwnerTarget(runtime)
+            if owner.is_server and owner.is_confidential and needs_key(request):
+                raise KeyMissing(
+                    "this call needs the encryption key, which a server never has; use the HTTP API"
+                    " or the web UI of a worker or a client"
+                )
             hides_data = not self._decrypts and owner.is_confidential
             return owner.call(without_decryption(request) if hides_data else request)
 

@@ -307,3 +307,25 @@ def test_a_server_and_its_worker_show_runs_and_take_actions(tmp_path):
 
     with tempfile.TemporaryDirectory() as sockets:
         asyncio.run(main())
+
+
+def test_a_server_refers_encrypted_calls_to_workers(tmp_path):
+    pytest.importorskip("cryptography", reason="cryptography is not for this platform")
+    config = EngineConfig(web=WebConfig(actions=True))
+
+    async def main():
+        async with (
+            Server.open(tmp_path, config=config, socket=Path(sockets, "s"), lease=600) as server,
+            Engine.open(server.url, workflows=shop.WORKFLOWS, key=bytes(range(32))) as worker,
+        ):
+            await worker.start(shop.checkout, "a", shop.LARGE)
+            url = server.engine.frontend.serve_ui(("127.0.0.1", 0))
+            browser = Browser(int(url.rpartition(":")[2]))
+
+            assert "checkout" in await asyncio.to_thread(browser.text, "run", id="a")
+            send = await asyncio.to_thread(browser.form, id="a", do="signal")
+            reply = await asyncio.to_thread(send, name="approved", value="true")
+            assert "which a server never has" in reply.data.decode()
+
+    with tempfile.TemporaryDirectory() as sockets:
+        asyncio.run(main())

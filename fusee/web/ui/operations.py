@@ -57,8 +57,9 @@ async def cluster_page(call: PageCall) -> Page:
     if group is None:
         url, report = call.target.server_url(), await call.target.workers()
         reasons = () if report is None else worker_reasons(report)
-        values = {"view": None, "server_url": url, "report": report, "reasons": reasons}
-        return Page("cluster.html", values)
+        return Page(
+            "cluster.html", {"view": None, "server_url": url, "report": report, "reasons": reasons}
+        )
     asked = await poll_group(group.seeds, group.tls)
     view = evaluate_group(asked, (), group.group_id or group_of(asked, group.seeds))
     if view is None:
