@@ -267,7 +267,9 @@ class Engine(EngineCalls):
             )
         elif workflows is UNSET:
             raise TypeError(
-                "Engine.open() needs workflows=[...]; only the client of a server may leave it out"
+                "Engine.open() needs workflows=[...]; only the client of a server may leave it out."
+                " A client needs the server's URL in place of a path:"
+                " fusee+unix:///path/to/server.sock or fusee://HOST:PORT"
             )
         else:
             opener = backend_opener(settings, cluster, environment, opening)

@@ -70,7 +70,7 @@ def test_a_malformed_url_is_refused_and_not_taken_for_a_directory(url):
 def test_settings_that_do_not_fit_the_mode_are_refused(tmp_path):
     url = f"fusee+unix://{tmp_path}/server.sock"
 
-    with pytest.raises(TypeError, match="needs workflows"):
+    with pytest.raises(TypeError, match=r"needs workflows.*fusee\+unix://"):
         Engine.open(tmp_path)
     with pytest.raises(fusee.ConfigError, match="backup= belongs to"):
         Engine.open(url, backup=tmp_path)

@@ -273,8 +273,9 @@ def _locked(path: Path, fds: tuple[int, ...]) -> DirectoryLocked:
 def _locked_elsewhere(path: Path, holder: LockHolder | None) -> DirectoryLocked:
     advice = (
         "only one process can open a directory: stop the other process first, or run the web server"
-        " with one worker per host. To use several, start `fusee server` on the directory, and give"
-        f" each of them the URL fusee+unix://{path.absolute()}/server.sock instead of the path"
+        " with one worker per host. To share the directory, let one `fusee server` open it, and"
+        f" give the other processes the URL fusee+unix://{path.absolute()}/server.sock instead of"
+        " the path"
     )
     if holder is None:
         return DirectoryLocked(f"{path} is open in another process; {advice}")
