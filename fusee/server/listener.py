@@ -19,7 +19,7 @@ from fusee.base.limits import SESSION_BACKLOG_BYTES, WAITING_FOR_HELLO_MAX
 from fusee.io.host import fork
 from fusee.io.net.listener import Listener
 from fusee.io.net.tls import names_of
-from fusee.server.busy_poll import BusyPoller, has_spare_core
+from fusee.server.busy_poll import BusyPoller
 from fusee.server.session import Peer
 from fusee.wire.certificate_roles import check_worker_certificate
 from fusee.wire.packets import encode_hello
@@ -50,13 +50,20 @@ class WorkerListener:
     """The listening sockets of one server, and their connections. Use it on the server's loop."""
 
     def __init__(
-        self, coordinator: Callable[[], Coordinator | None], tls: Tls | None, *, is_shared: bool
+        self,
+        coordinator: Callable[[], Coordinator | None],
+        tls: Tls | None,
+        *,
+        is_shared: bool,
+        may_poll: bool = False,
     ) -> None:
         """`coordinator` returns None until the server is open.
 
-        With `is_shared`, the socket's group may connect, and not only the server's user.
+        With `is_shared`, the socket's group may connect, and not only the server's user. With
+        `may_poll`, local connections get a `BusyPoller`, which reads the real clock.
         """
         self.coordinator = coordinator
+        self.may_poll = may_poll
         self.connections: set[_Connection] = set()
         self._tls = tls
         self._is_shared = is_shared
@@ -192,7 +199,7 @@ class _Connection(asyncio.Protocol):
             self.close()
             return
         peer = self._listener.peer_of(self._transport)
-        if peer.is_same_host and has_spare_core():
+        if peer.is_same_host and self._listener.may_poll:
             self._poller = BusyPoller(asyncio.get_running_loop(), time.monotonic)
         self._attached = coordinator, coordinator.connect(self, peer)
 

@@ -22,6 +22,7 @@ from fusee.runtime.config import MEMORY, check_config, tls_files_of
 from fusee.runtime.service import Service
 from fusee.sdk.registry import Registry
 from fusee.server.backend import ServerBackend
+from fusee.server.busy_poll import has_spare_core
 from fusee.server.leases import LeaseTiming
 from fusee.server.listener import WorkerListener
 from fusee.wire.worker_messages import SERVER_SOCKET_FILE
@@ -63,7 +64,10 @@ class Server:
         self._timing = LeaseTiming(1000 * to_us(settings.lease), 1000 * to_us(settings.grace))
         self._backend: ServerBackend | None = None
         self._listener = WorkerListener(
-            self._open_coordinator, self._tls, is_shared=settings.share_socket
+            self._open_coordinator,
+            self._tls,
+            is_shared=settings.share_socket,
+            may_poll=has_spare_core(),
         )
         opening = OpenProgress(tls=self._tls)
         self._open_inner = backend_opener(config, cluster, environment, opening)
