@@ -113,9 +113,14 @@ class Callers:
         self,
         make: Callable[[Engine], Awaitable[Any]],
         seen: Callable[[Process, Any, BaseException | None], None],
+        *,
+        may_wait: bool = False,
     ) -> Answer | None:
-        """Call a random serving replica. Return None if the call's outcome is unknown."""
-        is_known, is_peace = True, self.is_peace
+        """Call a random serving replica. Return None if the call's outcome is unknown.
+
+        With `may_wait`, the call may time out without a fault, as an update of a held run does.
+        """
+        is_known, is_peace = True, self.is_peace and not may_wait
 
         def heard(process: Process, value: Any, error: BaseException | None) -> None:
             nonlocal is_known

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from fusee.base.errors import FuseeError
 from fusee.testing.world.outcome import Stuck
+from fusee.testing.world.world import World
 from sim.model.application import Declined
 from sim.model.semantics.events import Request, Result
 
@@ -57,7 +58,9 @@ class Caller:
                 attempt.last_index = ledger.facts.record_count
                 attempt.reply = Result(value, type(error).__name__ if error else "")
 
-            answer = await self.gateway.attempt(call.make, on_reply)
+            may_wait = call.request.kind == "update" and not isinstance(self.gateway, World)
+            options = {"may_wait": True} if may_wait else {}
+            answer = await self.gateway.attempt(call.make, on_reply, **options)
             if answer is not None and not isinstance(answer[1], FuseeError | None):
                 raise answer[1]
             if answer is not None or not retries:

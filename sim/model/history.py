@@ -91,7 +91,8 @@ class _Translator:
         match record:
             case kinds.Started():
                 program = json.loads(record.input)["program"]
-                yield events.Started(*head, program)
+                parent = record.parent and f"{record.parent.workflow_id}/{record.parent.ordinal}"
+                yield events.Started(*head, program, parent or "")
             case kinds.Scheduled(op=OpKind.UPDATE):
                 update = _value(record.input).value
                 yield events.UpdateAccepted(*head, record.position, update["name"], update)

@@ -60,6 +60,8 @@ class Started(Event):
     """The run exists."""
 
     program: Any = field(repr=False)
+    parent: str = field(default="", repr=False)
+    """The key of the run whose call has started it, or ""."""
 
     @property
     def name(self) -> str:

@@ -23,14 +23,20 @@ class WorkerLinks(Links):
     """All operations of a seed in server mode that concern another run."""
 
     def window(self, op: Operation, receipt: Event) -> range:
-        """See `Links.window`."""
+        """See `Links.window`. If a reset has copied the call, the original may have been sent."""
+        run = next(run for run, one in self._operations if one is op)
+        while run.reset and op.position < run.reset.position and run.previous:
+            run = run.previous
+            op = run.operations.get(op.position, op)
         return range(op.called_index, receipt.batch.stop)
 
     def start_of(self, child: RunModel) -> Operation | None:
         """See `Links.start_of`. It may be a call without a receipt."""
         started = child.started
-        for _, op in self._of_kind("child"):
-            is_same = (op.details["id"], op.details["program"]) == (
+        for parent, op in self._of_kind("child"):
+            # After a reset, two runs of the parent may have made the same call.
+            is_same = (parent.key, op.details["id"], op.details["program"]) == (
+                started.parent,
                 child.workflow_id,
                 started.program,
             )
