@@ -121,6 +121,26 @@ def test_an_update_waits_until_its_run_is_resumed():
     Simulator([flow], seed=1).run(scenario)
 
 
+def test_a_query_does_not_reveal_an_end_that_a_paused_run_has_not_recorded():
+    @workflow
+    async def at_once(ctx: Context) -> str:
+        ctx.on_query("state")(lambda: "ended")
+        return "done"
+
+    async def scenario(sim: Simulator) -> None:
+        run = await sim.engine.options(delay="1h").start(at_once, "a")
+        await run.pause()
+        await sim.advance("2h")
+
+        with pytest.raises(fusee.QueryFailed, match="has not begun"):
+            await run.query("state")
+
+        await run.resume()
+        assert (await run.result(), await run.query("state")) == ("done", "ended")
+
+    Simulator([at_once], seed=1).run(scenario)
+
+
 # ---------------------------------------------------------------- delays
 
 
