@@ -187,8 +187,10 @@ class Links:
             return
         late: set[int] = set()
         for run in chain_of(child):
-            if run.reset and run.started.index > end.batch[0]:
-                break  # A client has revived the child.
+            before = run.previous and run.previous.closed
+            had_ended = before is not None and before.reason != "reset"
+            if run.reset and (had_ended or run.started.index > end.batch[0]):
+                break  # A client has revived the child, whose link had ended.
             turns = (e for e in run.events if isinstance(e, Delivered) and self._is_late(e, end))
             cancel = run.control.cancellation() if policy == "cancel" else None
             late |= {e.batch[0] for e in turns if cancel is None or e.index < cancel.index}
