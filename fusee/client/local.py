@@ -294,8 +294,6 @@ class LocalDispatcher:
             trace_context,
             self.core.log.format_level,
         )
-        if len(started.input) > PAYLOAD_BYTES_WARN:
-            self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
         following: tuple[AnyRecord, ...] = ()
         if request.options is not None:
             request.options.check_level(started.format_level)
@@ -314,6 +312,9 @@ class LocalDispatcher:
                 following,
                 request.message,
             )
+        # Not earlier: a worker executes the request again after a look-up has missed its cache.
+        if len(started.input) > PAYLOAD_BYTES_WARN:
+            self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
         if admitted.warning:
             self._warn(admitted.warning)
         if admitted.input_differs:
@@ -330,13 +331,13 @@ class LocalDispatcher:
     async def _signal(self, request: requests.SignalRequest) -> bool:
         workflow_id, ordinal, name, payload, signal_id, since = astuple(request)
         await self._admit()
-        if len(payload) > PAYLOAD_BYTES_WARN:
-            self._warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
         given = self.entropy(16).hex() if signal_id is None else signal_id
         unique = check_id(given, what="signal_id")
         signalled = await self._call_or_refuse(
             signal_command.signal, self.core, workflow_id, ordinal, name, unique, payload, since
         )
+        if len(payload) > PAYLOAD_BYTES_WARN:
+            self._warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
         if signalled.input_differs:
             self._warn(
                 f"signal {unique!r} of {workflow_id!r} came again with another value; the first"
@@ -415,12 +416,12 @@ class LocalDispatcher:
         await self._admit()
         if update_command.is_suspended_schedule(self.core, workflow_id):
             raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
-        if len(payload) > PAYLOAD_BYTES_WARN:
-            self._warn(large_payload(f"update {name!r} to {workflow_id!r}", len(payload)))
         given = self.entropy(16).hex() if update_id is None else update_id
         asked = UpdateEntry(check_id(given, what="update_id"), name, payload)
         send = partial(update_command.update, self.core, workflow_id, ordinal, asked)
         reply = await self._wait_for_update(send, wants_result=False)
+        if len(payload) > PAYLOAD_BYTES_WARN:
+            self._warn(large_payload(f"update {name!r} to {workflow_id!r}", len(payload)))
         if reply.input_differs:
             self._warn(
                 f"update {given!r} of {workflow_id!r} came again with another name or value; the"
