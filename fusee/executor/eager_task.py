@@ -22,6 +22,7 @@ from typing import Any
 
 OnEnd = Callable[[Any, BaseException | None], None]
 """Called with the coroutine's return value and None, or with None and its exception."""
+_Suspended = tuple[Coroutine[Any, Any, Any], Any, bool, Context, OnEnd]
 
 enter = _enter_task
 leave = _leave_task
@@ -30,100 +31,78 @@ leave = _leave_task
 class EagerTask:
     """A spare task of the application's loop."""
 
-    __slots__ = ("_awaited", "_context", "_coroutine", "_on_end", "_used", "task")
+    __slots__ = ("_is_spare", "_suspended", "_wakeup", "task")
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._used = loop.create_future()
-        self._coroutine: Coroutine[Any, Any, Any] | None = None
-        self.task: asyncio.Task[None] = asyncio.Task(_AlwaysStarted(self._carry()), loop=loop)
+        self._is_spare = True
+        self._suspended: _Suspended | None = None
+        self._wakeup: asyncio.Future[None] | None = None
+        body = self._run(loop)
+        # A task that is cancelled before its first step skips a body that has not started. The
+        # coroutine that it was to continue would then never end.
+        body.send(None)
+        self.task: asyncio.Task[None] = asyncio.Task(body, loop=loop)
 
     def carry(
         self, coroutine: Coroutine[Any, Any, Any], awaited: Any, context: Context, on_end: OnEnd
     ) -> None:
         """Continue a coroutine that has just suspended on `awaited`."""
-        self._coroutine = coroutine
-        self._awaited = awaited
-        self._context = context
-        self._on_end = on_end
-        self._used.set_result(None)
+        is_future = getattr(awaited, "_asyncio_future_blocking", False)
+        if is_future:
+            # Until a task clears this mark, no other coroutine can await the future.
+            awaited._asyncio_future_blocking = False
+        self._suspended = coroutine, awaited, is_future, context, on_end
+        self.release()
 
-    def discard(self) -> None:
-        """End the task if it has no coroutine."""
-        if not self._used.done():
-            self._used.set_result(None)
+    def release(self) -> None:
+        """Stop being spare. The task ends if it has no coroutine."""
+        self._is_spare = False
+        if self._wakeup is not None and not self._wakeup.done():
+            self._wakeup.set_result(None)
 
-    async def _carry(self) -> None:
+    async def _run(self, loop: asyncio.AbstractEventLoop) -> None:
+        await self._drive(loop)
+
+    @as_coroutine
+    def _drive(self, loop: asyncio.AbstractEventLoop) -> Generator[Any, Any, None]:
+        """Drive the coroutine in its own context, and pass on to the task whatever it waits for."""
         error: BaseException | None = None
         try:
-            await self._used
+            yield  # To `__init__`.
+            if self._is_spare:
+                self._wakeup = loop.create_future()
+                yield from self._wakeup
         except asyncio.CancelledError as cancelled:
-            error = cancelled
-        if self._coroutine is not None:
-            await _resume(self._coroutine, self._awaited, error, self._context, self._on_end)
-        elif error is not None:
-            raise error
-
-
-class _AlwaysStarted(Coroutine[Any, Any, None]):
-    """Wraps a coroutine so that it always starts.
-
-    A task that is cancelled before its first step skips its body, and the step function that it was
-    to continue would then never end.
-    """
-
-    __slots__ = ("_begun", "_coroutine")
-
-    def __init__(self, coroutine: Coroutine[Any, Any, None]) -> None:
-        self._coroutine = coroutine
-        self._begun = False
-
-    def send(self, value: Any, /) -> Any:
-        self._begun = True
-        return self._coroutine.send(value)
-
-    def throw(self, *error: Any) -> Any:
-        if not self._begun:
-            self.send(None)
-        return self._coroutine.throw(*error)
-
-    def close(self) -> None:
-        self._coroutine.close()
-
-    def __await__(self) -> Generator[Any, Any, None]:
-        return self._coroutine.__await__()
-
-
-@as_coroutine
-def _resume(
-    coroutine: Coroutine[Any, Any, Any],
-    awaited: Any,
-    error: BaseException | None,
-    context: Context,
-    on_end: OnEnd,
-) -> Generator[Any, Any, None]:
-    """Drive the coroutine in its own context, and pass on to the task whatever it waits for."""
-    run, send, throw = context.run, coroutine.send, coroutine.throw
-    while True:
-        if error is None:
-            try:
-                yield awaited
-            except BaseException as thrown:
-                error = thrown
-        try:
-            if error is None:
-                awaited = run(send, None)
-            else:
-                thrown_in, error = error, None
-                awaited = run(throw, thrown_in)
-        except StopIteration as done:
-            on_end(done.value, None)
-            return
-        except BaseException as ended:
-            on_end(None, ended)
-            if isinstance(ended, KeyboardInterrupt | SystemExit):
+            if self._suspended is None:
                 raise
+            error = cancelled
+        if self._suspended is None:
             return
+        (coroutine, awaited, is_future, context, on_end), self._suspended = self._suspended, None
+        # Cancelling a task cancels the future that it waits for, which may take time to end.
+        if is_future and (error is None or awaited.cancel(*error.args[:1])):
+            awaited._asyncio_future_blocking, error = True, None
+        while True:
+            if error is None:
+                try:
+                    yield awaited
+                except BaseException as thrown:
+                    error = thrown
+            try:
+                if error is None:
+                    awaited = context.run(coroutine.send, None)
+                else:
+                    thrown_in, error = error, None
+                    awaited = context.run(coroutine.throw, thrown_in)
+            except StopIteration as done:
+                on_end(done.value, None)
+                return
+            except BaseException as ended:
+                on_end(None, ended)
+                if isinstance(ended, KeyboardInterrupt | SystemExit):
+                    raise
+                return
 
 
-RESUME_CODE = _resume.__code__
+RESUME_CODE = EagerTask._drive.__code__  # pyright: ignore[reportPrivateUsage]
 """A frame with this code has the running coroutine's variables in its local `context`."""

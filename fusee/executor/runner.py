@@ -260,7 +260,7 @@ class StepRunner:
     def stop(self) -> None:
         """Cut off every function, and start none any more."""
         self.closing = True
-        self._shell.discard()
+        self._shell.release()
         self.cut_off()
         self._heartbeats.close()
         self._limiter.close()

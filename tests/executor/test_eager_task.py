@@ -6,6 +6,7 @@ import asyncio
 from contextvars import copy_context
 from typing import Any
 
+from fusee import Context, Engine, workflow
 from fusee.executor.eager_task import EagerTask, enter, leave
 from tests.support.aio import in_loop, spin
 
@@ -22,11 +23,11 @@ async def waits(log: list[str]) -> str:
     return "done"
 
 
-def begin(log: list[str], ends: Ends) -> EagerTask:
-    """Run `waits` up to its first wait in a fresh shell, and leave the rest to its task."""
+def begin(coroutine, ends: Ends) -> EagerTask:
+    """Run a coroutine up to its first wait in a fresh shell, and leave the rest to its task."""
     loop = asyncio.get_running_loop()
     shell = EagerTask(loop)
-    coroutine, context = waits(log), copy_context()
+    context = copy_context()
     host = asyncio.current_task()
     assert host is not None
     leave(loop, host)
@@ -42,7 +43,7 @@ def begin(log: list[str], ends: Ends) -> EagerTask:
 async def test_a_shell_cancelled_before_its_task_began_still_ends_what_it_carries() -> None:
     log: list[str] = []
     ends: Ends = []
-    shell = begin(log, ends)
+    shell = begin(waits(log), ends)
     shell.task.cancel()
     await spin()
     assert log == ["begun", "cancelled"]
@@ -53,9 +54,51 @@ async def test_a_shell_cancelled_before_its_task_began_still_ends_what_it_carrie
 async def test_a_shell_cancelled_while_it_carries_ends_what_it_carries() -> None:
     log: list[str] = []
     ends: Ends = []
-    shell = begin(log, ends)
+    shell = begin(waits(log), ends)
     await spin()
     shell.task.cancel()
     await spin()
     assert log == ["begun", "cancelled"]
+    assert isinstance(ends[0][1], asyncio.CancelledError)
+
+
+@in_loop
+async def test_steps_and_the_application_may_await_one_future() -> None:
+    token: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+    waiting = asyncio.Semaphore(0)
+
+    async def add(number: int) -> int:
+        waiting.release()
+        return await token + number
+
+    @workflow
+    async def fan_out(ctx: Context) -> list[int]:
+        return await asyncio.gather(*(ctx.step(add, number) for number in range(3)))
+
+    async with Engine.open(":memory:", workflows=[fan_out]) as engine:
+        run = await engine.start(fan_out, "shared")
+        for _ in range(3):
+            await waiting.acquire()
+        asyncio.get_running_loop().call_soon(token.set_result, 10)
+        assert await token == 10
+        assert await run.result() == [10, 11, 12]
+
+
+@in_loop
+async def test_a_shell_cancelled_before_its_task_began_cancels_the_awaited_task() -> None:
+    log: list[str] = []
+    ends: Ends = []
+    inner = asyncio.create_task(waits(log))
+    await spin()
+
+    async def waits_for_inner() -> None:
+        try:
+            await inner
+        finally:
+            log.append("outer ended")
+
+    shell = begin(waits_for_inner(), ends)
+    shell.task.cancel("stop")
+    await spin()
+    assert log == ["begun", "cancelled", "outer ended"]
     assert isinstance(ends[0][1], asyncio.CancelledError)
