@@ -49,7 +49,6 @@ def add_remote(run: RunState, position: int, attempt: int, on_cancel: OnCancel) 
             None,
             run.facts(),
             run=run,
-            first_started_us=0,
             is_remote=True,
         )
 

@@ -24,7 +24,6 @@ from fusee.base.exceptions import add_note
 from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import call_at_level
 from fusee.engine.program import OpResult
-from fusee.engine.step_task import AttemptStatus
 from fusee.record.failure.encode import decode_failure, encode_failure
 from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import AttemptFailed, Outcome
@@ -33,7 +32,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import RandomSource
     from fusee.engine.run_state import AttemptState
-    from fusee.engine.step_task import RetryPolicy, StepResult, StepTask
+    from fusee.engine.step_task import RetryPolicy, StepTask
 
 _NEVER: tuple[type[BaseException], ...] = (
     NonRetryable,
@@ -96,16 +95,15 @@ def _raw_delay(retry: RetryPolicy, attempt: int) -> float:
 
 
 def retry_or_fail(
-    core: Core, attempt: AttemptState, result: StepResult
+    core: Core, attempt: AttemptState, error: BaseException, started_us: int, *, is_final: bool
 ) -> AttemptFailed | OpResult:
     """Return what a failed attempt becomes: the record of a retry, or the step's outcome."""
-    error, level = result.error, attempt.started.format_level
-    assert error is not None, "a failed attempt has an error"
+    level = attempt.started.format_level
     # A forwarded result ignores the cancellation, whose record the next primary may not have.
     is_cancelled = attempt.cancel_requested and attempt.forward is None
-    if is_cancelled or result.status is AttemptStatus.FAILED_FINALLY:
+    if is_cancelled or is_final:
         return call_at_level(level, _failure, attempt, error)
-    first_us = attempt.first_started_us or result.started_us
+    first_us = attempt.first_started_us or started_us
     now_us = core.log.now_us()
     return call_at_level(level, _apply_policy, attempt, error, first_us, now_us, core.random)
 

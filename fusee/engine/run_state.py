@@ -212,7 +212,7 @@ class AttemptState(StepTask, eq=False, kw_only=True):
     """The engine's state of one attempt. An executor sees only the `StepTask` part."""
 
     run: RunState
-    first_started_us: int
+    first_started_us: int = 0
     """When the step's first attempt started; 0 if this is the first attempt."""
     forward: Callable[[OpResult | AttemptFailed], None] | None = None
     """Set if the primary is deposed while the function runs. It then receives the result (LD-6)."""

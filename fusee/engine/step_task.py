@@ -1,14 +1,12 @@
 """The interface between the engine and an executor of step functions.
 
-    engine ── StepTask ──> executor ── StepResult ──> engine
-
-The executor runs one attempt and reports how it ended. It changes no run and decides nothing about
-the step: the engine keeps the attempt's state, applies the retry policy and records the outcome.
+The executor runs one `StepTask` and reports how it ended. It changes no run and decides nothing
+about the step: the engine keeps the attempt's state, applies the retry policy and records the
+outcome.
 """
 
 from __future__ import annotations
 
-from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 import msgspec
@@ -79,6 +77,11 @@ class StepTask(msgspec.Struct, eq=False):
     """Set by the engine just before it calls `StepExecutor.cancel`."""
     awaits_permit: bool = False
     """Set by the executor while the attempt waits for the permits of its limits."""
+    was_interrupted: bool = False
+    """Set by the executor when it asks the attempt to stop, whether or not the function notices."""
+    is_partial: bool = False
+    """Set by the executor if the function may have done only part of its work. No other primary
+    may then get its result (LD-6)."""
     details: bytes = b""
     """The payload of the last heartbeat details that earlier calls of this step recorded."""
 
@@ -93,37 +96,8 @@ class StepTask(msgspec.Struct, eq=False):
         return f"{self.workflow_id}/{self.ordinal}/{self.position}"
 
 
-class AttemptStatus(Enum):
-    """How an attempt ended."""
-
-    RETURNED = auto()
-    """The function returned a value, which is encoded."""
-    FAILED = auto()
-    """The function raised or timed out. The retry policy decides what follows."""
-    FAILED_FINALLY = auto()
-    """The step must not run again: it was cancelled, or its value cannot be encoded."""
-    ABANDONED = auto()
-    """A shutdown or handover stopped it. Nothing is recorded, and it runs again later (DR-3)."""
-
-
-class StepResult(msgspec.Struct):
-    """An executor's report on one `StepTask`."""
-
-    status: AttemptStatus
-    was_interrupted: bool
-    """The attempt was asked to stop, whether or not the function noticed."""
-    is_partial: bool
-    """The function may have done only part of its work, so no other primary may get this (LD-6)."""
-    payload: bytes = b""
-    value: Any = None
-    """The value decoded from `payload`, which is what a replay will see."""
-    error: BaseException | None = None
-    started_us: int = 0
-    """For a failure, the group time at which the function started."""
-
-
 class StepExecutor(Protocol):
-    """Runs step functions, and passes their results to `ops.step.finish_attempt`.
+    """Runs step functions, and reports their ends to `ops.step.finish_attempt` or `fail_attempt`.
 
     An attempt that times out may be reported a second time, when its function ends.
     """

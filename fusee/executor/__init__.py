@@ -1,6 +1,6 @@
 """Run step functions in tasks, threads or worker processes.
 
-`runner` takes each `StepTask` from the engine and reports a `StepResult`; the engine decides about
+`runner` takes each `StepTask` from the engine and reports how it ended; the engine decides about
 retries. `attempt` is what a function sees of itself. `eager_task` starts async functions,
 `lag_admission` paces threads, and `process_pool` and `worker` run steps with `process=True`.
 """

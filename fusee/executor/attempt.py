@@ -83,8 +83,6 @@ class ObservedStep(StepContext):
 class Attempt(ObservedStep):
     """The executor's state of one `StepTask`, and what `current_step()` returns to its function."""
 
-    is_partial = False
-    """See `StepResult.is_partial`."""
     started_us = 0
     """The group time at which the function started."""
     timed_since_ns: int | None = None
@@ -107,7 +105,11 @@ class Attempt(ObservedStep):
         self.task = task
         self._monitor = monitor
         self.spec: StepSpec = task.call.spec
-        self.attempt = task.attempt
+
+    @property
+    def attempt(self) -> int:  # type: ignore[override]
+        """The number of this attempt, from 1."""
+        return self.task.attempt
 
     @property
     def key(self) -> str:
@@ -138,7 +140,7 @@ class Attempt(ObservedStep):
 
     def request_stop(self) -> None:
         """Ask the function to stop: cancel its task, or set the flag that a thread reads."""
-        self.is_stop_requested = True
+        self.is_stop_requested = self.task.was_interrupted = True
         if self.asyncio_task is not None:
             self.saw_stop = True
             self.asyncio_task.cancel()

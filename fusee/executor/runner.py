@@ -1,6 +1,6 @@
 """Run step functions: async ones on the application's loop, sync ones in threads or processes.
 
-The runner takes a `StepTask` from the engine and reports a `StepResult`. Immediately before each
+The runner takes a `StepTask` from the engine and reports how it ended. Immediately before each
 call it checks that this replica may still act (E-2). A function that the host cancels (Ctrl-C,
 shutdown) has no outcome, and runs again after a restart (DR-3).
 
@@ -19,7 +19,8 @@ import asyncio
 import functools
 import inspect
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Generator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import (
@@ -35,14 +36,15 @@ from fusee.base.limits import PAYLOAD_BYTES_WARN
 from fusee.base.logging import logger
 from fusee.engine.commit_log import CommitLog, Pressure
 from fusee.engine.heartbeats import record_details
-from fusee.engine.ops.step import finish_attempt
-from fusee.engine.step_task import AttemptStatus, StepResult
+from fusee.engine.ops.step import fail_attempt, finish_attempt
+from fusee.engine.program import OpResult
 from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
 from fusee.executor.eager_task import EagerTask, enter, leave
 from fusee.executor.heartbeats import HeartbeatMonitor
 from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.limiter import Limiter
 from fusee.record.codec.payload import large_payload
+from fusee.record.kinds import Outcome
 from fusee.sdk.current import CURRENT
 
 if TYPE_CHECKING:
@@ -57,7 +59,8 @@ if TYPE_CHECKING:
     from fusee.io.host.environment import Environment, Threads
 
 LOGGER = logger("fusee")
-_STOP_STEPS, _RETURNED = Pressure.STOP_STEPS, AttemptStatus.RETURNED
+_STOP_STEPS, _VALUE = Pressure.STOP_STEPS, Outcome.VALUE
+"""Looking up an enum member takes 0.1 µs on Python 3.11."""
 
 
 class StepRunner:
@@ -163,10 +166,10 @@ class StepRunner:
                 self._begin_async(attempt)
         else:
             waiting = self._queue_of(attempt)
-            if waiting or not self._admit(attempt):
+            if waiting or not self._admit(attempt, waiting):
                 waiting.append(attempt)
             else:
-                self._begin(attempt)
+                self._begin(attempt, waiting)
 
     def cancel(self, task: StepTask) -> None:
         """Ask the function of an attempt to stop. Its result is still reported."""
@@ -220,11 +223,15 @@ class StepRunner:
 
     def _queue_permitted(self, attempt: Attempt) -> None:
         self._queue_of(attempt).append(attempt)
+        self._start_soon()
+
+    def _start_soon(self) -> None:
+        """Start the waiting attempts in a later callback; one callback serves many calls."""
         if not self._is_start_scheduled:
             self._is_start_scheduled = True
-            self._loop.call_soon(self._start_permitted)
+            self._loop.call_soon(self._start_scheduled)
 
-    def _start_permitted(self) -> None:
+    def _start_scheduled(self) -> None:
         self._is_start_scheduled = False
         self.start_waiting()
 
@@ -247,8 +254,8 @@ class StepRunner:
     def start_waiting(self) -> None:
         """Start the waiting attempts that may begin now."""
         for waiting in self._queues:
-            while waiting and self._may_act() and self._admit(waiting[0]):
-                self._begin(waiting.popleft())
+            while waiting and self._may_act() and self._admit(waiting[0], waiting):
+                self._begin(waiting.popleft(), waiting)
 
     def announce_closing(self) -> None:
         """Let the running functions see `current_step().closing`. No others may start (DR-10)."""
@@ -308,7 +315,7 @@ class StepRunner:
         if attempt.timer is not None or attempt.is_watched or attempt.has_permits:
             self._function_ended(attempt)
         if self._waiting_async or self._waiting_sync or self._waiting_process:
-            self._loop.call_soon(self.start_waiting)
+            self._start_soon()
         if self._idle is not None and not self._attempts:
             self._idle.set_result(None)
             self._idle = None
@@ -324,11 +331,10 @@ class StepRunner:
             return self._waiting_process
         return self._waiting_sync
 
-    def _admit(self, attempt: Attempt) -> bool:
+    def _admit(self, attempt: Attempt, queue: deque[Attempt]) -> bool:
         """Return whether an attempt may begin now; if so, the caller must begin it."""
         if self._log.pressure is _STOP_STEPS or self._core.draining:
             return False
-        queue = self._queue_of(attempt)
         if queue is self._waiting_async:
             return self._async_running < self._async_max
         if queue is self._waiting_process:
@@ -344,8 +350,7 @@ class StepRunner:
     def _may_act(self) -> bool:
         return self._monotonic_ns() < self._log.may_act_until_ns
 
-    def _begin(self, attempt: Attempt) -> None:
-        queue = self._queue_of(attempt)
+    def _begin(self, attempt: Attempt, queue: deque[Attempt]) -> None:
         if queue is self._waiting_async:
             self._begin_async(attempt)
             return
@@ -407,17 +412,13 @@ class StepRunner:
         self._attempts[attempt.task] = attempt
         attempt.asyncio_task = shell.task
         # `cancel` cannot find an attempt before it suspends, and the function may end its own run.
-        attempt.is_stop_requested = attempt.task.cancel_requested
+        if attempt.task.cancel_requested:
+            attempt.is_stop_requested = attempt.task.was_interrupted = True
         shell.carry(coroutine, awaited, variables, functools.partial(self._async_done, attempt))
 
     def _async_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
-        self._end_async(attempt)
-        if attempt.saw_stop and self._drop_partial(attempt, error):
-            return
-        if error is None:
-            self._returned(attempt, value)
-        else:
-            self._raised(attempt, error)
+        self._async_running -= 1
+        self._done(attempt, value, error)
 
     def _begin_thread(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
         self._in_threads.add(attempt)
@@ -438,7 +439,7 @@ class StepRunner:
             self._processes = ProcessPool(self._loop, self._processes_max, self._may_call)
         # The worker gets no context variables, but this call also starts the attempt's span.
         attempt.task.call.variables.copy().run(self.prepare_context, attempt)
-        self._processes.submit(attempt, functools.partial(self._sync_done, attempt), on_start)
+        self._processes.submit(attempt, functools.partial(self._done, attempt), on_start)
 
     def _may_call(self, attempt: Attempt) -> bool:
         """Whether a sync function may be called now; asked in its thread."""
@@ -482,15 +483,8 @@ class StepRunner:
         self._heartbeats.forget(attempt)
 
     def _record_details(self, attempt: Attempt, details: bytes) -> None:
-        try:
+        with self._stopping_on_error():
             record_details(self._core, attempt.task, details)
-        except BaseException as error:
-            self._on_bug(error)  # The run may be left half changed.
-            raise
-
-    def _end_async(self, attempt: Attempt) -> None:
-        self._async_running -= 1
-        self._left(attempt)
 
     def _thread_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
         self._in_threads.discard(attempt)
@@ -511,9 +505,10 @@ class StepRunner:
                 context=attempt.task.call.variables.copy(),
             )
             return
-        self._sync_done(attempt, value, error)
+        self._done(attempt, value, error)
 
-    def _sync_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
+    def _done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
+        """Report the end of a function that has suspended, or has run in a thread or process."""
         self._left(attempt)
         if attempt.saw_stop and self._drop_partial(attempt, error):
             return
@@ -541,7 +536,7 @@ class StepRunner:
         close the function runs again, so that a partial value never becomes the result (DR-3,
         LD-6).
         """
-        attempt.is_partial = True
+        attempt.task.is_partial = True
         if attempt.task.cancel_requested or isinstance(error, KeyboardInterrupt | SystemExit):
             return False
         self._abandon(attempt)
@@ -568,20 +563,14 @@ class StepRunner:
                 f"step '{task.name}' ran and its effects happened; only its result could not be "
                 "recorded, so it is not run again",
             )
-            self._fail(attempt, error, AttemptStatus.FAILED_FINALLY)
+            self._fail(attempt, error, is_final=True)
             return
         if len(payload) > PAYLOAD_BYTES_WARN:
             LOGGER.warning("%s", large_payload(f"the result of step '{task.name}'", len(payload)))
-        result = StepResult(
-            _RETURNED, attempt.is_stop_requested, attempt.is_partial, payload, value
-        )
-        self._report(attempt, result)
-
-    def _report(self, attempt: Attempt, result: StepResult) -> None:
-        try:
-            finish_attempt(self._core, attempt.task, result)
+        result = OpResult(task.position, _VALUE, payload, value, task.attempt)
+        try:  # `_stopping_on_error` would cost four calls.
+            finish_attempt(self._core, task, result)
         except BaseException as error:
-            # Nothing awaits this task, so the run would hang unless the engine is stopped.
             self._on_bug(error)
             raise
 
@@ -605,10 +594,10 @@ class StepRunner:
         itself.
         """
         name = attempt.task.name
-        attempt.is_partial = True
+        attempt.task.is_partial = True
         if attempt.task.cancel_requested:
             error = StepCancelled(f"step '{name}' was cancelled while it ran")
-            self._fail(attempt, error, AttemptStatus.FAILED_FINALLY)
+            self._fail(attempt, error, is_final=True)
         elif self.closing or (
             attempt.asyncio_task is not None and attempt.asyncio_task.cancelling() > 0
         ):
@@ -630,29 +619,30 @@ class StepRunner:
     def _expire(self, attempt: Attempt, error: StepTimeout | HeartbeatTimeout) -> None:
         """Fail an attempt at one of its timeouts. Any later result of its function is dropped."""
         self._end_timeouts(attempt)
-        attempt.is_partial = True
+        attempt.task.is_partial = True
         if not attempt.is_lost or attempt.asyncio_task is None:  # Else it is cancelled already.
             self._request_stop(attempt, kills=True)
         if attempt.is_lost:
             return
         self._fail(attempt, error)
 
-    def _fail(
-        self, attempt: Attempt, error: BaseException, status: AttemptStatus = AttemptStatus.FAILED
-    ) -> None:
+    def _fail(self, attempt: Attempt, error: BaseException, *, is_final: bool = False) -> None:
         self._heartbeats.flush(attempt)
-        if attempt.timed_since_ns is not None and status is AttemptStatus.FAILED:
+        if attempt.timed_since_ns is not None and not is_final:
             self._end_sample(attempt, attempt.timed_since_ns)
-        result = StepResult(
-            status,
-            attempt.is_stop_requested,
-            attempt.is_partial,
-            error=error,
-            started_us=attempt.started_us,
-        )
-        self._report(attempt, result)
+        with self._stopping_on_error():
+            fail_attempt(self._core, attempt.task, error, attempt.started_us, is_final=is_final)
 
     def _abandon(self, attempt: Attempt) -> None:
         self._heartbeats.flush(attempt)
-        result = StepResult(AttemptStatus.ABANDONED, attempt.is_stop_requested, attempt.is_partial)
-        self._report(attempt, result)
+        with self._stopping_on_error():
+            finish_attempt(self._core, attempt.task, None)
+
+    @contextmanager
+    def _stopping_on_error(self) -> Generator[None]:
+        """Stop the engine if it raises: nothing awaits the caller, so the run would hang."""
+        try:
+            yield
+        except BaseException as error:
+            self._on_bug(error)
+            raise

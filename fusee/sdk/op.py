@@ -53,8 +53,6 @@ class Op(OperationFuture[T]):
     """
 
     __slots__ = (
-        "_late",
-        "_waiters",
         "cancel_requested",
         "codec",
         "default",
@@ -64,6 +62,11 @@ class Op(OperationFuture[T]):
         "position",
         "read_only",
     )
+
+    _late: tuple[bool, Any] | None = None
+    """The outcome of a cancelled operation: whether it failed, and its exception or value."""
+    _waiters: tuple[WorkflowFuture[None], ...] = ()
+    """The calls of `outcome` that wait for `_late`."""
 
     def __init__(
         self,
@@ -85,8 +88,6 @@ class Op(OperationFuture[T]):
         self.default = default
         self.read_only = False
         self.cancel_requested = False
-        self._waiters: tuple[WorkflowFuture[None], ...] = ()
-        self._late: tuple[bool, Any] | None = None
 
     def __bool__(self) -> None:  # With NoReturn, mypy would skip the code after an `if op:`.
         """Raise `TypeError`, because a forgotten `await` would make every condition true."""
@@ -296,8 +297,6 @@ class StepOp(Op[T]):
         self.on_cancel: OnCancel = spec.on_cancel
         self.due_us = 0
         self.cancel_requested = False
-        self._waiters = ()
-        self._late = None
         self.variables: VarContext = copy_context()
 
     def apply_options(self, options: StepOptions) -> None:

@@ -17,7 +17,6 @@ from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
 from fusee.engine.retry import retry_or_fail
 from fusee.engine.run_state import AttemptState
-from fusee.engine.step_task import AttemptStatus
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed, Outcome
 
@@ -26,11 +25,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp
     from fusee.engine.run_state import RunState
-    from fusee.engine.step_task import StepCall, StepResult, StepTask
-
-
-_RETURNED, _VALUE = AttemptStatus.RETURNED, Outcome.VALUE
-"""Looking up an enum member takes 0.1 µs on Python 3.11."""
+    from fusee.engine.step_task import StepCall, StepTask
 
 
 class StepHandler(OpHandler):
@@ -92,34 +87,28 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
     The records before it must be committed, or the step must be read-only.
     """
     core, run, op = step
-    program = run.program
+    program, position = run.program, op.position
     if (
         core.draining
         or program is None
         or op.cancel_requested
-        or program.pending.get(op.position) is not op
-        or op.position in run.in_flight
+        or program.pending.get(position) is not op
+        or position in run.in_flight
     ):
         return
     if run.control is not None and run.control.waiting_steps is not None:
         run.control.waiting_steps.append(op)  # The code may be about to cancel it (CT-3).
         return
-    failed = run.attempts.get(op.position) if run.attempts else None
     call: Any = op  # Also a `StepCall`; `cast` would cost a function call.
-    attempt = run.in_flight[op.position] = AttemptState(
-        run.workflow_id,
-        run.ordinal,
-        op.position,
-        op.name,
-        call,
-        1 if failed is None else failed.attempt + 1,
-        call.timeout_s,
-        run.started or run.facts(),
-        run=run,
-        first_started_us=0 if failed is None else failed.first_started_us,
+    started = run.started or run.facts()
+    attempt = run.in_flight[position] = AttemptState(
+        run.workflow_id, run.ordinal, position, op.name, call, 1, call.timeout_s, started, run=run
     )
-    if run.heartbeats and op.position in run.heartbeats:
-        attempt.details = run.heartbeats[op.position].details
+    if position in run.attempts:
+        failed = run.attempts[position]
+        attempt.attempt, attempt.first_started_us = failed.attempt + 1, failed.first_started_us
+    if run.heartbeats and position in run.heartbeats:
+        attempt.details = run.heartbeats[position].details
     core.steps.start(attempt)
     if attempt.awaits_permit and core.crash_guard is not None:
         core.crash_guard.review(run)
@@ -152,20 +141,33 @@ def is_lost(task: StepTask) -> bool:
     return task.run.in_flight.get(task.position) is not task
 
 
-def finish_attempt(core: Core, task: StepTask, result: StepResult) -> None:
-    """Take an executor's report: deliver the outcome, schedule a retry, or drop a late result."""
+def fail_attempt(
+    core: Core, task: StepTask, error: BaseException, started_us: int, *, is_final: bool
+) -> None:
+    """Take the error of an attempt whose function started at the group time `started_us`.
+
+    With `is_final` the step must not run again: it was cancelled, or its value cannot be encoded.
+    """
+    assert type(task) is AttemptState
+    if task.is_partial:
+        task.forward = None
+    finish_attempt(core, task, retry_or_fail(core, task, error, started_us, is_final=is_final))
+
+
+def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed | None) -> None:
+    """Take the end of an attempt: deliver the outcome, schedule a retry, or drop a late result.
+
+    None means that a shutdown or handover stopped it. Nothing is recorded, and it runs again later
+    (DR-3).
+    """
     assert type(task) is AttemptState
     run, position = task.run, task.position
-    ended: OpResult | AttemptFailed | None = None
-    if result.status is _RETURNED:
-        ended = OpResult(position, _VALUE, result.payload, result.value, task.attempt)
-    if result.is_partial:
-        task.forward = None
-    if result.error is not None:
-        ended = retry_or_fail(core, task, result)
-    if task.forward is not None and ended is not None:
-        task.forward(ended)
-        return
+    if task.forward is not None:
+        if task.is_partial:
+            task.forward = None
+        elif ended is not None:
+            task.forward(ended)
+            return
     if run.in_flight.get(position) is not task:
         return
     del run.in_flight[position]
@@ -177,18 +179,16 @@ def finish_attempt(core: Core, task: StepTask, result: StepResult) -> None:
     if task.call.finish is not None:
         task.call.finish(core, run, ended)
         return
-    if result.was_interrupted:
+    if task.was_interrupted:
         if run.interrupted is None:
             run.interrupted = set()
         run.interrupted.add((position, task.attempt))
     program = run.program
-    if type(ended) is AttemptFailed:
+    if not isinstance(ended, OpResult):
         schedule_retry(core, run, ended)
         if core.crash_guard is not None:
             core.crash_guard.review(run)
-        return
-    assert type(ended) is OpResult
-    if program is None or core.draining or program.machine.history is not None:
+    elif program is None or core.draining or program.machine.history is not None:
         record_undelivered(core, run, ended)
     elif position in program.pending:
         if len(ended.payload) >= WEIGHED_BYTES_MIN:

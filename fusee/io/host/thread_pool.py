@@ -4,11 +4,6 @@
 program alive. These threads are daemons, and `close` does not wait for running steps. The result of
 such a step was never recorded, so the step will run again.
 
-The states of a job:
-
-    waiting ──(a thread takes it)── running ──(returns or raises)── done
-       └── cancel() ── never runs
-
 Only the job's function runs in a pool thread. Everything else runs on the owner's thread.
 """
 
@@ -20,6 +15,8 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
+import msgspec
+
 from fusee.base.limits import SYNC_STEPS_WAITING_MAX
 from fusee.io.host.wakeup import Wake, Wakeup
 
@@ -30,47 +27,13 @@ OnResult = Callable[[Any, BaseException | None], None]
 """Receives a function's result, or its exception as the second argument."""
 
 
-class Job:
+class _Job(msgspec.Struct):
     """One function in the queue or in a thread."""
 
-    __slots__ = (
-        "_claim",
-        "context",
-        "error",
-        "function",
-        "is_cancelled",
-        "on_done",
-        "on_start",
-        "value",
-    )
-
-    def __init__(
-        self,
-        function: Callable[[], Any],
-        context: Context,
-        on_done: OnResult,
-        on_start: Callable[[], None] | None,
-    ) -> None:
-        self.function = function
-        self.context = context
-        self.on_done = on_done
-        self.on_start = on_start
-        self.value: Any = None
-        self.error: BaseException | None = None
-        self.is_cancelled = False
-        self._claim = threading.Lock()
-
-    def claim(self) -> bool:
-        """Return True for the first caller only: either a pool thread or `cancel`."""
-        return self._claim.acquire(blocking=False)
-
-    def cancel(self) -> bool:
-        """Cancel a job that has not started. Return False if it is running or done.
-
-        After a successful cancel, neither its function nor `on_done` is called.
-        """
-        self.is_cancelled = self.is_cancelled or self.claim()
-        return self.is_cancelled
+    function: Callable[[], Any]
+    context: Context
+    on_done: OnResult
+    on_start: Callable[[], None] | None
 
 
 class StepThreads:
@@ -80,9 +43,9 @@ class StepThreads:
         assert max_threads >= 1, max_threads
         self._max_threads = max_threads
         self._wakeup = Wakeup(wake, self._receive)
-        self._jobs: queue.SimpleQueue[Job | None] = queue.SimpleQueue()
-        # Events from the threads, in order: (job, True if it ended or False if it started).
-        self._events: deque[tuple[Job, bool]] = deque()
+        self._jobs: queue.SimpleQueue[_Job | None] = queue.SimpleQueue()
+        # Events from the threads, in order: a job's start, or its end with its value and error.
+        self._events: deque[tuple[_Job, tuple[Any, BaseException | None] | None]] = deque()
         self._threads: list[threading.Thread] = []
         self._unfinished = 0
         self._is_closed = False
@@ -103,19 +66,17 @@ class StepThreads:
         context: Context,
         on_done: OnResult,
         on_start: Callable[[], None] | None = None,
-    ) -> Job:
+    ) -> None:
         """Run a function in a thread, inside a context; report on the owner's thread.
 
         `on_start` is called once a thread has taken the job, because a step's timeout starts then.
         """
         assert not self._is_closed, "submit after close"
         assert self.has_room, "the caller must check has_room"
-        job = Job(function, context, on_done, on_start)
         if self._unfinished >= len(self._threads) < self._max_threads:
             self._add_thread()
         self._unfinished += 1
-        self._jobs.put(job)
-        return job
+        self._jobs.put(_Job(function, context, on_done, on_start))
 
     def _add_thread(self) -> None:
         thread = threading.Thread(target=self._work, name="fusee-step", daemon=True)
@@ -152,16 +113,13 @@ class StepThreads:
             if self._events:
                 self._wakeup.ring()
 
-    def _report(self, job: Job, is_over: bool) -> None:
-        value, error = job.value, job.error
-        if is_over:
+    def _report(self, job: _Job, result: tuple[Any, BaseException | None] | None) -> None:
+        if result is not None:
             self._unfinished -= 1
-            # Break the reference cycle between the job and its error's traceback.
-            job.value = job.error = None
-        if self._is_closed or job.is_cancelled:
+        if self._is_closed:
             return
-        if is_over:
-            job.on_done(value, error)
+        if result is not None:
+            job.on_done(*result)
         elif job.on_start is not None:
             job.on_start()
 
@@ -174,17 +132,13 @@ class StepThreads:
             # An idle thread must not keep the step's objects alive.
             del job
 
-    def _run(self, job: Job) -> None:
-        if job.claim():
-            if job.on_start is not None:
-                self._post_event(job, False)
-            try:
-                job.value = job.context.run(job.function)
-            except BaseException as error:
-                # This includes SystemExit: the owner decides what it means.
-                job.error = error
-        self._post_event(job, True)
-
-    def _post_event(self, job: Job, is_over: bool) -> None:
-        self._events.append((job, is_over))
+    def _run(self, job: _Job) -> None:
+        if job.on_start is not None:
+            self._events.append((job, None))
+            self._wakeup.ring()
+        try:
+            self._events.append((job, (job.context.run(job.function), None)))
+        except BaseException as error:
+            # This includes SystemExit: the owner decides what it means.
+            self._events.append((job, (None, error)))
         self._wakeup.ring()

@@ -6,7 +6,6 @@ import contextvars
 import gc
 import threading
 import weakref
-from queue import SimpleQueue
 
 import pytest
 
@@ -146,34 +145,6 @@ def test_the_owner_is_told_when_a_step_leaves_the_queue(owner, results):
     first.let_go.set()
     owner.turn_until(lambda: len(results) == 2)
     assert started == ["first", "second"]
-    threads.close()
-
-
-def test_a_waiting_step_can_be_taken_back_and_never_runs(owner, results):
-    threads = StepThreads(1, owner.wake)
-    first, ran = Held(), []
-    running = threads.submit(first, context(), results.take)
-    waiting = threads.submit(lambda: ran.append("x"), context(), results.take)
-    threads.submit(lambda: "last", context(), results.take)
-    assert first.begun.wait(300)
-    assert not running.cancel()
-    assert waiting.cancel()
-    assert waiting.cancel()
-    first.let_go.set()
-    owner.turn_until(lambda: threads.unfinished == 0)
-    assert results.values == ["let go", "last"]
-    assert ran == []
-    threads.close()
-
-
-def test_a_step_is_either_taken_back_or_run_never_both(owner):
-    threads = StepThreads(4, owner.wake)
-    ran, done, taken_back = SimpleQueue(), [], 0
-    for _ in range(2000):
-        job = threads.submit(lambda: ran.put(1), context(), lambda *_: done.append(1))
-        taken_back += job.cancel()
-    owner.turn_until(lambda: threads.unfinished == 0)
-    assert ran.qsize() == len(done) == 2000 - taken_back
     threads.close()
 
 
