@@ -4,10 +4,8 @@ They are tagged structs, sent as msgpack in frames (`fusee.wire.frame`). Fields 
 appended, each with a default, so that a command of one release can talk to an engine of another.
 """
 
-from __future__ import annotations
-
+from collections.abc import Callable
 from enum import StrEnum
-from typing import TYPE_CHECKING
 
 import msgspec
 
@@ -20,9 +18,6 @@ from fusee.engine.tree import RunTree
 from fusee.wire.body import Body, body_decoder
 from fusee.wire.calls import CallReply as CallAnswer
 from fusee.wire.calls import Ordinal
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 
 class OwnerMessage(msgspec.Struct, frozen=True, omit_defaults=True):

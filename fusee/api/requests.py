@@ -9,11 +9,9 @@ default; an older release ignores them. A request may be carried out more than o
 origin sends it again after a failover; the IDs in it ensure that it takes effect once.
 """
 
-from __future__ import annotations
-
+from collections.abc import Awaitable
 from functools import cache
 from typing import (
-    TYPE_CHECKING,
     Annotated,
     Any,
     ClassVar,
@@ -58,6 +56,7 @@ from fusee.record.completion_token import Token
 from fusee.record.group import decode_records, encode_records
 from fusee.record.kinds import Action, Closed
 from fusee.wire.calls import (
+    CallReply,
     CallStruct,
     DurationUs,
     Id,
@@ -70,11 +69,6 @@ from fusee.wire.calls import (
     StepOutcome,
     ValueReply,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Awaitable
-
-    from fusee.wire.calls import CallReply
 
 R = TypeVar("R")
 _encode = msgspec.msgpack.Encoder().encode

@@ -3,8 +3,6 @@
 These structs are sent to commands of other releases. Only append fields, each with a default.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 

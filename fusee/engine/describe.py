@@ -3,11 +3,10 @@
 A live engine and the offline tools use the same functions, so both report the same about one log.
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from datetime import datetime
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any, cast
 
 import msgspec
 
@@ -15,9 +14,11 @@ from fusee.base.durations import instant
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
 from fusee.engine.control_info import ControlEvent, control_fields
 from fusee.engine.link_info import ChildInfo, link_fields
+from fusee.engine.program import Wait
 from fusee.engine.run_state import FinishedRun, RunState, records_of
-from fusee.journal.history import build_history, size_bytes_in
+from fusee.journal.history import History, build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of
+from fusee.journal.machine import JournalLimits
 from fusee.record.attributes import Attributes, changed, values_of
 from fusee.record.codec.exact import plain_payload
 from fusee.record.encryption.turns import Unreadable, unreadable_in
@@ -41,13 +42,6 @@ from fusee.record.kinds import (
     SignalReceived,
     Status,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from fusee.engine.program import Wait
-    from fusee.journal.history import History
-    from fusee.journal.machine import JournalLimits
 
 
 class RunStatus(StrEnum):

@@ -11,17 +11,12 @@ The module is pure: the caller of `grow` looks up the runs that it yields. A run
 is listed but not followed, so cycles are harmless. The size of the tree is bounded.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING
+from collections.abc import Generator
 
 import msgspec
 
 from fusee.base.limits import TREE_RUNS_MAX
 from fusee.engine.describe import RunInfo
-
-if TYPE_CHECKING:
-    from collections.abc import Generator
 
 CONTINUES, CONTINUED_BY, SIGNALLED = "continues", "continued by", "signalled"
 PARENT, CHILD = "parent", "child"

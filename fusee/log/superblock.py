@@ -14,11 +14,10 @@ read before it looks at anything else (K-4).
 Format and rules: docs/internals/log.md.
 """
 
-from __future__ import annotations
-
+from collections.abc import Sequence
 from enum import StrEnum
 from struct import Struct
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import msgspec
 
@@ -26,9 +25,6 @@ from fusee.base.checksum import HASH_SIZE, NO_HASH, hash128
 from fusee.base.errors import DirectoryRefused
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.base.limits import BLOCK_SIZE, KIB, SHARD_COUNT
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
 
 FILE: Final = "superblock"
 COPY_COUNT: Final = 4
@@ -233,7 +229,7 @@ class Superblock(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """Whether this is the log of a group member, which may also hold install brackets."""
         return bool(self.members)
 
-    def settled(self, resume: LogBase, checkpoint: Checkpoint) -> Superblock:
+    def settled(self, resume: LogBase, checkpoint: Checkpoint) -> "Superblock":
         """Return the superblock to save once the run store holds everything before `resume`."""
         halfway = self.halfway
         if halfway is None or halfway.segment <= self.base.segment:

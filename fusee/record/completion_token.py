@@ -7,8 +7,6 @@ operation's address under that secret. A replay therefore computes the same toke
 copies the record, as a reset does, gets a token that the old one does not reveal (CP-1).
 """
 
-from __future__ import annotations
-
 import hmac
 from typing import Annotated
 

@@ -10,8 +10,6 @@ An operation has up to three records: `Scheduled` (the call), `Completed` (its o
 only a `Completed` record with `delivered` set. The rules are in docs/internals/journal.md.
 """
 
-from __future__ import annotations
-
 import uuid
 from enum import IntEnum
 from functools import reduce

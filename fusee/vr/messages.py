@@ -10,8 +10,6 @@ separately. There is no recovery protocol, because a replica saves its view and 
 on them.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 import msgspec

@@ -3,9 +3,8 @@
 The requests and their envelopes are in `fusee.api`, which knows the engine's result types.
 """
 
-from __future__ import annotations
-
-from typing import TYPE_CHECKING, Annotated, Protocol
+from collections.abc import Callable
+from typing import Annotated, Protocol
 
 import msgspec
 from msgspec import Meta
@@ -18,9 +17,6 @@ from fusee.base.limits import (
     ORDINAL_MAX,
     PAYLOAD_BYTES_MAX,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
 
 Id = Annotated[str, Meta(min_length=1, max_length=ID_BYTES_MAX)]
 Name = Annotated[str, Meta(max_length=NAME_BYTES_MAX)]

@@ -7,8 +7,6 @@ Between workers these are sent as msgpack arrays. Tags are never reused, and fie
 appended, with a default.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from fusee.record.kinds import ChildScheduled, Completed, OpRef
