@@ -63,7 +63,10 @@ not_in_nav: |
 nav:
   - Start:
       - Overview and quickstart: README.md
-      - docs/platforms.md
+      - docs/tutorial.md
+      - docs/install.md
+      - docs/concepts.md
+      - docs/index.md
       - Examples:
           - examples/shop/README.md
           - examples/flask_expenses/README.md

@@ -1,8 +1,8 @@
 """The Python examples of the manual work, and its API reference is complete.
 
 Each `python` block of the README and of `docs/*.md` is run as a script, in a folder that holds the
-README's quickstart as `shop.py`. It must succeed and write nothing to stderr. If "It prints:" and
-an indented block follow, that block is its expected output.
+tutorial's last `shop.py`. It must succeed and write nothing to stderr. If "It prints:" and an
+indented block follow, that block is its expected output. `test_tutorial.py` runs the tutorial.
 
 A block that cannot run alone has `<!-- fragment -->` on the line above it. A fragment must compile,
 and the attributes that it uses on `fusee`, `ctx` and `engine` must exist.
@@ -30,20 +30,6 @@ BLOCK = re.compile(
     re.MULTILINE,
 )
 KNOWN_VARIABLES = {"fusee": fusee, "ctx": fusee.Context, "engine": fusee.Engine}
-
-VISIT_WEB_APPLICATION = """
-import asyncio
-from starlette.requests import Request
-
-async def visit():
-    request = Request({"type": "http", "app": app, "path_params": {"order_id": "order-1"}})
-    async with app.router.lifespan_context(app):
-        for endpoint in (place, place, approve, charged, place):
-            reply = await endpoint(request)
-            print(reply.status_code, reply.body.decode())
-
-asyncio.run(visit())
-"""
 
 
 @dataclass(frozen=True)
@@ -75,12 +61,18 @@ PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
 EXAMPLES = [example for page in PAGES for example in find_examples(page.name, page.read_text())]
 SCRIPTS = [example for example in EXAMPLES if not example.is_fragment]
 FRAGMENTS = [example for example in EXAMPLES if example.is_fragment]
+TUTORIAL = [example for example in SCRIPTS if example.page == "tutorial.md"]
+SHOP = TUTORIAL[1]
+
+
+def without_sleep(code: str) -> str:
+    return code.replace('ctx.sleep("5s"', 'ctx.sleep("10ms"')
 
 
 def run_script(folder: Path, code: str) -> str:
-    """Run the code beside the quickstart, whose sleep is cut short, and return its output."""
-    for name, text in [("shop.py", SCRIPTS[0].code), ("script.py", code)]:
-        (folder / name).write_text(text.replace('ctx.sleep("20s"', 'ctx.sleep("10ms"'))
+    """Run the code beside the tutorial's shop, and return its output."""
+    for name, text in [("shop.py", SHOP.code), ("script.py", code)]:
+        (folder / name).write_text(without_sleep(text))
     done = subprocess.run(
         [sys.executable, "script.py"],
         cwd=folder,
@@ -108,7 +100,7 @@ def unknown_attributes(fragment: str) -> list[str]:
 
 
 @pytest.mark.real
-@pytest.mark.parametrize("example", SCRIPTS, ids=str)
+@pytest.mark.parametrize("example", [one for one in SCRIPTS if one not in TUTORIAL], ids=str)
 def test_a_script_runs_and_prints_what_its_page_says(tmp_path: Path, example: Example) -> None:
     output = run_script(tmp_path, example.code)
 
@@ -139,19 +131,6 @@ def test_a_broken_fragment_is_noticed() -> None:
     assert unknown_attributes("return await ctx.slep(ctx.now())\n") == ["ctx.slep"]
     with pytest.raises(SyntaxError):
         unknown_attributes("await ctx.sleep(\n")
-
-
-@pytest.mark.real
-def test_the_web_application_serves_an_order(tmp_path: Path) -> None:
-    (application,) = [example for example in SCRIPTS if example.page == "operating.md"]
-
-    assert run_script(tmp_path, application.code + VISIT_WEB_APPLICATION).splitlines() == [
-        '202 {"order":"order-1"}',
-        '202 {"order":"order-1"}',
-        '200 {"approved":true}',
-        '200 {"charge":"ch_order-1/1/2_19.80"}',
-        '409 {"error":"this order is done"}',
-    ]
 
 
 def test_the_api_reference_lists_every_public_name_once() -> None:

@@ -2,7 +2,8 @@
 
 Each example becomes a module, and each checker runs once on all of them. A fragment is the body of
 an async function. It takes the names that it does not define from the scripts of its page, from the
-quickstart or from Fusee; any other name has the type `Any`. Code for other engines is left out.
+tutorial's shop or from Fusee; any other name has the type `Any`. Code for other engines is left
+out.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ import pytest
 
 import fusee
 import fusee.testing
-from tests.examples.test_manual import EXAMPLES, SCRIPTS, Example
+from tests.examples.test_manual import EXAMPLES, SCRIPTS, SHOP, Example
 from tests.support.children import ROOT
 
 PLAIN_LIST = """\
@@ -56,7 +57,7 @@ def is_for_another_engine(example: Example) -> bool:
 
 
 def module_of(example: Example) -> str:
-    return "shop" if example is SCRIPTS[0] else "page_" + re.sub(r"\W", "_", str(example))
+    return "shop" if example is SHOP else "page_" + re.sub(r"\W", "_", str(example))
 
 
 def defined_names(code: str) -> set[str]:
@@ -75,7 +76,7 @@ def declaration_of(name: str, fragment: Example) -> str:
         return f"{name}: fusee.{'Context' if name == 'ctx' else 'Engine'} = cast(Any, None)"
     scripts = [one for one in SCRIPTS if one.page == fragment.page]
     if name.islower():  # Other pages have their own idea of a class such as `Order`.
-        scripts.append(SCRIPTS[0])
+        scripts.append(SHOP)
     for script in scripts:
         if name in defined_names(script.code):
             return f"from {module_of(script)} import {name}"

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.examples.test_tutorial import output_of
+
 ROOT = Path(__file__).parents[2]
 
 
@@ -18,9 +20,8 @@ def quickstart() -> str:
 
 
 def run_quickstart(folder: Path, cool_off: str) -> subprocess.CompletedProcess[str]:
-    """Run the program with another duration, and let it print a line for each charge."""
-    program = quickstart().replace('"20s"', repr(cool_off))
-    (folder / "shop.py").write_text(program.replace('return f"ch_', 'print(key); return f"ch_'))
+    """Run the program with another duration of its sleep."""
+    (folder / "shop.py").write_text(quickstart().replace('"5s"', repr(cool_off)))
     return subprocess.run(
         [sys.executable, "shop.py"],
         cwd=folder,
@@ -35,14 +36,16 @@ def run_quickstart(folder: Path, cool_off: str) -> subprocess.CompletedProcess[s
 def test_the_quickstart_charges_once_and_then_prints_the_recorded_result(tmp_path: Path) -> None:
     first, second = run_quickstart(tmp_path, "10ms"), run_quickstart(tmp_path, "10ms")
 
-    assert (first.stdout, first.stderr) == ("order-123/1/2\nch_order-123/1/2_19.80\n", "")
-    assert (second.stdout, second.stderr) == ("ch_order-123/1/2_19.80\n", "")
+    assert (first.stdout, first.stderr) == ("charging 1980\nshipped, paid by ch_1\n", "")
+    assert (second.stdout, second.stderr) == ("shipped, paid by ch_1\n", "")
+    commands = re.findall(r"^    (fusee runs .*)", (ROOT / "README.md").read_text(), re.MULTILINE)
+    assert ["completed" in output_of(tmp_path, command) for command in commands] == [True, True]
 
 
 @pytest.mark.real
 def test_a_typo_after_the_charge_does_not_lead_to_a_second_charge(tmp_path: Path) -> None:
     first, mended = run_quickstart(tmp_path, "10 mnutes"), run_quickstart(tmp_path, "10ms")
 
-    assert (first.stdout, mended.stdout) == ("order-123/1/2\n", "")
-    assert "run order-123/1 failed" in first.stderr
-    assert "run order-123/1 failed" in mended.stderr
+    assert (first.stdout, mended.stdout) == ("charging 1980\n", "")
+    assert "run order-1/1 failed" in first.stderr
+    assert "run order-1/1 failed" in mended.stderr

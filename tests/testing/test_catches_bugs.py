@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.examples.test_manual import SHOP
 from tests.testing.test_docs import PAGE, ROOT, programs
 
 PLANTED = """
@@ -37,7 +38,7 @@ sys.exit(pytest.main([*options, "--fusee-seeds", "100"]))
     ],
 )
 def test_a_planted_bug_is_found(tmp_path: Path, bug: str, said: str) -> None:
-    (tmp_path / "shop.py").write_text(programs((ROOT / "README.md").read_text())[0])
+    (tmp_path / "shop.py").write_text(SHOP.code)
     (tmp_path / "test_shop.py").write_text(programs(PAGE)[0])
 
     done = subprocess.run(

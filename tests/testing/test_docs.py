@@ -12,9 +12,19 @@ import pytest
 
 from fusee import testing
 from fusee.testing import Faults
+from tests.examples.test_manual import SHOP, run_script
 
 ROOT = Path(__file__).parents[2]
 PAGE = (ROOT / "docs" / "testing.md").read_text()
+RECORD_A_RUN = """
+from fusee import Engine
+from shop import Order, checkout, review
+
+with Engine.open("journals", workflows=[checkout]) as engine:
+    run = engine.sync.start(checkout, "order-1", Order("tea", 2))
+    run.signal(review, True)
+    run.result()
+"""
 
 
 def programs(page: str) -> list[str]:
@@ -35,12 +45,9 @@ def run(folder: Path, *command: str) -> str:
 
 @pytest.mark.real
 def test_the_tests_of_the_page_pass(tmp_path: Path) -> None:
-    (shop,) = programs((ROOT / "README.md").read_text())
     (tests,) = programs(PAGE)
-    (tmp_path / "shop.py").write_text(shop.replace('"10m"', '"10ms"'))
-    run(tmp_path, "shop.py")
-    (tmp_path / "data").rename(tmp_path / "journals")
-    (tmp_path / "shop.py").write_text(shop)
+    run_script(tmp_path, RECORD_A_RUN)
+    (tmp_path / "shop.py").write_text(SHOP.code)
     (tmp_path / "test_shop.py").write_text(tests)
 
     said = run(
