@@ -1,7 +1,7 @@
 """The write side of a run store: apply any number of batches in one transaction.
 
-A transaction takes a handful of statements however many rows it changes; see `row_packer`. It also
-updates the store's state, so the rows and the state change atomically (RS-3).
+A transaction takes one statement for hundreds of rows; see `row_packer`. It also updates
+the store's state, so the rows and the state change atomically (RS-3).
 
 Use a `Database` from one thread at a time.
 """

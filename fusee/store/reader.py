@@ -1,6 +1,6 @@
 """The read side of a run store: look up the runs that the engine does not hold in memory.
 
-Each statement returns one row, because SQLite releases the GIL for every row that it returns. The
+Each statement returns one row at most, because SQLite releases the GIL for every row. The
 reader has its own connection, so a look-up never waits for a transaction. Results may be newer than
 `applied_op`, but never older. Every row's checksum is verified (RS-7).
 """
@@ -42,6 +42,14 @@ def _twice(what: str, where: str = "1") -> str:
     )
 
 
+_IS_USED = """
+SELECT 1 FROM runs INDEXED BY runs_by_id WHERE id = ?
+UNION ALL SELECT 1 FROM runs INDEXED BY runs_by_id_twin WHERE id = ?
+UNION ALL SELECT 1 FROM gone NOT INDEXED WHERE id_hash = ?
+UNION ALL SELECT 1 FROM gone INDEXED BY gone_twin WHERE id_hash = ?
+LIMIT 1
+"""
+"""Returns no row if both copies agree that an ID is new (RS-23). It costs half of `_ORDINALS`."""
 _ORDINALS = f"""
 SELECT {_twice("max(ordinal)")},
     ordinal, (SELECT ordinal FROM gone INDEXED BY gone_twin WHERE id_hash = :hash), checksum
@@ -122,6 +130,11 @@ class Reader:
     def last_ordinal(self, workflow_id: str) -> int:
         """Return the last ordinal of an ID, 0 if it never had a run."""
         id_hash = hash_of_id(workflow_id)
+        if self._ask(_IS_USED, (workflow_id, workflow_id, id_hash, id_hash)) is None:
+            return 0
+        return self._last_of_used(workflow_id, id_hash)
+
+    def _last_of_used(self, workflow_id: str, id_hash: int) -> int:
         found = self._ask(_ORDINALS, {"id": workflow_id, "hash": id_hash})
         newest, newest_twin, gone, gone_twin, checksum = found
         if newest != newest_twin or gone != gone_twin:
@@ -142,10 +155,11 @@ class Reader:
                 self._ask_twice(_HAS, workflow_id, ordinal)  # One of the indexes may have lost it.
             return run
         run = self._one(_NEWEST, (workflow_id,))
-        if run is not None and run.closed_status and run.ordinal < self.last_ordinal(workflow_id):
-            # The newest run was deleted, because its retention was shorter than this one's.
-            return None
-        return run
+        if run is None or not run.closed_status:
+            return run
+        # A newer run may have been deleted, because its retention was shorter than this one's.
+        is_newest = run.ordinal >= self._last_of_used(workflow_id, hash_of_id(workflow_id))
+        return run if is_newest else None
 
     def row(self, workflow_id: str, ordinal: int) -> RunRow | None:
         """Return the row of a run, without reading its journal."""
@@ -244,7 +258,7 @@ class Reader:
             raise self._unreadable(error) from error
 
     def _ask(self, query: str, values: Sequence[object] | dict[str, object]) -> Any:
-        """Run a query and return its only row."""
+        """Run a query and return its only row, or None."""
         self.check_trusted()
         try:
             return self._connection.execute(query, values).fetchone()

@@ -1,74 +1,60 @@
-"""Pass many rows to one SQL statement in two parameters.
+"""Pass many rows to one SQL statement.
 
-Every call into SQLite releases the GIL, and next to a busy event loop it can take 5 ms to get it
-back. Writing 20,000 rows one by one took 3.1 s, against 88 ms when packed. The statement unpacks
-the rows from one blob of 20-digit numbers and one blob with all other values.
+Every statement releases the GIL, and next to a busy event loop it can take 5 ms to get it back.
+Writing 20,000 rows one by one took 3.1 s. So a statement takes up to 1,000 rows as parameters.
 
-JSON would work too, at four times the cost, because SQLite would look up each column in the text.
+Preparing a statement costs more than executing it, and the connection keeps each one. Statements
+therefore come in a few sizes only. The rows are padded to the next size, and a LIMIT drops the
+padding.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.projection.fold import no_pause, paced
+from fusee.engine.projection.fold import no_pause
+from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
 
 if TYPE_CHECKING:
     import sqlite3
     from collections.abc import Callable, Sequence
 
-Row = tuple[tuple[int, ...], tuple[bytes, ...]]
-"""The integers of a row, and then its texts and blobs."""
+Value = int | str | bytes
 
-_DIGITS = 20
+_SIZES = (8, 50, 250, ROWS_AT_ONCE_MAX)
 
 
 class RowPacker:
-    """A row layout: `integers` integer columns, then `texts` text and `blobs` blob columns.
+    """A statement that writes rows of `width` columns. In `sql`, "{rows}" stands for their SELECT.
 
-    `sql` is a SELECT of these columns in this order, with the parameters that `execute` binds.
+    Write INSERT OR FAIL or UPDATE OR FAIL, and roll the transaction back after an error. Otherwise
+    SQLite copies each page that the statement changes, to be able to undo that statement alone.
+
+    `sizes` says how many rows its statements take, in ascending order. Each keeps a copy of its
+    last parameters, so rows with large values should have fewer sizes.
     """
 
-    def __init__(self, integers: int, texts: int = 0, blobs: int = 0) -> None:
-        others = texts + blobs
-        self._format = b"%020d" * (integers + 2 * others)
-        row_bytes = _DIGITS * (integers + 2 * others)
-
-        def number(column: int) -> str:
-            return f"CAST(substr(:digits, i * {row_bytes} + {column * _DIGITS + 1}, 20) AS INTEGER)"
-
-        def other(column: int) -> str:
-            first = integers + 2 * column
-            found = f"substr(:others, {number(first)}, {number(first + 1)})"
-            return f"CAST({found} AS TEXT)" if column < texts else found
-
-        columns = [number(n) for n in range(integers)] + [other(n) for n in range(others)]
-        self.sql = (
-            "WITH RECURSIVE rows(i) AS"
-            " (SELECT 0 UNION ALL SELECT i + 1 FROM rows WHERE i < :count - 1) "
-            f"SELECT {', '.join(columns)} FROM rows"
-        )
+    def __init__(self, sql: str, width: int, sizes: Sequence[int] = _SIZES) -> None:
+        self._sql = sql
+        self._sizes = sizes
+        self._width = width
+        self._row = f"({','.join('?' * width)})"
 
     def execute(
         self,
         connection: sqlite3.Connection,
-        sql: str,
-        rows: Sequence[Row],
+        values: list[Value],
         pause: Callable[[], None] = no_pause,
     ) -> None:
-        """Execute a statement that embeds `self.sql`, unless `rows` is empty."""
-        if not rows:
-            return
-        digits: list[bytes] = []
-        others: list[bytes] = []
-        start = 1
-        for integers, values in paced(rows, pause):
-            numbers = [*integers]
-            for size in map(len, values):
-                numbers += start, size
-                start += size
-            others += values
-            digits.append(self._format % tuple(numbers))
-        # `substr` of an empty blob would be NULL.
-        joined = b"".join(others) or b"\0"
-        connection.execute(sql, {"digits": b"".join(digits), "others": joined, "count": len(rows)})
+        """Write the rows whose columns follow each other in `values`."""
+        width = self._width
+        at_once = self._sizes[-1] * width
+        for first in range(0, len(values), at_once):
+            some = values[first : first + at_once]
+            count = len(some) // width
+            size = next(size for size in self._sizes if size >= count)
+            some += [0] * (size - count) * width
+            some.append(count)
+            rows = f"SELECT * FROM (VALUES {','.join([self._row] * size)}) LIMIT ?"
+            pause()
+            connection.execute(self._sql.format(rows=rows), some)

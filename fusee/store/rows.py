@@ -13,12 +13,13 @@ from typing import TYPE_CHECKING, TypeVar
 from zlib import crc32
 
 import msgspec
+from msgspec.structs import astuple
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import COMMIT_TRIES_MAX, MIB
 from fusee.engine.projection.fold import RunRow, checksum_of, digest_of, no_pause, paced
 from fusee.engine.projection.retention import GoneRow
-from fusee.store.row_packer import Row, RowPacker
+from fusee.store.row_packer import RowPacker, Value
 from fusee.store.schema import HEAD_BYTES_MAX
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX, write_attributes
 
@@ -27,30 +28,25 @@ if TYPE_CHECKING:
 
     from fusee.engine.projection.fold import Change, RunKey
 
-_ONCE = ("ordinal", "shard", "request", "started_us", "retention_s")
-_TEXTS = ("id", "workflow", "version", "search")
+_COLUMNS = (*RunRow.__struct_fields__, "checksum", "head")
 _GROWS = (
-    *("status", "closed_us", "due_us", "awake", "inherits"),
+    *("number", "status", "closed_us", "due_us", "awake", "inherits"),
     *("turns", "journal_bytes", "journal_crc"),
 )
-"""The columns of `runs` that change with its journal; `checksum` and `head` do too."""
+"""The key of `runs`, and the columns that change with the journal; `checksum` and `head` do too."""
 
-_NEW = RowPacker(2 + len(_GROWS) + len(_ONCE), texts=len(_TEXTS), blobs=1)
-_GROWN = RowPacker(2 + len(_GROWS), blobs=1)
-_CHUNKS = RowPacker(2, blobs=1)
-_GONE = RowPacker(3)
-
-_INSERT = (
-    f"INSERT INTO runs (number, checksum, {', '.join((*_GROWS, *_ONCE, *_TEXTS))}, head) {_NEW.sql}"
-)
-_UPDATE = (
-    f"WITH new (number, checksum, {', '.join(_GROWS)}, head) AS ({_GROWN.sql}) "
-    f"UPDATE runs SET {', '.join(f'{name} = new.{name}' for name in (*_GROWS, 'checksum'))}, "
+_NEW = RowPacker(f"INSERT OR FAIL INTO runs ({', '.join(_COLUMNS)}) {{rows}}", len(_COLUMNS))
+_GROWN = RowPacker(
+    f"WITH new ({', '.join(_GROWS)}, checksum, head) AS ({{rows}}) UPDATE OR FAIL runs "
+    f"SET {', '.join(f'{name} = new.{name}' for name in (*_GROWS[1:], 'checksum'))}, "
     # SQLite concatenates as text, byte by byte, so cast the result back to a blob.
-    "head = CAST(runs.head || new.head AS BLOB) FROM new WHERE runs.number = new.number"
+    "head = CAST(runs.head || new.head AS BLOB) FROM new WHERE runs.number = new.number",
+    len(_GROWS) + 2,
 )
-_ADD_CHUNKS = f"INSERT INTO chunks (number, start, data) {_CHUNKS.sql}"
-_PUT_GONE = f"INSERT OR REPLACE INTO gone (id_hash, ordinal, checksum) {_GONE.sql}"
+_CHUNKS = RowPacker(
+    "INSERT OR FAIL INTO chunks (number, start, data) {rows}", 3, (8, ROWS_AT_ONCE_MAX)
+)
+_GONE = RowPacker("INSERT OR REPLACE INTO gone (id_hash, ordinal, checksum) {rows}", 3)
 
 _RUN = f"json_array({', '.join(f'runs.{name}' for name in RunRow.__struct_fields__)})"
 _READ = (
@@ -89,8 +85,6 @@ ENOUGH_BYTES = 8 * MIB
 _LATEST_US = (1 << 63) - 1
 
 _grown_of = attrgetter(*_GROWS)
-_once_of = attrgetter(*_ONCE)
-_texts_of = attrgetter(*_TEXTS)
 _encode_json = msgspec.json.Encoder().encode
 _decode_runs = msgspec.json.Decoder(list[tuple[RunRow, int]]).decode
 _decode_heads = msgspec.json.Decoder(list[tuple[RunRow, int, str]]).decode
@@ -189,27 +183,23 @@ def write_runs(
     pause: Callable[[], None] = no_pause,
 ) -> None:
     """Write what a fold has changed."""
-    new: list[Row] = []
-    grown: list[Row] = []
-    chunks: list[Row] = []
+    new: list[Value] = []
+    grown: list[Value] = []
+    chunks: list[Value] = []
     described: list[Change] = []
     for change in paced(changes, pause):
-        row, start, journal = change.row, change.start, change.journal
+        row, start, head = change.row, change.start, change.journal
         if change.is_described or (start == 0 and row.search):
             described.append(change)
-        head = journal
-        if journal and row.journal_bytes > HEAD_BYTES_MAX:
-            chunks.append(((row.number, start), (journal,)))
+        if head and row.journal_bytes > HEAD_BYTES_MAX:
+            chunks += row.number, start, head
             head = b""
-        integers = (row.number, checksum_of(change.digest), *_grown_of(row))
-        if start:
-            grown.append((integers, (head,)))
-        else:
-            texts = map(str.encode, _texts_of(row))
-            new.append((integers + _once_of(row), (*texts, head)))
-    _NEW.execute(connection, _INSERT, new, pause)
-    _GROWN.execute(connection, _UPDATE, grown, pause)
-    _CHUNKS.execute(connection, _ADD_CHUNKS, chunks, pause)
+        values = grown if start else new
+        values += _grown_of(row) if start else astuple(row)
+        values += checksum_of(change.digest), head
+    _NEW.execute(connection, new, pause)
+    _GROWN.execute(connection, grown, pause)
+    _CHUNKS.execute(connection, chunks, pause)
     write_attributes(connection, described)
 
 
@@ -255,10 +245,10 @@ def read_all_gone(
 
 def write_gone(connection: sqlite3.Connection, rows: Iterable[tuple[GoneRow, int]]) -> None:
     """Write the last run numbers of IDs whose runs were deleted."""
-    gone: list[Row] = [
-        ((row.id_hash, row.ordinal, checksum_of(digest)), ()) for row, digest in rows
-    ]
-    _GONE.execute(connection, _PUT_GONE, gone)
+    values: list[Value] = []
+    for row, digest in rows:
+        values += row.id_hash, row.ordinal, checksum_of(digest)
+    _GONE.execute(connection, values)
 
 
 _Item = TypeVar("_Item")

@@ -11,7 +11,6 @@ checksum of the journal's turns, but not the pieces in which they are stored.
 from __future__ import annotations
 
 from collections import defaultdict
-from functools import reduce
 from hashlib import blake2b
 from itertools import chain, islice
 from operator import attrgetter, itemgetter
@@ -56,8 +55,8 @@ DIGEST_SPACE = 1 << (8 * DIGEST_BYTES)
 
 RunKey = tuple[str, int]
 """Workflow ID and ordinal."""
-_Start = tuple[int, int, RunKey, int, Started, bool]
-"""A run that begins: op, time, key, shard, first record, and whether it continues another."""
+_Start = tuple[int, int, str, int, int, Started, bool]
+"""A run that begins: op, time, ID, ordinal, shard, first record, and whether it continues one."""
 
 
 class RunRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -121,7 +120,6 @@ class StoreState(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_marks_of = attrgetter("marks")
 _records_of = attrgetter("records")
 
 
@@ -218,7 +216,7 @@ class Fold:
                     groups[key].append(group)
                     if group.marks & STARTS:
                         started, continues = _start_records(group)
-                        began.append((op, started.at_us, key, shard, started, continues))
+                        began.append((op, started.at_us, *key, shard, started, continues))
         self._number(began)
         last = batches[-1]
         self.state = msgspec.structs.replace(
@@ -228,15 +226,16 @@ class Fold:
     def _number(self, began: list[_Start]) -> None:
         """Make the rows of runs that have begun."""
         # By batch and across its sections, so that numbers say in which order runs began.
-        began.sort(key=itemgetter(0, 1, 2))
+        began.sort(key=itemgetter(0, 1, 2, 3))
         number, last_us = self.state.last_number, self.state.last_started_us
-        for _, at_us, key, shard, started, continues in began:
+        for _, at_us, workflow_id, ordinal, shard, started, continues in began:
             number += 1
             # A start that waited for the disk may have an earlier timestamp (FR-1).
             last_us = max(last_us, at_us)
-            self._new[key] = RunRow(
+            self._new[workflow_id, ordinal] = RunRow(
                 number,
-                *key,
+                workflow_id,
+                ordinal,
                 shard,
                 started.workflow,
                 started.version,
@@ -310,10 +309,11 @@ class Fold:
 
 def _start_records(group: Group) -> tuple[Started, bool]:
     """Return how a run begins, and whether it continues another."""
-    record, *rest = decode_records(group.records)
+    records = decode_records(group.records)
+    record = records[0]
     if not isinstance(record, Started):
         raise RunStoreDamaged(f"run {group.workflow_id}/{group.ordinal} begins with {record!r}")
-    return record, Continues in map(type, rest)
+    return record, len(records) > 1 and Continues in map(type, records)
 
 
 def _first_attributes(started: Started) -> str:
@@ -335,16 +335,18 @@ def _grow(row: RunRow, groups: list[Group]) -> Change:
     if row.status:
         raise RunStoreDamaged(f"records of run {row.id}/{row.ordinal}, which has ended")
     journal = b"".join(map(_records_of, groups))
-    marks, all_marks = groups[-1].marks, reduce(int.__or__, map(_marks_of, groups))
+    marks = all_marks = groups[-1].marks
+    for group in groups:
+        all_marks |= group.marks
     status = closed_us = due_us = 0
     if marks & (CLOSES | PARKS):
-        match decode_records(groups[-1].records)[-1]:
-            case Closed() as closed:
-                status, closed_us = closed.status, closed.at_us
-            case Parked() as parked:
-                due_us = parked.due_us
-            case record:
-                raise RunStoreDamaged(f"run {row.id}/{row.ordinal} parks or ends with {record!r}")
+        last = decode_records(groups[-1].records)[-1]
+        if type(last) is Closed:
+            status, closed_us = last.status, last.at_us
+        elif type(last) is Parked:
+            due_us = last.due_us
+        else:
+            raise RunStoreDamaged(f"run {row.id}/{row.ordinal} parks or ends with {last!r}")
     grown = msgspec.structs.replace(
         row,
         status=status,
