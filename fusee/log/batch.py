@@ -15,9 +15,10 @@ Format: docs/internals/log.md.
 from __future__ import annotations
 
 from enum import IntEnum, StrEnum
+from functools import lru_cache
 from hashlib import blake2b
 from operator import lt
-from struct import Struct, unpack_from
+from struct import Struct
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -36,6 +37,8 @@ SECTIONS_MAX = 4096
 _MAGIC = b"FsBt"
 _HEADER = Struct("<4sBBH16sIIQQ16sQQII16s16s")
 _UNHASHED = Struct("<4sBBH16sIIQQ16sQQII16s")
+_SECTION_COUNT = Struct("<84xI")
+"""Reads only that field of a header."""
 _TABLE_ROW = Struct("<II")
 _TABLE_ROW_SIZE = _TABLE_ROW.size
 _pack_row = _TABLE_ROW.pack
@@ -51,7 +54,7 @@ BATCH_BYTES_MAX = FRAME_BYTES_MAX - 64 * 1024 - FRAME_BYTES_MAX // 64
 _PAYLOAD_BYTES_MAX = BATCH_BYTES_MAX - HEADER_SIZE
 
 assert HEADER_SIZE == 120
-assert _HEADER.size == _HASHED_SIZE + HASH_SIZE
+assert _HEADER.size == _HASHED_SIZE + HASH_SIZE == _SECTION_COUNT.size + 2 * HASH_SIZE
 
 
 class BatchKind(IntEnum):
@@ -191,7 +194,9 @@ def decode_header(data: bytes | memoryview) -> BatchHeader:
     magic, batch_format, kind, flags, *rest = _HEADER.unpack_from(data)
     if magic != _MAGIC:
         raise BadBatch(BatchFault.NOT_A_BATCH)
-    if blake2b(data[:_HASHED_SIZE], digest_size=16).digest() != rest[-1]:
+    digest = _NEW_HASH()
+    digest.update(data[:_HASHED_SIZE])
+    if digest.digest() != rest[-1]:
         raise BadBatch(BatchFault.HEADER_DAMAGED)
     if batch_format != BATCH_FORMAT:
         raise BadBatch(BatchFault.OTHER_FORMAT)
@@ -239,22 +244,23 @@ def decode_batch(data: bytes | memoryview) -> Batch:
 
 def _check_table(payload: memoryview, section_count: int) -> None:
     """Reject any section table that `build_batch` would not write. The encoding must be unique."""
-    rest_bytes = len(payload) - section_count * _TABLE_ROW_SIZE
-    last = -1
-    for row in range(section_count):
-        shard, size = _TABLE_ROW.unpack_from(payload, row * _TABLE_ROW_SIZE)
-        if shard <= last:
-            raise BadBatch(BatchFault.BAD_TABLE)
-        last = shard
-        rest_bytes -= size
-    if rest_bytes != 0:
+    numbers = _table_format(section_count).unpack_from(payload)
+    shards, sizes = numbers[::2], numbers[1::2]
+    is_ascending = all(map(lt, shards, shards[1:]))
+    if not is_ascending or section_count * _TABLE_ROW_SIZE + sum(sizes) != len(payload):
         raise BadBatch(BatchFault.BAD_TABLE)
+
+
+@lru_cache(maxsize=128)
+def _table_format(section_count: int) -> Struct:
+    """Return the format of a whole section table: shard, size, shard, size and so on."""
+    return Struct(f"<{2 * section_count}I")
 
 
 def sections(batch: Batch) -> list[tuple[int, memoryview]]:
     """Return `(shard, content)` of every section, in ascending order of shard."""
     data = memoryview(batch.data)
-    section_count = _HEADER.unpack_from(data)[13]
+    (section_count,) = _SECTION_COUNT.unpack_from(data)
     start = HEADER_SIZE + section_count * _TABLE_ROW_SIZE
     found: list[tuple[int, memoryview]] = []
     for row in range(section_count):
@@ -272,8 +278,9 @@ def joined_sections(batches: Iterable[Batch]) -> tuple[list[tuple[int, ...]], by
     shards: list[tuple[int, ...]] = []
     contents: list[memoryview] = []
     for batch in batches:
-        count = _HEADER.unpack_from(batch.data)[13] if batch.kind == DATA else 0
-        shards.append(unpack_from(f"<{2 * count}I", batch.data, HEADER_SIZE)[::2])
+        (count,) = _SECTION_COUNT.unpack_from(batch.data) if batch.kind == DATA else (0,)
+        table = _table_format(count)
+        shards.append(table.unpack_from(batch.data, HEADER_SIZE)[::2])
         if count:
-            contents.append(memoryview(batch.data)[HEADER_SIZE + count * _TABLE_ROW_SIZE :])
+            contents.append(memoryview(batch.data)[HEADER_SIZE + table.size :])
     return shards, b"".join(contents)

@@ -31,22 +31,26 @@ class TimerIndex:
 
     def note(self, run: RunState, records: bytes | memoryview) -> None:
         """Update the due times from a run's next group."""
-        # Always decode, so that an unknown record is detected (K-4).
-        found = decode_records(records)
-        if run in self._unread:
-            return
-        dues = self._of.get(run, {})
-        for record in found:
-            if type(record) is Scheduled and record.due_us:
-                dues[record.position] = record.due_us
-            elif type(record) is Completed:
-                dues.pop(record.position, None)
+        # Decode even for an unread run, so that an unknown record is detected (K-4).
+        for record in decode_records(records):
+            if type(record) is Completed:
+                if run in self._of:
+                    self._remove(run, record.position)
+            elif type(record) is Scheduled:
+                if record.due_us:
+                    self._add(run, record)
             elif type(record) is AttemptFailed:
-                dues[record.position] = record.due_us
-        if dues:
-            self._of[run] = dues
-        else:
-            self._of.pop(run, None)
+                self._add(run, record)
+
+    def _add(self, run: RunState, record: Scheduled | AttemptFailed) -> None:
+        if run not in self._unread:
+            self._of.setdefault(run, {})[record.position] = record.due_us
+
+    def _remove(self, run: RunState, position: int) -> None:
+        dues = self._of[run]
+        dues.pop(position, None)
+        if not dues:
+            del self._of[run]
 
     def forget(self, run: RunState) -> None:
         """Drop a run that has ended, or that has left memory for the store."""
