@@ -64,7 +64,6 @@ class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode_group = msgspec.msgpack.Decoder(Group).decode
 _decode_section = msgspec.msgpack.Decoder(list[Group]).decode
 _decode_sections = msgspec.msgpack.Decoder(list[list[Group]]).decode
 _split_journal = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
@@ -80,6 +79,8 @@ decode_records = msgspec.msgpack.Decoder(list[StoredRecord]).decode
 
 Raises `msgspec.MsgspecError` if the data is invalid.
 """
+decode_group: Callable[[bytes | memoryview], Group] = msgspec.msgpack.Decoder(Group).decode
+"""Return one group. Raises `msgspec.MsgspecError` if the data is invalid."""
 
 
 def group_head(workflow_id: str, ordinal: int) -> bytes:
@@ -132,11 +133,6 @@ encode_journal = encode_section
 def join_journal(turn_count: int, turns: bytes) -> bytes:
     """Return the same as `encode_journal`, for turns that are already concatenated."""
     return b"".join((_ARRAY32, turn_count.to_bytes(4, "big"), turns))
-
-
-def decode_group(data: bytes | memoryview) -> Group:
-    """Return one group. Raises `msgspec.MsgspecError` if the data is invalid."""
-    return _decode_group(data)
 
 
 def decode_section(data: bytes | memoryview) -> list[Group]:

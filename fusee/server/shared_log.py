@@ -7,17 +7,16 @@ against the table and the uncommitted starts and ends (SV-14).
 
 from __future__ import annotations
 
-from itertools import groupby
-from operator import itemgetter
-from typing import TYPE_CHECKING, cast
+from itertools import groupby, pairwise
+from operator import itemgetter, sub
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.base.checksum import shard_of
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged
-from fusee.base.ids import ShardId
-from fusee.base.limits import ID_BYTES_MAX, KIB
+from fusee.base.limits import BATCH_CLOSE_BYTES, ID_BYTES_MAX, KIB
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import LEASES_ID, RATES_ID
 from fusee.log.batch import BATCH_BYTES_MAX
@@ -35,7 +34,7 @@ from fusee.server.session import SessionError
 from fusee.wire.worker_messages import Committed, EndReason
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator, Sequence
+    from collections.abc import Callable, Iterable, Iterator, Sequence
 
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
@@ -52,6 +51,9 @@ _FINAL_STATUSES = frozenset(Status) - {Status.RUNNING}
 
 Head = tuple[int, int, bool]
 """The shard of an ID, its last ordinal, and whether that run is open."""
+SentGroup = tuple[int, int, bytes]
+"""An item of `Append.groups`: the worker's ticket, the shard and the encoded group."""
+_ticket_of, _shard_and_data_of, _data_of = itemgetter(0), itemgetter(1, 2), itemgetter(2)
 
 
 class BadGroup(Exception):
@@ -120,7 +122,7 @@ class SharedLog:
 
     def _append(
         self,
-        groups: list[tuple[int, int, bytes]],
+        groups: list[SentGroup],
         decoded: list[Group],
         changed: dict[str, Head],
         session: Session | None,
@@ -128,17 +130,11 @@ class SharedLog:
         log = self._core.log
         log.now_us()  # The batch takes its timestamp from this.
         self._heads.update(changed)
-        last_ticket = groups[-1][0]
-        if last_ticket - groups[0][0] + 1 == len(groups):
-            append = log.append
-            for _, shard, data in cast("list[tuple[int, ShardId, bytes]]", groups):
-                append(shard, data)
-        else:
-            for _, together in groupby(groups, itemgetter(0)):
-                log.append_together([(ShardId(shard), data) for _, shard, data in together])
+        for together in _atomic_parts(groups):
+            log.append_together(list(map(_shard_and_data_of, together)))
         log.weigh()
         ticket = log.appended
-        self._core.gate.when(ticket, self._on_commit, (decoded, changed, session, last_ticket))
+        self._core.gate.when(ticket, self._on_commit, (decoded, changed, session, groups[-1][0]))
         self._core.wake()
         return ticket
 
@@ -168,24 +164,26 @@ class SharedLog:
     # ------------------------------------------------------------ checks
 
     def _check(
-        self, groups: list[tuple[int, int, bytes]], *, is_own: bool
+        self, groups: list[SentGroup], *, is_own: bool
     ) -> tuple[list[Group], dict[str, Head]]:
         """Return the decoded groups, and the heads that they change. Raises `BadGroup`."""
         decoded: list[Group] = []
         changed: dict[str, Head] = {}
-        heads = self._heads
+        heads, remembered = self._heads, self._core.table.remembered
         for _, shard, data in groups:
             try:
                 group = decode_group(data)
                 records = decode_records(group.records)
             except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
                 raise BadGroup(f"a group cannot be decoded: {error}") from None
+            decoded.append(group)
             workflow_id = group.workflow_id
-            head = (
-                changed.get(workflow_id)
-                or heads.get(workflow_id)
-                or self._committed_head(workflow_id)
-            )
+            if workflow_id in changed or workflow_id in heads:
+                head = changed.get(workflow_id) or heads[workflow_id]
+            elif type(run := remembered(workflow_id)) is RunState:
+                head = run.shard, run.ordinal, True
+            else:
+                head = self._committed_head(workflow_id)
             # Nearly all groups only add a turn to an open run.
             if group.marks or head != (shard, group.ordinal, True) or not records:
                 if head[0] != shard or (workflow_id in (LEASES_ID, RATES_ID) and not is_own):
@@ -195,7 +193,6 @@ class SharedLog:
                     changed[workflow_id] = after
                 if type(first := next(iter(records), None)) is Started and after[2]:
                     self._on_start(shard, (first.workflow, first.version))
-            decoded.append(group)
         return decoded, changed
 
     def _committed_head(self, workflow_id: str) -> Head:
@@ -212,19 +209,34 @@ class SharedLog:
 
 def _check_tickets(previous: int, message: Append) -> None:
     """Check the numbers and sizes of the tickets, and that each group has a lease."""
-    leases, size_bytes = message.leases, 0
-    if message.groups[0][0] != previous + 1:
-        raise BadGroup(f"ticket {message.groups[0][0]} follows ticket {previous}")
-    for ticket, shard, data in message.groups:
-        if shard not in leases:
-            raise SessionError(EndReason.FENCED, f"a group for shard {shard} has no lease (SV-2)")
-        if ticket == previous + 1:
-            previous, size_bytes = ticket, 0
-        elif ticket != previous:
-            raise BadGroup(f"ticket {ticket} follows ticket {previous}")
-        size_bytes += len(data)
-        if size_bytes > TICKET_BYTES_MAX:
-            raise BadGroup(f"ticket {ticket} has more than {TICKET_BYTES_MAX:,} bytes")
+    tickets, shards, encoded = zip(*message.groups, strict=True)
+    if tickets[0] != previous + 1:
+        raise BadGroup(f"ticket {tickets[0]} follows ticket {previous}")
+    if unleased := set(shards) - message.leases.keys():
+        text = f"a group for shard {min(unleased)} has no lease (SV-2)"
+        raise SessionError(EndReason.FENCED, text)
+    if not set(map(sub, tickets[1:], tickets)) <= {0, 1}:
+        before, ticket = next(two for two in pairwise(tickets) if two[1] - two[0] not in (0, 1))
+        raise BadGroup(f"ticket {ticket} follows ticket {before}")
+    if sum(map(len, encoded)) > TICKET_BYTES_MAX:
+        for ticket, together in groupby(message.groups, _ticket_of):
+            if _size_bytes(together) > TICKET_BYTES_MAX:
+                raise BadGroup(f"ticket {ticket} has more than {TICKET_BYTES_MAX:,} bytes")
+
+
+def _atomic_parts(groups: list[SentGroup]) -> Iterable[Iterable[SentGroup]]:
+    """Return the groups of a message as tickets of the server's log.
+
+    The worker hears only of the commit of the whole message, so one ticket is enough for it. A
+    message that is larger than a full batch keeps the worker's tickets, at which batches can end.
+    """
+    if _size_bytes(groups) <= BATCH_CLOSE_BYTES:
+        return (groups,)
+    return (together for _, together in groupby(groups, _ticket_of))
+
+
+def _size_bytes(groups: Iterable[SentGroup]) -> int:
+    return sum(map(len, map(_data_of, groups)))
 
 
 def _head_after(head: Head, group: Group, records: list[StoredRecord]) -> Head:

@@ -8,8 +8,8 @@ split between two batches.
 
 from __future__ import annotations
 
-from collections import deque
-from itertools import count
+from collections import defaultdict, deque
+from itertools import count, repeat
 from typing import TYPE_CHECKING, cast
 
 from fusee.base.ids import OpNumber, ShardId, Ticket
@@ -60,9 +60,9 @@ class Tickets:
         """Add groups of several shards under one ticket."""
         assert groups, "an atomic group must not be empty"
         ticket = self.appended = next(self._numbers)
-        for shard, group in groups:
-            self.waiting.append((ticket, shard, group))
-            self.bytes_waiting += len(group)
+        shards, encoded = zip(*groups, strict=True)
+        self.waiting += zip(repeat(ticket), shards, encoded)
+        self.bytes_waiting += sum(map(len, encoded))
         return ticket
 
     def hand_on(self) -> tuple[list[tuple[Ticket, ShardId, bytes]], int]:
@@ -100,9 +100,9 @@ class Tickets:
         self.bytes_waiting -= size
         self.bytes_undecided += size
         self.in_batches.append((op, waiting[count - 1][0], size))
-        by_shard: dict[ShardId, list[bytes]] = {}
+        by_shard: defaultdict[ShardId, list[bytes]] = defaultdict(list)
         for _, shard, group in waiting[:count]:
-            by_shard.setdefault(shard, []).append(group)
+            by_shard[shard].append(group)
         del waiting[:count]
         return encode_sections(by_shard)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.base.checksum import shard_of
+from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.engine.run_table import LEASES_ID
 from fusee.record.group import CLOSES, DELETES, OUTBOX, PARKS, STARTS, decode_journal, encode_group
 from fusee.record.kinds import Closed, Parked, Scheduled, Started, Status
@@ -84,18 +85,22 @@ async def test_tickets_must_count_from_one_without_gaps(tmp_path, tickets):
         assert await worker.end_reason() == "bad_append"
 
 
+@pytest.mark.parametrize(("size_bytes", "log_tickets"), [(0, 1), (BATCH_CLOSE_BYTES, 2)])
 @with_manual_time
-async def test_the_groups_of_one_ticket_share_one_ticket_of_the_log(tmp_path):
+async def test_only_a_large_append_is_split_and_only_between_its_tickets(
+    tmp_path, size_bytes, log_tickets
+):
     async with served(tmp_path) as site:
         worker = await site.owner()
         before = site.server.runtime.core.log.appended
-        groups = worker.appending(start("a"), close("a"), start("a", 2), start("b")).groups
+        last = start("b", payload=bytes(size_bytes))
+        groups = worker.appending(start("a"), close("a"), start("a", 2), last).groups
 
         renumbered = [(ticket, *one[1:]) for ticket, one in zip((1, 2, 2, 2), groups, strict=True)]
         worker.send(m.Append(worker.leases, renumbered))
 
         await worker.expect(m.Committed, ticket=2)
-        assert site.server.runtime.core.log.appended == before + 2
+        assert site.server.runtime.core.log.appended == before + log_tickets
         assert await worker.active() == [("a", 2), ("b", 1)]
 
 
