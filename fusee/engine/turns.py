@@ -34,7 +34,7 @@ from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import offer_next, signal_before, signal_for_turn
 from fusee.engine.outbox.links import has_unsent, links_of
 from fusee.engine.outbox.run_end import is_awaited_by_run, note_closed
-from fusee.engine.program import OpResult
+from fusee.engine.program import UNDECODED, OpResult
 from fusee.engine.residency.crash_loop import hang_hold
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
@@ -62,6 +62,7 @@ if TYPE_CHECKING:
 
 SIGNAL = Outcome.SIGNAL
 FAILED = Status.FAILED
+_OUTCOMES = {outcome.value: outcome for outcome in Outcome}
 GRACE_US = 30_000_000
 """How long a run whose code has ended waits for steps with effects that it did not await."""
 
@@ -160,21 +161,19 @@ def replay_one(core: Core, run: RunState, program: Program) -> None:
     assert record is not None, "a replay without outcomes has gone live"
     if core.meter is not None:
         core.meter.measurements.replayed_events += 1
-    payload = record.payload
-    assert run.signals is not None
-    if record.outcome == Outcome.SIGNAL:
-        payload = run.signals.received[record.number].payload
-    program.deliver(
-        OpResult(
-            record.position,
-            Outcome(record.outcome),
-            payload,
-            attempt=record.attempt,
-            number=record.number,
-            recorded=True,
-        )
-    )
+    arrival = _recorded_result(record)
+    if arrival.outcome is SIGNAL:
+        assert run.signals is not None
+        arrival.payload = run.signals.received[record.number].payload
+    program.deliver(arrival)
     _after_turn(core, run, program)
+
+
+def _recorded_result(record: Completed) -> OpResult:
+    outcome = _OUTCOMES[record.outcome]
+    return OpResult(
+        record.position, outcome, record.payload, UNDECODED, record.attempt, record.number, True
+    )
 
 
 def deliver(core: Core, run: RunState, program: Program) -> None:
@@ -332,16 +331,7 @@ def _go_live(run: RunState, program: Program, history: History) -> None:
     program.machine.go_live()
     program.called = list(program.pending.values())
     for record in history.undelivered.values():
-        run.inbox.append(
-            OpResult(
-                record.position,
-                Outcome(record.outcome),
-                record.payload,
-                attempt=record.attempt,
-                number=record.number,
-                recorded=True,
-            )
-        )
+        run.inbox.append(_recorded_result(record))
     arrived = {item.position for item in run.inbox if type(item) is OpResult}
     if arrived:
         program.called = [op for op in program.called if op.position not in arrived]

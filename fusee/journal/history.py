@@ -63,6 +63,8 @@ if TYPE_CHECKING:
 
 _OUTBOX_CALLS = (ChildScheduled, MessageScheduled)
 _LATER_CALLS = frozenset((OpKind.CHILD, OpKind.CANCEL, OpKind.COMPLETION))
+_UPDATE, _SIGNAL = OpKind.UPDATE, Outcome.SIGNAL
+"""Looking up an enum member takes 0.1 µs on Python 3.11."""
 
 
 class DamagedJournal(Exception):
@@ -160,7 +162,9 @@ def add_record(history: History, record: AnyRecord) -> None:
     """Add the next record of a run. Raises `DamagedJournal` if it contradicts the earlier ones."""
     if history.closed is not None:
         raise DamagedJournal(f"{record!r} after the end of the run")
-    match record:
+    match record:  # The most frequent kinds come first, because the cases are tried in order.
+        case Scheduled():
+            _add_operation(history, record)
         case Completed():
             _add_completed(history, record)
         case Delivered() if record.position == CANCEL_POSITION:
@@ -204,7 +208,7 @@ def add_record(history: History, record: AnyRecord) -> None:
             history.has_links = True
         case Started():
             raise DamagedJournal("a run starts twice")
-        case _:  # An operation: `Scheduled` or `Immediate`.
+        case _:  # An `Immediate`.
             _add_operation(history, record)
 
 
@@ -216,7 +220,7 @@ def _add_operation(history: History, record: Scheduled | Immediate) -> None:
     history.has_links |= type(record) in _OUTBOX_CALLS
     if record.op in _LATER_CALLS and history.first_later_call is None:
         history.first_later_call = len(history.deliveries), record.position
-    if record.op == OpKind.UPDATE:  # It begins a turn, as an outcome does (UP-1).
+    if record.op == _UPDATE:  # It begins a turn, as an outcome does (UP-1).
         history.deliveries.append(Completed(record.position, Outcome.VALUE, record.at_us))
 
 
@@ -239,9 +243,9 @@ def _add_completed(history: History, record: Completed) -> None:
     scheduled = history.scheduled.get(record.position)
     if scheduled is None:
         raise DamagedJournal(f"{record!r} completes what was never scheduled")
-    if record.outcome == Outcome.SIGNAL:
+    if record.outcome == _SIGNAL:
         history.consumed.add(record.number)
-    if OP_TRAITS[scheduled.op].completes_at_call or scheduled.op == OpKind.UPDATE:
+    if OP_TRAITS[scheduled.op].completes_at_call or scheduled.op == _UPDATE:
         history.immediate[record.position] = record
     elif record.delivered:
         history.deliveries.append(record)

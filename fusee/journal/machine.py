@@ -56,6 +56,7 @@ class JournalLimits(NamedTuple):
 
 
 USUAL_LIMITS = JournalLimits()
+_STEP = OpKind.STEP
 ImmediateT = TypeVar("ImmediateT", bound=Immediate)
 
 
@@ -143,7 +144,7 @@ class Machine:
         if history is None or (
             self._matches(position, op, name) and position > history.position_last
         ):
-            if len(data) >= DELTA_INPUT_BYTES_MIN and op == OpKind.STEP:
+            if len(data) >= DELTA_INPUT_BYTES_MIN and op == _STEP:
                 delta = self._compress(position, name, data)
                 if delta is not None:
                     data, flags = delta, flags | SCHEDULED_INPUT_DELTA
@@ -183,7 +184,7 @@ class Machine:
     def _replay_input(self, recorded: Scheduled) -> bool:
         """Put a recorded input into the cache if it is large; return False if it is damaged."""
         data = recorded.input
-        if recorded.op != OpKind.STEP:
+        if recorded.op != _STEP:
             return True
         is_large = recorded.flags & SCHEDULED_INPUT_DELTA or len(data) >= DELTA_INPUT_BYTES_MIN
         if is_large and self.facts.format_level >= FormatLevel.INPUT_DELTAS:

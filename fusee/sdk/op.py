@@ -28,6 +28,7 @@ T = TypeVar("T")
 
 _future_init = cast("Any", Future).__init__
 STEP = OpKind.STEP
+_FAILURE, _TIMED_OUT = Outcome.FAILURE, Outcome.TIMED_OUT
 
 NO_DEFAULT: Any = object()
 """Marks a wait without a default, whose timeout raises `TimeoutError`."""
@@ -185,11 +186,11 @@ class Op(OperationFuture[T]):
 
     def _read(self, arrival: OpResult) -> tuple[bool, Any]:
         """Return whether the outcome is an exception, and the exception or value."""
-        if arrival.outcome is Outcome.TIMED_OUT:
+        if arrival.outcome is _TIMED_OUT:
             if self.default is NO_DEFAULT:
                 return True, TimeoutError(f"no signal '{self.name}' came in time")
             return False, self.default
-        failed = arrival.outcome is Outcome.FAILURE
+        failed = arrival.outcome is _FAILURE
         if arrival.value is not UNDECODED:
             return failed, arrival.value
         if failed:
