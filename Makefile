@@ -4,7 +4,7 @@
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster demo-server soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-loops test-traced test-s3 evict check-quick sim sim-seeds sim-groups sim-model sim-files tla tla-tools tla-nightly \
-	alerts dashboards bench bench-server bench-engines clean wheels docs test-ansible demo-ansible
+	alerts dashboards bench bench-costs bench-server bench-engines clean wheels docs test-ansible demo-ansible
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -18,6 +18,7 @@ PROJECT := .venv/.project-$(KEY)
 DEV := .venv/.dev-$(KEY)
 TLC := .venv/.tlc-$(KEY)
 CLUSTER := .venv/.cluster-$(KEY)
+BENCH := .venv/.bench-$(KEY)
 ANSIBLE := .venv-ansible/.tools-$(KEY)
 DOCS := .venv-docs/.tools-$(KEY)
 BIN := .venv/bin
@@ -215,13 +216,16 @@ WHEELS ?= dist/wheels
 wheels: $(PROJECT) ## build the wheels of Fusee and the example shop into WHEELS, for a deployment
 	@$(BIN)/python -m pip wheel -qq --no-deps --wheel-dir $(WHEELS) . examples/shop/
 
-bench: $(PROJECT) ## run the benchmarks of bench/README.md, which report ratios measured in one run
+bench: $(BENCH) ## compare the working tree's speed and memory with a commit's: ARGS="--against COMMIT"
 	@$(BIN)/python -m bench $(ARGS)
 
-bench-server: $(CLUSTER) ## measure server mode: latency, scaling, recovery, and many workers and clients
+bench-costs: $(BENCH) ## measure the cost of a step by payload, and the gains from uvloop and other settings
+	@$(BIN)/python -m bench.costs $(ARGS)
+
+bench-server: $(CLUSTER) $(BENCH) ## measure server mode: latency, scaling, recovery, and many workers and clients
 	@$(BIN)/python -m bench.server $(ARGS)
 
-bench-engines: $(PROJECT) ## compare with other engines, which it installs and starts on loopback
+bench-engines: $(BENCH) ## compare with other engines, which it installs and starts on loopback
 	@$(BIN)/python -m bench.engines $(ARGS)
 
 clean: ## remove everything that the other targets created
@@ -246,6 +250,10 @@ $(DEV): $(PROJECT)
 $(CLUSTER): $(PROJECT)
 	@$(BIN)/python -m pip install -qq --group cluster
 	@rm -f .venv/.cluster-* && touch $@
+
+$(BENCH): $(PROJECT)
+	@$(BIN)/python -m pip install -qq --group bench
+	@rm -f .venv/.bench-* && touch $@
 
 $(TLC): $(PROJECT)
 	@$(BIN)/python -m pip install -qq --group tla

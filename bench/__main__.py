@@ -1,7 +1,7 @@
 """Measure Fusee and check each figure against its bound.
 
-By default this measures the timed ratios, in about three minutes. `--only scale` measures the
-engine with a long log and very many runs. The exit code is 1 if a bound is missed.
+By default this compares the working tree with another commit, in under four minutes. `--only scale`
+measures the engine with a long log and very many runs. The exit code is 1 if a bound is missed.
 """
 
 from __future__ import annotations
@@ -12,19 +12,27 @@ import signal
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from time import perf_counter
+from typing import Any
 
 import msgspec
 
-from bench import ratios
+from bench import cpu, ratios
+from bench.deployment import ROOT, BenchmarkError, compile_tree, extract_commit, resolve_commit
+from bench.gains import REFERENCE
 from bench.machine import CpuShare, NotADisk, check_disk, describe, header, warning
-from bench.rows import Row, checked, exit_code, failed_row, table
+from bench.rows import Row, checked, exit_code, failed_row, progress, table
 
 SCALE = ("reopen", "parked", "stored", "beside")
 """Modules with `measure(place, quick=...) -> list[Row]`. Each runs in a process of its own."""
-SETS = {"ratios": ratios.NAMES, "scale": SCALE}
+GAINS = (*cpu.NAMES, *ratios.NAMES)
+SETS = {"ratios": GAINS, "cpu": cpu.NAMES, "elapsed": ratios.NAMES, "scale": SCALE}
 TIMEOUT_S = 900.0
+
+Measure = Callable[[argparse.Namespace, Path, dict[str, Any]], list[Row]]
+"""Measures with the options in a scratch directory. It may add to the facts that are saved."""
 
 
 def child(name: str, place: Path, *, quick: bool) -> None:
@@ -52,15 +60,23 @@ def run_child(name: str, place: Path, *, quick: bool) -> list[Row]:
     return msgspec.json.decode(done.stdout, type=list[Row])
 
 
-def measure_all(selection: list[str], place: Path, *, quick: bool) -> list[Row]:
-    """Measure the selected ratios, modules and sets, one after the other."""
-    names = [name for chosen in selection for name in SETS.get(chosen, [chosen])]
-    rows = ratios.measure(names, place, quick=quick)
+def measure_all(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> list[Row]:
+    """Measure the selected rows, modules and sets, one after the other."""
+    names = [name for chosen in options.only or ["ratios"] for name in SETS.get(chosen, [chosen])]
+    rows: list[Row] = []
+    if any(name in GAINS for name in names):
+        commit = resolve_commit(options.against)
+        facts["against"] = commit[: len(REFERENCE)]
+        print(f"Figures are gains over commit {facts['against']}: more than 1 is better.\n")
+        baseline = extract_commit(commit, place / "baseline")
+        for tree in (ROOT, baseline):
+            compile_tree(tree)
+        is_reference = commit.startswith(REFERENCE)
+        for measure in (cpu.measure, ratios.measure):
+            rows += measure(names, baseline, place, is_reference=is_reference, quick=options.quick)
     for name in filter(names.__contains__, SCALE):
-        begun = perf_counter()
-        print(f"{name} ...", end=" ", file=sys.stderr, flush=True)
-        rows += run_child(name, place, quick=quick)
-        print(f"{perf_counter() - begun:.1f} s", file=sys.stderr, flush=True)
+        with progress(name):
+            rows += run_child(name, place, quick=options.quick)
     return rows
 
 
@@ -72,7 +88,7 @@ def save(path: Path, facts: dict[str, object], rows: list[Row]) -> None:
     path.write_bytes(data + b"\n")
 
 
-def run(options: argparse.Namespace, place: Path) -> int:
+def _run_in(place: Path, options: argparse.Namespace, measure: Measure) -> int:
     """Measure in a directory, print the table, return the exit code."""
     facts = describe(place)
     print(header(facts))
@@ -82,7 +98,7 @@ def run(options: argparse.Namespace, place: Path) -> int:
         print("--quick: a smoke test with short rounds; do not quote these figures")
     print(flush=True)
     share, begun = CpuShare(), perf_counter()
-    rows = measure_all(options.only or ["ratios"], place, quick=options.quick)
+    rows = measure(options, place, facts)
     facts |= {
         "foreign_cpu_during": share.foreign(),
         "seconds": round(perf_counter() - begun, 1),
@@ -100,39 +116,53 @@ def run(options: argparse.Namespace, place: Path) -> int:
     return exit_code(rows)
 
 
-def parse() -> argparse.Namespace:
-    """Read the command line."""
-    parser = argparse.ArgumentParser(prog="python -m bench", description=__doc__)
-    parser.add_argument("--dir", type=Path, help="measure on the disk of this directory")
+def run(options: argparse.Namespace, measure: Measure) -> int:
+    """Measure in a scratch directory, and return the exit code: 2 if nothing could be measured."""
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Clean up as for Ctrl-C.
+    try:
+        if sys.platform != "linux":
+            raise BenchmarkError("this benchmark needs Linux")
+        check_disk(options.dir)
+        with tempfile.TemporaryDirectory(dir=options.dir, prefix=".fusee-bench-") as place:
+            return _run_in(Path(place).resolve(), options, measure)
+    except (NotADisk, BenchmarkError) as error:
+        print(error, file=sys.stderr)
+        return 2
+
+
+def new_parser(module: str, description: str | None, names: list[str]) -> argparse.ArgumentParser:
+    """Return a parser of the options that `run` needs, and of `--only` with the given names."""
+    parser = argparse.ArgumentParser(prog=f"python -m {module}", description=description)
+    parser.add_argument(
+        "--dir", type=Path, default=Path(), help="measure on the disk of this directory"
+    )
     parser.add_argument("--quick", action="store_true", help="a smoke test with short rounds")
-    choices = [*SETS, *ratios.NAMES, *SCALE]
     parser.add_argument(
         "--only",
         action="append",
-        choices=choices,
+        choices=names,
         metavar="NAME",
-        help=f"measure only this; may be repeated. One of: {', '.join(choices)}",
+        help=f"measure only this; may be repeated. One of: {', '.join(names)}",
     )
     parser.add_argument("--json", type=Path, metavar="FILE", help="also write the result here")
-    parser.add_argument("--child", choices=SCALE, help=argparse.SUPPRESS)
-    return parser.parse_args()
+    return parser
 
 
 def main() -> int:
-    options = parse()
+    parser = new_parser("bench", __doc__, [*SETS, *GAINS, *SCALE])
+    parser.add_argument(
+        "--against",
+        default=REFERENCE,
+        metavar="COMMIT",
+        help=f"compare with this commit (default: {REFERENCE})",
+    )
+    parser.add_argument("--child", choices=SCALE, help=argparse.SUPPRESS)
+    options = parser.parse_args()
     if options.child is not None:
         child(options.child, options.dir, quick=options.quick)
         return 0
-    above = options.dir if options.dir is not None else Path.cwd()
-    try:
-        check_disk(above)
-    except NotADisk as error:
-        print(error, file=sys.stderr)
-        return 2
-    with tempfile.TemporaryDirectory(dir=above, prefix=".fusee-bench-") as place:
-        return run(options, Path(place).resolve())
+    return run(options, measure_all)
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Clean up as for Ctrl-C.
     sys.exit(main())

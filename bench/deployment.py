@@ -5,49 +5,82 @@ Everything goes through the public API and the `fusee` command, which every rele
 
 from __future__ import annotations
 
+import compileall
 import io
 import json
 import os
 import select
+import signal
 import subprocess
 import sys
 import tarfile
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
+
+import msgspec
 
 from cluster.local.ports import free_ports
 
 ROOT = Path(__file__).resolve().parents[1]
-RELEASE = "1aa9035"
+FUSEE_COMMAND = ("-c", "from fusee.cli.start import main; main()")
+"""The arguments with which Python runs the `fusee` command of the tree on its path."""
 REPLICAS = ("a", "b", "c")
 TIMEOUT_S = 120.0
 ATTEMPTS_MAX = 5
+SETTLED_CORES, SETTLE_S_MAX = 0.2, 10.0
 
 
 class BenchmarkError(Exception):
     """A measurement could not be made. The message says why."""
 
 
-def extract_release(directory: Path) -> Path:
-    """Unpack the release's `fusee` package from git history into a directory, and return that."""
-    command = ["git", "-C", str(ROOT), "archive", RELEASE, "fusee"]
+def _git(commit: str, *arguments: str) -> bytes:
+    command = ["git", "-C", str(ROOT), *arguments]
     try:
-        archive = subprocess.run(command, capture_output=True, check=True).stdout
+        return subprocess.run(command, capture_output=True, check=True).stdout
     except (OSError, subprocess.CalledProcessError) as error:
         raise BenchmarkError(
-            f"cannot read the release (commit {RELEASE}) from git. Run the benchmark in a clone "
-            "with full history; `git fetch --unshallow` completes a shallow one"
+            f"cannot read commit {commit} from git. Check its name, and run the benchmark in a "
+            "clone with full history; `git fetch --unshallow` completes a shallow one"
         ) from error
-    with tarfile.open(fileobj=io.BytesIO(archive)) as files:
+
+
+def resolve_commit(commit: str) -> str:
+    """Return the full ID of the commit that a branch, a tag or a short ID names."""
+    name = f"{commit}^{{commit}}"
+    return _git(commit, "rev-parse", "--verify", "--end-of-options", name).decode().strip()
+
+
+def extract_commit(commit: str, directory: Path) -> Path:
+    """Unpack a commit's `fusee` package from git history into a directory, and return that."""
+    with tarfile.open(fileobj=io.BytesIO(_git(commit, "archive", commit, "fusee"))) as files:
         files.extractall(directory, filter="data")
     return directory
 
 
-def _environment(tree: Path) -> dict[str, str]:
-    """Return an environment that imports `fusee` from the tree and `bench` from this checkout."""
-    variables = {**os.environ, "PYTHONPATH": f"{tree}{os.pathsep}{ROOT}", "PYTHONSAFEPATH": "1"}
+def compile_tree(tree: Path) -> None:
+    """Cache a tree's bytecode, so that no measured process spends time or memory on compiling."""
+    compileall.compile_dir(tree / "fusee", quiet=2, workers=0)
+
+
+def check_source(source: str, tree: Path) -> None:
+    """Raise `BenchmarkError` if a process imported Fusee from another tree than the given one."""
+    if Path(source) != tree.resolve():
+        raise BenchmarkError(f"a process imported Fusee from {source}, not {tree}")
+
+
+def _environment(tree: Path, python: str = sys.executable) -> dict[str, str]:
+    """Return an environment that imports `fusee` from the tree and `bench` from this checkout.
+
+    Another build of Python also gets this one's packages.
+    """
+    path = [str(tree.resolve()), str(ROOT)]
+    if python != sys.executable:
+        path.append(str(Path(msgspec.__file__).parents[1]))
+    variables = {**os.environ, "PYTHONPATH": os.pathsep.join(path), "PYTHONSAFEPATH": "1"}
     variables.pop("PYTHONDONTWRITEBYTECODE", None)  # Each process would compile Fusee again.
     return variables
 
@@ -60,9 +93,8 @@ def group_addresses() -> dict[str, str]:
 
 def cluster_command(tree: Path, addresses: Mapping[str, str], *arguments: str) -> None:
     """Run `fusee cluster ...`, and retry while the replicas are still starting."""
-    program = "from fusee.cli.start import main; main()"
     seeds = ",".join(addresses.values())
-    command = [sys.executable, "-c", program, "cluster", *arguments, "--seed", seeds]
+    command = [sys.executable, *FUSEE_COMMAND, "cluster", *arguments, "--seed", seeds]
     deadline = time.monotonic() + TIMEOUT_S / 2
     while True:
         done = subprocess.run(
@@ -75,27 +107,32 @@ def cluster_command(tree: Path, addresses: Mapping[str, str], *arguments: str) -
         time.sleep(0.1)
 
 
-class WorkerProcess:
-    """A child process that runs `bench.worker`."""
+class ChildProcess:
+    """A Python process that imports Fusee from a tree, and exchanges lines of JSON with us."""
 
     def __init__(
-        self, tree: Path, directory: Path, name: str, addresses: Mapping[str, str]
+        self, tree: Path, arguments: Sequence[str], log: Path, python: str = sys.executable
     ) -> None:
-        self.name, self._log = name, directory / f"{name}.log"
-        group = [name, *map("=".join, addresses.items())] if addresses else []
-        with self._log.open("ab") as log:
+        self.name, self._log = log.stem, log
+        with log.open("ab") as errors:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", "bench.worker", str(directory / name), *group],
-                env=_environment(tree),
+                [python, *arguments],
+                env=_environment(tree, python),
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
-                stderr=log,
+                stderr=errors,
                 bufsize=0,
+                start_new_session=True,  # So that `close` can end the processes that it starts.
             )
         self.pid = self._process.pid
 
+    def fileno(self) -> int:
+        """Return the descriptor of the process's output, for `select`."""
+        assert self._process.stdout is not None
+        return self._process.stdout.fileno()
+
     def send(self, method: str, *args: object) -> None:
-        """Ask the worker to call one of its methods, without waiting for the result."""
+        """Send a request, without waiting for the result."""
         assert self._process.stdin is not None
         try:
             self._process.stdin.write(json.dumps([method, *args]).encode() + b"\n")
@@ -103,7 +140,7 @@ class WorkerProcess:
             raise self._failure("has exited") from None
 
     def receive(self) -> Any:
-        """Wait for the result of the last request."""
+        """Wait for the next line of output, and return its value."""
         output = self._process.stdout
         assert output is not None
         if not select.select([output], [], [], TIMEOUT_S)[0]:
@@ -113,22 +150,23 @@ class WorkerProcess:
         return json.loads(line)
 
     def call(self, method: str, *args: object) -> Any:
-        """Call one of the worker's methods and return its result."""
+        """Send a request and return its result."""
         self.send(method, *args)
         return self.receive()
 
     def kill(self) -> None:
         """Send SIGKILL and return at once."""
-        self._process.kill()
+        os.kill(self.pid, signal.SIGKILL)
 
     def close(self) -> None:
-        """Kill the process and wait for it. Its data is scratch, so it need not close cleanly."""
-        with self._process:
-            self._process.kill()
+        """Kill the process with its children, and wait for it. Its data is scratch."""
+        if self._process.returncode is None:
+            with self._process, suppress(ProcessLookupError):
+                os.killpg(self.pid, signal.SIGKILL)
 
     def _failure(self, what: str) -> BenchmarkError:
         tail = self._log.read_text(errors="replace").splitlines()[-15:]
-        return BenchmarkError("\n".join([f"worker {self.name} {what}", *tail]))
+        return BenchmarkError("\n".join([f"process {self.name} {what}", *tail]))
 
 
 class Deployment:
@@ -137,7 +175,7 @@ class Deployment:
     def __init__(self, tree: Path, directory: Path, *, is_replicated: bool) -> None:
         self._tree, self._directory = tree.resolve(), directory
         self._addresses = group_addresses() if is_replicated else {}
-        self.workers: list[WorkerProcess] = []
+        self.workers: list[ChildProcess] = []
 
     def start(self) -> None:
         """Start the processes and wait until each answers calls."""
@@ -146,10 +184,9 @@ class Deployment:
         if self._addresses:
             cluster_command(self._tree, self._addresses, "init")
         for worker in self.workers:
-            if (source := worker.call("source")) != str(self._tree):
-                raise BenchmarkError(f"a worker imported Fusee from {source}, not {self._tree}")
+            check_source(worker.call("source"), self._tree)
 
-    def primary(self) -> WorkerProcess:
+    def primary(self) -> ChildProcess:
         """Return the worker in which steps run now."""
         pid = self.workers[0].call("primary")
         return next(worker for worker in self.workers if worker.pid == pid)
@@ -164,7 +201,26 @@ class Deployment:
             "measure on a quieter machine"
         )
 
-    def restart(self, worker: WorkerProcess) -> None:
+    def cores_used(self, seconds: float) -> float:
+        """Watch the processes for some time, and return how many cores they used together."""
+
+        def read() -> tuple[float, float]:
+            return sum(worker.call("cpu_s") for worker in self.workers), time.monotonic()
+
+        cpu_before, before = read()
+        time.sleep(seconds)
+        cpu_after, after = read()
+        return (cpu_after - cpu_before) / (after - before)
+
+    def settle(self, rest_s: float) -> None:
+        """Rest, and then wait until work that lags, such as that of the run stores, has ended."""
+        time.sleep(rest_s)
+        deadline = time.monotonic() + SETTLE_S_MAX
+        while self.cores_used(0.05) > SETTLED_CORES:
+            if time.monotonic() > deadline:
+                raise BenchmarkError(f"the engine is still busy {SETTLE_S_MAX:g} s after its load")
+
+    def restart(self, worker: ChildProcess) -> None:
         """Replace a worker with a new process on its directory, and wait until that answers."""
         worker.close()
         self.workers[self.workers.index(worker)] = replacement = self._spawn(worker.name)
@@ -175,5 +231,7 @@ class Deployment:
         for worker in self.workers:
             worker.close()
 
-    def _spawn(self, name: str) -> WorkerProcess:
-        return WorkerProcess(self._tree, self._directory, name, self._addresses)
+    def _spawn(self, name: str) -> ChildProcess:
+        group = [name, *map("=".join, self._addresses.items())] if self._addresses else []
+        arguments = ["-m", "bench.worker", str(self._directory / name), *group]
+        return ChildProcess(self._tree, arguments, self._directory / f"{name}.log")

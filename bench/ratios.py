@@ -1,23 +1,23 @@
-"""Timed ratios: the working tree against the release, and against the flat yardstick.
+"""Elapsed times of the working tree against those of another commit, in alternating samples.
 
-Absolute times differ severalfold between machines, so each bound is on a ratio whose two sides are
-measured in the same run, in alternating blocks. A block starts its own processes and ends them:
-an idle group that stayed up would take CPU from the group being measured.
+Both trees have a deployment, and one is idle while the other is measured. Each round starts new
+processes, because a process's layout in memory alone can change its speed by a few percent.
 """
 
 from __future__ import annotations
 
-import sys
 import tempfile
 import time
-from collections.abc import Callable, Generator, Sequence
-from contextlib import closing, contextmanager
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
-from bench.deployment import ROOT, BenchmarkError, Deployment, extract_release
+from bench.deployment import ROOT, BenchmarkError, Deployment
+from bench.gains import ELAPSED_FLOOR, Gain
 from bench.raw import RawWrites
-from bench.rows import UNREST, Limit, Row, failed_row
+from bench.rows import UNREST, Row, failed_row, progress
 from bench.stats import p50, unrest
 
 
@@ -26,188 +26,161 @@ class Sizes:
     """How much a run measures."""
 
     rounds: int
-    """Blocks of each side. An even number lets each side go first equally often."""
-    samples: int
-    """Samples of each measure in a block."""
+    samples_max: int
     chain_steps: int
     runs: int
-    idle_s: float
+    open_runs: int
     rest_s: float
-    """The pause after load, in which the run store catches up."""
+    """The pause after load, in which the run stores catch up."""
 
 
-FULL = Sizes(rounds=4, samples=3, chain_steps=400, runs=1000, idle_s=0.6, rest_s=0.4)
-QUICK = Sizes(rounds=1, samples=1, chain_steps=50, runs=50, idle_s=0.3, rest_s=0.05)
+FULL = Sizes(rounds=3, samples_max=100, chain_steps=150, runs=1000, open_runs=10_000, rest_s=0.3)
+QUICK = Sizes(rounds=1, samples_max=1, chain_steps=20, runs=50, open_runs=100, rest_s=0.05)
 
 
 def chain_us(deployment: Deployment, sizes: Sizes) -> float:
-    """Return the median time from one step of a lone run to the next."""
+    """Return the median time from one empty step of a lone run to the next."""
     return deployment.measure("chain_us", sizes.chain_steps)
+
+
+def order_chain_us(deployment: Deployment, sizes: Sizes) -> float:
+    """Return the same for steps that take and return the pydantic order."""
+    return deployment.measure("order_chain_us", sizes.chain_steps)
 
 
 def steps_per_s(deployment: Deployment, sizes: Sizes) -> float:
     """Return the throughput of many runs that start at once."""
     rate = deployment.measure("steps_per_s", sizes.runs)
-    time.sleep(sizes.rest_s)
+    deployment.settle(sizes.rest_s)
     return rate
 
 
 def idle_percent(deployment: Deployment, sizes: Sizes) -> float:
     """Return the mean CPU use of the replicas while no run is open, in percent of a core."""
-
-    def read() -> tuple[float, float]:
-        return sum(worker.call("cpu_s") for worker in deployment.workers), time.monotonic()
-
-    cpu_before, before = read()
-    time.sleep(sizes.idle_s)
-    cpu_after, after = read()
-    return 100 * (cpu_after - cpu_before) / (after - before) / len(deployment.workers)
+    return 100 * deployment.cores_used(2 * sizes.rest_s) / len(deployment.workers)
 
 
 def failover_ms(deployment: Deployment, sizes: Sizes) -> float:
-    """Kill the primary and return the time until a survivor has committed a new start."""
+    """Kill the primary of many open runs, and return the time until a survivor commits a start."""
+    if deployment.primary().call("keep_open", sizes.open_runs):
+        deployment.settle(sizes.rest_s)
     primary = deployment.primary()
     survivors = [worker for worker in deployment.workers if worker is not primary]
-    time.sleep(sizes.rest_s)
     killed_at = time.clock_gettime(time.CLOCK_MONOTONIC)
     primary.kill()
     for survivor in survivors:
         survivor.send("commit")
     committed_at: float = min([survivor.receive() for survivor in survivors])
     deployment.restart(primary)
+    deployment.settle(sizes.rest_s)
     return (committed_at - killed_at) * 1000
 
 
 @dataclass(frozen=True)
 class Ratio:
-    """One row: what is sampled, and the bound on the ratio of the two sides' medians."""
+    """One row: a gain between the medians of the two sides' samples."""
 
-    name: str
-    title: str
+    gain: Gain
     sample: Callable[[Deployment, Sizes], float]
-    template: str
-    """Formats a sample with its unit."""
-    aim: float
-    at_most: float | None = None
-    at_least: float | None = None
-    baseline: str = "release"
+    samples: int
+    """The samples of each side in a round."""
 
-    def row(self, current: list[list[float]], baseline: list[list[float]], floor: float) -> Row:
+    def row(
+        self,
+        current: list[list[float]],
+        baseline: list[list[float]],
+        disk_unrest: float,
+        *,
+        is_reference: bool,
+    ) -> Row:
         """Make the row from each side's samples, by round, and the unrest of the disk floor."""
-        ours, theirs = (p50([x for block in side for x in block]) for side in (current, baseline))
-        rounds = [p50(one) / p50(other) for one, other in zip(current, baseline, strict=True)]
-        return Row(
-            self.name,
-            f"{self.title} / {self.baseline}",
-            f"{ours / theirs:.2f} [{min(rounds):.2f}-{max(rounds):.2f}]",
-            {"ratio": ours / theirs, "current": ours, "baseline": theirs, UNREST: floor},
-            [Limit("ratio", "", self.at_most, self.at_least)],
-            [
-                f"{self.template.format(ours)} against {self.template.format(theirs)}; "
-                f"aim {self.aim:g}"
-            ],
-        )
+        medians = (p50([x for block in side for x in block]) for side in (current, baseline))
+        rounds = list(map(self.gain.of, map(p50, current), map(p50, baseline)))
+        row = self.gain.row(*medians, is_reference=is_reference)
+        row.text += f" [{min(rounds):.2f}-{max(rounds):.2f}]"
+        row.figures[UNREST] = disk_unrest
+        return row
 
 
-# A block samples these in order: idle CPU before more load, and kills last.
+_elapsed = partial(Gain, template="{:,.0f} µs", floor=ELAPSED_FLOOR)
+LOCAL = (
+    Ratio(_elapsed("local_chain", "local chain p50", 0.97, 1.1), chain_us, 20),
+    Ratio(_elapsed("order_chain", "local chain p50, pydantic order", 2.5, 4), order_chain_us, 4),
+)
+# A round samples these in order: idle CPU before more load, and kills last.
 REPLICATED = (
-    Ratio("idle_cpu", "CPU of an idle replica", idle_percent, "{:.2f} % of a core", 0.1, 0.25),
-    Ratio("replicated_chain", "replicated chain p50", chain_us, "{:,.0f} µs", 0.5, 0.65),
+    Ratio(Gain("idle_cpu", "CPU of an idle replica", None, template="{:.2f} %"), idle_percent, 1),
+    Ratio(_elapsed("replicated_chain", "replicated chain p50", 0.97, 1.3), chain_us, 8),
     Ratio(
-        "replicated_throughput", "replicated throughput", steps_per_s, "{:,.0f} steps/s", 3,
-        at_least=1.6,
+        _elapsed(
+            "replicated_throughput", "replicated throughput", 1.2, 1.6,
+            template="{:,.0f} steps/s", is_rate=True,
+        ),
+        steps_per_s, 3,
     ),
-    Ratio("failover", "kill -9 to first new commit", failover_ms, "{:.1f} ms", 0.7, 1.25),
+    Ratio(
+        _elapsed("failover", "failover with 10,000 open runs", 0.9, 1, template="{:.1f} ms"),
+        failover_ms, 3,
+    ),
 )  # fmt: skip
-LOCAL_THROUGHPUT = Ratio(
-    "local_throughput", "local throughput", steps_per_s, "{:,.0f} steps/s", 3, at_least=1.6
-)
-LOCAL_CHAIN = Ratio(
-    "local_chain", "local chain p50", chain_us, "{:,.0f} µs", 1.1, 1.25, baseline="flat yardstick"
-)
-NAMES = tuple(ratio.name for ratio in (*REPLICATED, LOCAL_THROUGHPUT, LOCAL_CHAIN))
+NAMES = tuple(ratio.gain.name for ratio in (*LOCAL, *REPLICATED))
+
+Samples = dict[Ratio, tuple[list[list[float]], list[list[float]]]]
+"""For each ratio, the samples of the working tree and of the other commit, by round."""
 
 
-def alternate(round_number: int) -> tuple[int, int]:
-    """Return the order of the two sides in a round, so that drift favours neither."""
-    return (0, 1) if round_number % 2 == 0 else (1, 0)
+def alternate(number: int) -> tuple[int, int]:
+    """Return the order of the two sides in a pair of samples, so that drift favours neither."""
+    return (0, 1) if number % 2 == 0 else (1, 0)
 
 
-@contextmanager
-def _warm_deployment(
-    tree: Path, place: Path, sizes: Sizes, *, is_replicated: bool
-) -> Generator[Deployment]:
-    with (
-        tempfile.TemporaryDirectory(dir=place) as directory,
-        closing(Deployment(tree, Path(directory), is_replicated=is_replicated)) as deployment,
-    ):
-        deployment.start()
-        chain_us(deployment, sizes)
-        steps_per_s(deployment, sizes)
-        if is_replicated:  # A new group adapts its timeouts during its first seconds.
-            time.sleep(3 * sizes.rest_s)
-        yield deployment
+def _sample_round(
+    samples: Samples, trees: Sequence[Path], place: Path, sizes: Sizes, number: int
+) -> None:
+    """Deploy both trees, warm them up, and add one round to the samples."""
+    is_replicated = next(iter(samples)) in REPLICATED
+    with ExitStack() as stack:
+        deployments: dict[int, Deployment] = {}
+        for side in alternate(number):
+            directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=place)))
+            deployments[side] = Deployment(trees[side], directory, is_replicated=is_replicated)
+            stack.enter_context(closing(deployments[side])).start()
+            chain_us(deployments[side], sizes)
+            deployments[side].measure("steps_per_s", sizes.runs // 4)
+        # A new group also adapts its timeouts during its first seconds.
+        time.sleep(sizes.rest_s * (4 if is_replicated else 1))
+        for ratio, sides in samples.items():
+            for blocks in sides:
+                blocks.append([])
+            for pair in range(min(ratio.samples, sizes.samples_max)):
+                for side in alternate(number + pair):
+                    sides[side][-1].append(ratio.sample(deployments[side], sizes))
 
 
-def _floor_unrest(place: Path) -> float:
+def _disk_unrest(place: Path) -> float:
     with RawWrites(place) as raw:
         return unrest(raw.write(200))
 
 
-def against_release(
-    ratios: Sequence[Ratio], place: Path, sizes: Sizes, *, is_replicated: bool
+def measure(
+    names: Sequence[str], baseline: Path, place: Path, *, is_reference: bool, quick: bool
 ) -> list[Row]:
-    """Measure ratios that share their deployments, in alternating blocks of the two trees."""
-    trees = (ROOT, extract_release(place / "release"))
-    samples: dict[Ratio, tuple[list[list[float]], list[list[float]]]]
-    samples = {ratio: ([], []) for ratio in ratios}
-    floors: list[float] = []
-    for number in range(sizes.rounds):
-        _progress(ratios, number, sizes)
-        for side in alternate(number):
-            floors.append(_floor_unrest(place))
-            with _warm_deployment(trees[side], place, sizes, is_replicated=is_replicated) as one:
-                for ratio in ratios:
-                    block = [ratio.sample(one, sizes) for _ in range(sizes.samples)]
-                    samples[ratio][side].append(block)
-    return [ratio.row(*samples[ratio], p50(floors)) for ratio in ratios]
-
-
-def against_yardstick(place: Path, sizes: Sizes) -> list[Row]:
-    """Measure the local chain and the flat yardstick in turn, in the same process."""
-    methods = ("chain_us", "flat_chain_us")
-    samples: tuple[list[list[float]], list[list[float]]] = ([], [])
-    floors: list[float] = []
-    for number in range(sizes.rounds):
-        _progress([LOCAL_CHAIN], number, sizes)
-        floors.append(_floor_unrest(place))
-        for blocks in samples:
-            blocks.append([])
-        with _warm_deployment(ROOT, place, sizes, is_replicated=False) as deployment:
-            for pair in range(2 * sizes.samples):
-                for side in alternate(pair):
-                    samples[side][-1].append(deployment.measure(methods[side], sizes.chain_steps))
-    return [LOCAL_CHAIN.row(*samples, p50(floors))]
-
-
-def _progress(ratios: Sequence[Ratio], number: int, sizes: Sizes) -> None:
-    names = ", ".join(ratio.name for ratio in ratios)
-    print(f"{names}: round {number + 1} of {sizes.rounds}", file=sys.stderr, flush=True)
-
-
-def measure(names: Sequence[str], place: Path, *, quick: bool) -> list[Row]:
     """Measure the named ratios. If a deployment fails, only the rows that share it fail."""
     sizes = QUICK if quick else FULL
     rows: list[Row] = []
-    for candidates in (REPLICATED, (LOCAL_THROUGHPUT,), (LOCAL_CHAIN,)):
-        ratios = [ratio for ratio in candidates if ratio.name in names]
+    for kind, candidates in (("local", LOCAL), ("replicated", REPLICATED)):
+        samples: Samples = {ratio: ([], []) for ratio in candidates if ratio.gain.name in names}
+        unrests: list[float] = []
         try:
-            if LOCAL_CHAIN in ratios:
-                rows += against_yardstick(place, sizes)
-            elif ratios:
-                rows += against_release(
-                    ratios, place, sizes, is_replicated=candidates is REPLICATED
-                )
+            for number in range(sizes.rounds if samples else 0):
+                with progress(f"{kind}, round {number + 1} of {sizes.rounds}"):
+                    unrests.append(_disk_unrest(place))
+                    _sample_round(samples, (ROOT, baseline), place, sizes, number)
         except BenchmarkError as error:
-            rows += [failed_row(ratio.name, str(error)) for ratio in ratios]
+            rows += [failed_row(ratio.gain.name, str(error)) for ratio in samples]
+        else:
+            rows += [
+                ratio.row(*sides, p50(unrests), is_reference=is_reference)
+                for ratio, sides in samples.items()
+            ]
     return rows

@@ -7,6 +7,10 @@ happen never passes.
 from __future__ import annotations
 
 import math
+import sys
+import time
+from collections.abc import Generator
+from contextlib import contextmanager
 from typing import Literal
 
 from msgspec import Struct, field
@@ -78,6 +82,15 @@ class Row(Struct):
 def failed_row(name: str, problem: str) -> Row:
     """The row of a measurement that broke."""
     return Row(name, name, "-", problem=problem)
+
+
+@contextmanager
+def progress(name: str) -> Generator[None]:
+    """Tell standard error what is being measured, and then how long that took."""
+    began_s = time.monotonic()
+    print(f"{name} ...", end=" ", file=sys.stderr, flush=True)
+    yield
+    print(f"{time.monotonic() - began_s:.1f} s", file=sys.stderr, flush=True)
 
 
 def checked(row: Row) -> Row:

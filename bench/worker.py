@@ -5,7 +5,7 @@
 Each line of standard input is a JSON list: the name of a `Worker` method and its arguments. The
 result goes to standard output as one line of JSON. The engine closes when the input ends.
 
-The worker uses only Fusee's public API, so the same file drives the release and the working tree.
+The worker uses only Fusee's public API, so the same file drives every commit.
 """
 
 from __future__ import annotations
@@ -15,21 +15,22 @@ import json
 import os
 import sys
 import time
-from collections.abc import Awaitable, Callable, Iterator
-from functools import cached_property
+from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
+from typing import Any
 
 import fusee
-from bench.flat import FlatEngine
+from bench.payloads import Order, State, order
 from bench.stats import gaps, p50
-from fusee import Cluster, Context, Engine, workflow
+from fusee import Cluster, Context, Engine, Signal, Workflow, workflow
 
 RUN_STEPS = 10
 """Steps in each run of a throughput measurement."""
 
 stamps: list[int] = []
-"""The time of each call of `increment` in this process, in ns."""
+"""The time of each call of a measured step in this process, in ns."""
+never = Signal[None]("never")
 
 
 async def increment(value: int) -> int:
@@ -38,7 +39,14 @@ async def increment(value: int) -> int:
     return value + 1
 
 
-async def run_steps(ctx: Context, steps: int) -> int:
+async def pay(value: Order) -> Order:
+    """Record the time, and return a changed order."""
+    stamps.append(time.perf_counter_ns())
+    return value.model_copy(update={"state": State.PAID})
+
+
+@workflow
+async def chain(ctx: Context, steps: int) -> int:
     """Run steps that each take the result of the one before."""
     value = 0
     for _ in range(steps):
@@ -46,12 +54,24 @@ async def run_steps(ctx: Context, steps: int) -> int:
     return value
 
 
+@workflow
+async def order_chain(ctx: Context, steps: int) -> None:
+    """Pass an order from step to step."""
+    value = order()
+    for _ in range(steps):
+        value = await ctx.step(pay, value)
+
+
+@workflow
+async def waiting(ctx: Context) -> None:
+    """Run a step and stay open."""
+    await ctx.step(increment, 0)
+    await ctx.wait_for(never)
+
+
 async def process_id() -> int:
     """Return the ID of the process that runs this step."""
     return os.getpid()
-
-
-chain = workflow(run_steps)
 
 
 @workflow
@@ -62,7 +82,8 @@ async def locate(ctx: Context) -> int:
 
 def open_engine(directory: Path, cluster: Cluster | None) -> Engine:
     """Return an engine with default settings. Entering it waits until it answers calls."""
-    return Engine.open(directory, workflows=[chain, locate], cluster=cluster, wait="ready")
+    workflows = [chain, order_chain, waiting, locate]
+    return Engine.open(directory, workflows=workflows, cluster=cluster, wait="ready")
 
 
 def run_ids() -> Iterator[str]:
@@ -77,8 +98,8 @@ class Worker:
     That happens when a busy machine makes a group change its primary during a measurement.
     """
 
-    def __init__(self, engine: Engine, directory: Path) -> None:
-        self._engine, self._directory, self._ids = engine, directory, run_ids()
+    def __init__(self, engine: Engine) -> None:
+        self._engine, self._ids = engine, run_ids()
 
     async def source(self) -> str:
         """Return the directory from which Fusee was imported."""
@@ -99,16 +120,24 @@ class Worker:
 
     async def chain_us(self, steps: int) -> float | None:
         """Return the median time from one step of a run to the next."""
-        return await _chain_us(lambda: self._engine.run(chain, next(self._ids), steps), steps)
+        return await self._step_p50_us(chain, steps)
 
-    async def flat_chain_us(self, steps: int) -> float | None:
-        """Return the same median for the flat yardstick, on the same disk."""
-        flat = self._flat
-        return await _chain_us(lambda: flat.run(run_steps, next(self._ids), steps), steps)
+    async def order_chain_us(self, steps: int) -> float | None:
+        """Return the same median for steps that take and return an order."""
+        return await self._step_p50_us(order_chain, steps)
 
-    @cached_property
-    def _flat(self) -> FlatEngine:
-        return FlatEngine(self._directory.with_name("flat-log"))
+    async def _step_p50_us(self, steps_of: Workflow[Any, Any], steps: int) -> float | None:
+        stamps.clear()
+        await self._engine.run(steps_of, next(self._ids), steps)
+        return p50(gaps(stamps)) / 1000 if len(stamps) == steps else None
+
+    async def keep_open(self, runs: int) -> int:
+        """Start runs that stay open until there are so many, and return how many were started."""
+        missing = runs - (await self._engine.count("status = 'running'")).total
+        await asyncio.gather(
+            *(self._engine.start(waiting, next(self._ids)) for _ in range(missing))
+        )
+        return missing
 
     async def steps_per_s(self, runs: int) -> float | None:
         """Start runs all at once and return the rate from the first start to the last result."""
@@ -121,12 +150,6 @@ class Worker:
         return rate if len(stamps) == runs * RUN_STEPS else None
 
 
-async def _chain_us(run: Callable[[], Awaitable[int]], steps: int) -> float | None:
-    stamps.clear()
-    await run()
-    return p50(gaps(stamps)) / 1000 if len(stamps) == steps else None
-
-
 async def serve(directory: Path, cluster: Cluster | None) -> None:
     """Open the engine and answer requests until standard input ends."""
     requests = asyncio.StreamReader()
@@ -134,7 +157,7 @@ async def serve(directory: Path, cluster: Cluster | None) -> None:
         lambda: asyncio.StreamReaderProtocol(requests), sys.stdin
     )
     async with open_engine(directory, cluster) as engine:
-        worker = Worker(engine, directory)
+        worker = Worker(engine)
         async for line in requests:
             method, *args = json.loads(line)
             print(json.dumps(await getattr(worker, method)(*args)), flush=True)

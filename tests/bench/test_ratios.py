@@ -1,53 +1,146 @@
-"""The timed ratios: their arithmetic, the yardstick's work, and real deployments."""
+"""Gains over another commit: their arithmetic and bounds, paired loads, and real deployments."""
 
 from __future__ import annotations
 
-import asyncio
+import json
+import os
+import sys
 from contextlib import closing
 from pathlib import Path
 
 import pytest
 
-from bench import ratios
-from bench.deployment import ROOT, BenchmarkError, Deployment
-from bench.flat import BLOCK_BYTES, DATA_BYTES, TAG_BYTES, FlatEngine
-from bench.worker import run_steps
+from bench import costs, cpu, paired, ratios
+from bench.deployment import ROOT, BenchmarkError, ChildProcess, Deployment, resolve_commit
+from bench.loads import Load, Sample
+from bench.paired import Side, Window, measure_pair
+
+GAINS = {gain.name: gain for gain in cpu.LOADS}
+RATIOS = {ratio.gain.name: ratio for ratio in (*ratios.LOCAL, *ratios.REPLICATED)}
+needs_linux = pytest.mark.skipif(sys.platform != "linux", reason="pins processes to a core")
+
+
+@pytest.mark.parametrize(
+    ("baseline_us", "is_reference", "verdict"),
+    [
+        (349, True, "NOT REACHED"),
+        (350, True, "reached"),
+        (96, False, "NOT REACHED"),
+        (97, False, "reached"),
+    ],
+)
+def test_the_bound_depends_on_the_other_commit(baseline_us, is_reference, verdict) -> None:
+    row = GAINS["pydantic"].row(100, baseline_us, is_reference=is_reference)
+
+    assert row.verdict == verdict
+    assert ("aim" in row.figures) == is_reference
 
 
 def test_a_ratio_divides_the_medians_and_shows_the_range_of_the_rounds() -> None:
-    row = ratios.LOCAL_CHAIN.row([[110, 120, 900], [120, 130, 140]], [[100] * 3, [100] * 3], 1.1)
+    current, baseline = [[100] * 3, [100] * 3], [[110, 120, 900], [120, 130, 140]]
+
+    row = RATIOS["local_chain"].row(current, baseline, 1.1, is_reference=True)
 
     assert row.text == "1.25 [1.20-1.30]"
     assert row.verdict == "reached"
 
 
-def test_throughput_has_a_lower_bound_and_latency_an_upper_bound() -> None:
-    assert ratios.LOCAL_THROUGHPUT.row([[150]], [[100]], 1.1).verdict == "NOT REACHED"
-    assert ratios.LOCAL_THROUGHPUT.row([[160]], [[100]], 1.1).verdict == "reached"
-    assert ratios.LOCAL_CHAIN.row([[126]], [[100]], 1.1).verdict == "NOT REACHED"
+def test_more_throughput_is_a_gain_and_more_latency_is_a_loss() -> None:
+    def verdict(name, current) -> str:
+        return RATIOS[name].row([[current]], [[100]], 1.1, is_reference=True).verdict
+
+    assert verdict("replicated_throughput", 119) == "NOT REACHED"
+    assert verdict("replicated_throughput", 120) == "reached"
+    assert verdict("local_chain", 104) == "NOT REACHED"
 
 
-def test_each_side_goes_first_equally_often() -> None:
-    firsts = [ratios.alternate(number)[0] for number in range(ratios.FULL.rounds)]
+def test_memory_is_compared_after_equal_work_and_for_each_load() -> None:
+    def verdict(*current_mib) -> str:
+        current, baseline = [Sample(1, peak) for peak in current_mib], [Sample(1, 100)]
+        pairs = {"one": [current, baseline], "other": [[Sample(1, 90)], baseline]}
+        return cpu.memory_row(pairs, is_reference=True).verdict
 
-    assert firsts.count(0) == firsts.count(1)
+    assert verdict(100, 200) == "reached", "only the faster side did the second repetition"
+    assert verdict(106) == "NOT REACHED", "the other load's saving must not hide this"
 
 
-def test_the_yardstick_writes_a_frame_before_each_step_and_one_for_the_result(
-    tmp_path: Path,
-) -> None:
-    async def main() -> list[bytes]:
-        with closing(FlatEngine(tmp_path / "log")) as flat:
-            assert await flat.run(run_steps, "run", 30) == 30
-            return flat.frames
+def test_the_readme_names_every_row() -> None:
+    readme = (ROOT / "bench" / "README.md").read_text()
 
-    frames = asyncio.run(main())
+    assert [name for name in (*cpu.NAMES, *ratios.NAMES) if f"`{name}`" not in readme] == []
 
-    assert len(frames) == 31
-    log = (tmp_path / "log").read_bytes()
-    for number, frame in enumerate(frames):
-        block = log[number * BLOCK_BYTES :][: TAG_BYTES + DATA_BYTES]
-        assert block == (number + 1).to_bytes(TAG_BYTES, "little") + frame.ljust(DATA_BYTES, b"\0")
+
+def test_payloads_have_the_sizes_that_their_rows_state() -> None:
+    for step in costs.ORDERS:
+        for size_kb in costs.SIZES:
+            row = costs.MEASURES[f"step_{step}_{size_kb}kb"].row("", 1, 1)
+            assert row.figures["payload_bytes"] == pytest.approx(size_kb * 1000, rel=0.12)
+
+
+@pytest.mark.real
+def test_an_unknown_commit_and_a_missing_python_are_refused(tmp_path: Path) -> None:
+    with pytest.raises(BenchmarkError, match="cannot read commit no-such-branch"):
+        resolve_commit("no-such-branch")
+    with pytest.raises(BenchmarkError, match="is not a working Python"):
+        costs.describe_python(str(tmp_path / "python"))
+
+
+@pytest.mark.real
+def test_the_faster_side_goes_on_until_the_slower_has_its_samples(tmp_path: Path) -> None:
+    sample = json.dumps({"cpu_us": 1, "peak_mib": 1})
+    fast = f"print({sample!r}, flush=True)"
+    slow = f"import sys; sys.stdin.readline(); print({sample!r}, flush=True); sys.stdin.readline()"
+
+    class Fast(ChildProcess):
+        received = 0
+
+        def receive(self):
+            self.received += 1
+            if self.received == 5:
+                late.send("now")
+            return super().receive()
+
+    with (
+        closing(ChildProcess(ROOT, ["-c", slow], tmp_path / "slow.log")) as late,
+        closing(Fast(ROOT, ["-c", f"while True: {fast}"], tmp_path / "fast.log")) as early,
+    ):
+        many, few = paired._collect([early, late], Window(seconds=0, samples=1))
+
+    assert len(many) >= 5
+    assert len(few) == 1
+
+
+@needs_linux
+@pytest.mark.real
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "load",
+    [
+        Load(step="shipment", runs=2, has_uvloop=True, has_tuned_gc=True),
+        Load("replay", step="agent"),
+        Load("server"),
+        Load("first_result"),
+        Load("runs_list"),
+    ],
+    ids=lambda load: load.kind,
+)
+def test_every_kind_of_load_gives_a_sample(load: Load, tmp_path: Path) -> None:
+    cores = os.sched_getaffinity(0)
+
+    (samples,) = measure_pair([Side(load)], tmp_path, paired.QUICK)
+
+    assert samples[0].cpu_us > 0
+    assert samples[0].peak_mib > 10
+    assert os.sched_getaffinity(0) == cores
+    assert list(tmp_path.iterdir()) == []
+
+
+@needs_linux
+@pytest.mark.real
+@pytest.mark.slow
+def test_a_side_that_imports_another_tree_is_refused(tmp_path: Path) -> None:
+    with pytest.raises(BenchmarkError, match=f"imported Fusee from .*, not {tmp_path}"):
+        measure_pair([Side(Load(), tree=tmp_path)], tmp_path, paired.QUICK)
 
 
 @pytest.mark.real
@@ -63,12 +156,12 @@ def test_a_worker_that_cannot_start_is_reported_with_its_error(tmp_path: Path) -
 
 @pytest.mark.real
 @pytest.mark.slow
-def test_every_replicated_measure_gives_a_figure(tmp_path: Path) -> None:
+def test_every_elapsed_measure_gives_a_figure(tmp_path: Path) -> None:
     with closing(Deployment(ROOT, tmp_path, is_replicated=True)) as deployment:
         deployment.start()
         first = {worker.pid for worker in deployment.workers}
 
-        figures = [ratio.sample(deployment, ratios.QUICK) for ratio in ratios.REPLICATED]
+        figures = [ratio.sample(deployment, ratios.QUICK) for ratio in RATIOS.values()]
 
         assert min(figures) > 0
         assert len(first - {worker.pid for worker in deployment.workers}) == 1, "one was killed"
