@@ -12,12 +12,15 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 from msgspec.structs import replace
 
 from fusee.api import requests
-from fusee.base.errors import DecodeError, KeyMissing
+from fusee.base.errors import DecodeError, KeyMissing, UpgradeRequired
+from fusee.base.format_levels import FormatLevel
+from fusee.engine.encryption import LEVEL_NEEDED, NO_KEY, begin_encryption
 from fusee.record.encryption.cipher import BadCiphertext, decrypt, key_id_of
 from fusee.record.encryption.fields import data_fields
 
 if TYPE_CHECKING:
     from fusee.api.requests import Request
+    from fusee.engine.core import Core
     from fusee.record.encryption.cipher import Cipher
 
 R = TypeVar("R")
@@ -60,6 +63,10 @@ _TAG_BYTES = 16
 @cache
 def _data_fields_of(kind: type[Request[Any]]) -> tuple[str, ...]:
     return data_fields(kind, DATA_FIELDS, CLEAR_FIELDS)
+
+
+_NO_NEW_DATA = (requests.OutcomesRequest, requests.QueryRequest, requests.ResultRequest)
+"""Requests that record nothing, or only what an open run has produced."""
 
 
 def needs_key(request: Request[Any]) -> bool:
@@ -105,3 +112,21 @@ def decrypt_reply(cipher: Cipher, reply: bytes, call: bytes) -> bytes:
         return cipher.decrypt(reply, _REPLY + call[-_TAG_BYTES:])
     except (BadCiphertext, KeyMissing) as error:
         raise DecodeError(f"the answer cannot be decrypted: {error}") from None
+
+
+def check_call(core: Core, request: Request[Any]) -> None:
+    """Raise if a primary whose `refuses_data` is set must not execute this request (EN-4)."""
+    if core.draining:
+        return  # The handler refuses the call, and another replica may be able to take it.
+    if not core.encrypts and core.log.format_level >= FormatLevel.ENCRYPTION:
+        begin_encryption(core)  # The group has been upgraded during this reign.
+    elif not core.encrypts:
+        check_without_level(request)
+    elif needs_key(request):
+        raise KeyMissing(NO_KEY)
+
+
+def check_without_level(request: Request[Any]) -> None:
+    """Refuse new data on an engine that should encrypt, in a group that cannot do so yet."""
+    if needs_key(request) and not isinstance(request, _NO_NEW_DATA):
+        raise UpgradeRequired(LEVEL_NEEDED)

@@ -19,6 +19,7 @@ from fractions import Fraction
 from functools import lru_cache
 
 from fusee.base.format_levels import FormatLevel, write_level
+from fusee.base.patterns import lazy_pattern
 
 _UNITS_US = {
     "us": 1,
@@ -57,14 +58,14 @@ _MONTHS_AND_YEARS = (
     "years",
 )
 _NUMBER = r"[0-9]+(?:\.[0-9]+)?|\.[0-9]+"
-_SPELLED_PART = re.compile(rf"({_NUMBER})\s*([^\W\d_]+)(?:,?\s*(?:and\s+)?(?=[0-9]))?")
-_ISO_8601 = re.compile(
+_SPELLED_PART = lazy_pattern(rf"({_NUMBER})\s*([^\W\d_]+)(?:,?\s*(?:and\s+)?(?=[0-9]))?")
+_ISO_8601 = lazy_pattern(
     rf"P(?=.)(?:(?P<years>{_NUMBER})Y)?(?:(?P<months>{_NUMBER})M)?"
     rf"(?:(?P<w>{_NUMBER})W)?(?:(?P<d>{_NUMBER})D)?"
     rf"(?:T(?=.)(?:(?P<h>{_NUMBER})H)?(?:(?P<m>{_NUMBER})M)?(?:(?P<s>{_NUMBER})S)?)?",
     re.IGNORECASE,
 )
-_CLOCK = re.compile(  # As `str(timedelta)` writes it.
+_CLOCK = lazy_pattern(  # As `str(timedelta)` writes it.
     r"(?:(?P<d>[0-9]+) days?,? )?(?P<h>[0-9]+):(?P<m>[0-5][0-9]):(?P<s>[0-5][0-9](?:\.[0-9]+)?)"
 )
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)

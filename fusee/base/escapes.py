@@ -6,11 +6,11 @@ direction of text.
 
 from __future__ import annotations
 
-import re
+from fusee.base.patterns import lazy_pattern
 
 _BEYOND_C0 = r"\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069"
-_IN_TEXT = re.compile(rf"[\x00-\x08\x0b-\x1f{_BEYOND_C0}\ud800-\udfff]|\n(?!  )")
-_IN_JSON = re.compile(rf"[{_BEYOND_C0}]")
+_IN_TEXT = lazy_pattern(rf"[\x00-\x08\x0b-\x1f{_BEYOND_C0}\ud800-\udfff]|\n(?!  )")
+_IN_JSON = lazy_pattern(rf"[{_BEYOND_C0}]")
 
 
 def escape_message(text: str) -> str:

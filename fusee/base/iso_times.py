@@ -10,12 +10,14 @@ import re
 from datetime import datetime
 from typing import NamedTuple
 
+from fusee.base.patterns import lazy_pattern
+
 _DATE = r"[0-9]{4}-?(?:[0-9]{2}-?[0-9]{2}|W[0-9]{2}-?[0-9])"
 _TIME = r"[0-9]{2}(?::?[0-9]{2}(?::?[0-9]{2}(?:[.,][0-9]+)?)?)?"
 _ZONE = r"(?P<offset>[+-][0-9]{2}(?::?[0-5][0-9]){0,2})|(?P<utc>Z|UTC|GMT)"
 # A hyphen introduces a time only if a zone follows that time. Otherwise it is the offset's sign.
 _SEPARATOR = r"[T_/@]|,?\s+|-(?=[0-9:.,]+[-+Z])"
-_DATETIME = re.compile(
+_DATETIME = lazy_pattern(
     rf"(?P<date>{_DATE})(?:(?:{_SEPARATOR})(?P<time>{_TIME}))?\s*(?:{_ZONE})?", re.IGNORECASE
 )
 

@@ -10,12 +10,14 @@ import re
 from functools import lru_cache
 from typing import TYPE_CHECKING
 
+from fusee.base.patterns import lazy_pattern
+
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
 _Part = tuple[int, int] | str
 """A rank and a number, or text that has no order."""
-_PART = re.compile(
+_PART = lazy_pattern(
     r"(?P<hash>(?<![a-z0-9])g?(?=[0-9]*[a-f])[0-9a-f]{7,}(?![a-z0-9]))"
     r"|(?P<number>[0-9]+)"
     r"|(?P<stage>(?<=[0-9._-])[abc](?=[0-9]))"

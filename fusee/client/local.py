@@ -15,6 +15,7 @@ from msgspec.structs import astuple, replace
 
 from fusee.api import requests
 from fusee.api.archive_report import ArchiveReport
+from fusee.api.encryption import check_call
 from fusee.base.errors import (
     AlreadyRunning,
     EngineStopped,
@@ -29,7 +30,6 @@ from fusee.base.ids import Ticket
 from fusee.base.limits import INDEX_IDLE_S, PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
 from fusee.base.names import check_id
 from fusee.base.version import __version__
-from fusee.client.encryption import check_call
 from fusee.client.results import UnobservedFailures, within
 from fusee.client.waiters import fail_in_batches
 from fusee.engine import describe

@@ -18,7 +18,7 @@ from fusee.engine.commit_log import Pressure, Stopped
 from fusee.log.batch import BatchKind
 from fusee.node.batch_cache import CommittedBatchCache
 from fusee.node.commit_log_base import CommitLogBase
-from fusee.vr.normal import on_groups, on_written
+from fusee.vr.local import on_groups, on_written
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -12,6 +12,8 @@ from dataclasses import MISSING, dataclass, field, fields
 from pathlib import Path
 from typing import Any, Literal
 
+import msgspec
+
 from fusee.base.addresses import parse_server_url
 from fusee.base.durations import seconds
 from fusee.base.errors import ConfigError
@@ -51,8 +53,31 @@ def _setting(kind: SettingType, description: str, default: object = MISSING) -> 
     return field(default=default, metadata={"type": kind, "description": description})
 
 
-@dataclass(frozen=True, kw_only=True)
-class ClusterConfig:
+class _Table:
+    """Compares, hashes and prints the fields of a table, as `dataclass` would.
+
+    `dataclass` compiles these methods for each class, which every process would pay for.
+    """
+
+    def __eq__(self, other: object) -> bool:
+        if type(other) is not type(self):
+            return NotImplemented
+        return _values_of(self) == _values_of(other)
+
+    def __hash__(self) -> int:
+        return hash(tuple(_values_of(self).values()))
+
+    def __repr__(self) -> str:
+        shown = ", ".join(f"{name}={value!r}" for name, value in _values_of(self).items())
+        return f"{type(self).__qualname__}({shown})"
+
+
+def _values_of(table: Any) -> dict[str, Any]:
+    return {one.name: getattr(table, one.name) for one in fields(table)}
+
+
+@dataclass(frozen=True, kw_only=True, eq=False, repr=False)
+class ClusterConfig(_Table):
     """The `[cluster]` table of a configuration. Its fields are the arguments of `Cluster`."""
 
     me: str = _setting(types.TEXT, "The name of this replica.")
@@ -119,8 +144,8 @@ def _find_file(directory: Path, *names: str) -> Path:
     return next(filter(os.path.exists, paths), paths[0])
 
 
-@dataclass(frozen=True, kw_only=True)
-class WebConfig:
+@dataclass(frozen=True, kw_only=True, eq=False, repr=False)
+class WebConfig(_Table):
     """The `[web]` table of a configuration: who may use the web UI and the HTTP API, and how."""
 
     actions: bool = _setting(
@@ -151,8 +176,8 @@ class WebConfig:
     )
 
 
-@dataclass(frozen=True, kw_only=True)
-class BackupConfig:
+@dataclass(frozen=True, kw_only=True, eq=False, repr=False)
+class BackupConfig(_Table):
     """The `[backup]` table of a configuration: continuous backup to an object store.
 
     docs/backup.md describes the settings. Give every replica of a group the same ones.
@@ -190,8 +215,8 @@ class BackupConfig:
     )
 
 
-@dataclass(frozen=True, kw_only=True)
-class ServerConfig:
+@dataclass(frozen=True, kw_only=True, eq=False, repr=False)
+class ServerConfig(_Table):
     """The `[server]` table of a configuration. Only `fusee server` reads it."""
 
     listen: str | None = _setting(
@@ -223,8 +248,8 @@ class ServerConfig:
     )
 
 
-@dataclass(frozen=True, kw_only=True)
-class WorkerConfig:
+@dataclass(frozen=True, kw_only=True, eq=False, repr=False)
+class WorkerConfig(_Table):
     """The `[worker]` table of a configuration: how a worker or client connects to its server."""
 
     name: str | None = _setting(
@@ -248,8 +273,8 @@ class WorkerConfig:
     )
 
 
-@dataclass(frozen=True, kw_only=True)
-class EngineConfig:
+@dataclass(frozen=True, kw_only=True, eq=False, repr=False)
+class EngineConfig(_Table):
     """The settings of an engine; docs/configuration.md describes each one.
 
     `Engine.open` builds it from its arguments, the `FUSEE_*` variables and `fusee.toml`. Pass one
@@ -365,8 +390,7 @@ TABLES: dict[str, type[Any]] = {
 """The tables of a file. Each is a field of `EngineConfig`."""
 
 
-@dataclass(frozen=True, slots=True)
-class Setting:
+class Setting(msgspec.Struct, frozen=True):
     """One key of the configuration."""
 
     key: str

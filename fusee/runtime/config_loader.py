@@ -14,6 +14,8 @@ from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
+import msgspec
+
 from fusee.base.errors import ConfigError
 from fusee.base.text import decode_text
 from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, TABLES, ClusterConfig, EngineConfig
@@ -53,8 +55,7 @@ class LoadedConfig:
     """Warnings about misspelt variables, and about numbers that probably lack a unit."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Entry:
+class _Entry(msgspec.Struct, frozen=True):
     setting: Setting
     value: Any
     origin: str

@@ -10,8 +10,11 @@ import os
 import re
 from pathlib import Path
 
-_QUOTES = re.compile(r"""^["'“‘`]|["”]$""")
-_VARIABLE = re.compile(r"\$[{(]\w+|(^|/)(\$[A-Z_][A-Z0-9_]*|%[A-Z_]+%)(/|$)|\{\{.*\}\}")
+from fusee.base.patterns import lazy_pattern
+
+_PLAIN = re.compile(r"[\w./ -]*")
+_QUOTES = lazy_pattern(r"""^["'“‘`]|["”]$""")
+_VARIABLE = lazy_pattern(r"\$[{(]\w+|(^|/)(\$[A-Z_][A-Z0-9_]*|%[A-Z_]+%)(/|$)|\{\{.*\}\}")
 _BUCKET_FORMS = (
     ("s3", r"arn:aws[\w-]*:s3:::(?P<path>.+)"),
     ("s3", r"(s3a?|r2|b2|minio):/*(?P<path>.+)"),
@@ -20,12 +23,15 @@ _BUCKET_FORMS = (
     ("gs", r"(gc?s:/*|storage\.googleapis\.com/)(?P<path>.+)"),
     ("az", r"(az:/*|azure:/*|\w+\.blob\.core\.windows\.net/)(?P<path>.+)"),
 )
-_REMOTE = re.compile(r"[\w.-]+@[\w.\[\]:-]+:|[\w-]+(\.[\w-]+)+:/|\\\\\w|(sftp|ssh|nfs|smb):")
+_BUCKET_DOMAINS = (".amazonaws.com", ".googleapis.com", ".windows.net")
+_REMOTE = lazy_pattern(r"[\w.-]+@[\w.\[\]:-]+:|[\w-]+(\.[\w-]+)+:/|\\\\\w|(sftp|ssh|nfs|smb):")
 
 
 def check_not_mistaken(text: str) -> None:
     """Raise ValueError, with the likely meaning, if the part that does not exist yet is suspect."""
     new = _missing_part(text)
+    if _PLAIN.fullmatch(new) and not any(domain in new.lower() for domain in _BUCKET_DOMAINS):
+        return  # Nothing below can match, so an ordinary path compiles none of those patterns.
     if _QUOTES.search(new):
         meaning = (
             "the quotes would be part of the name; remove them. Docker's --env-file, for example,"

@@ -6,11 +6,13 @@ import ipaddress
 import os
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, cast
+
+import msgspec
 
 from fusee.base.addresses import HEALTH_PORT, split_address
 from fusee.base.durations import seconds
+from fusee.base.patterns import lazy_pattern
 from fusee.runtime.path_mistakes import check_not_mistaken
 
 if TYPE_CHECKING:
@@ -21,11 +23,10 @@ _BOOLEANS = {
     **dict.fromkeys(("false", "no", "off", "0"), False),
 }
 _NO_VALUE = ("none", "off", "false", "never")
-_SIZE = re.compile(r"([0-9][0-9_]*(?:\.[0-9]+)?) *(?:([kmgt])(i?)b?|b)?", re.IGNORECASE)
+_SIZE = lazy_pattern(r"([0-9][0-9_]*(?:\.[0-9]+)?) *(?:([kmgt])(i?)b?|b)?", re.IGNORECASE)
 
 
-@dataclass(frozen=True, slots=True)
-class SettingType:
+class SettingType(msgspec.Struct, frozen=True):
     """One type of setting."""
 
     label: str

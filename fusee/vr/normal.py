@@ -3,7 +3,7 @@
 The primary orders batches. Every member writes them and reports its durable position. A batch is
 committed once a quorum holds it durably in the current view. The primary need not be in that
 quorum, so a slow disk on the primary does not slow the group. A group of one runs the same
-protocol, with its own disk as the quorum.
+protocol, with its own disk as the quorum (`fusee.vr.local`).
 
     groups -> on_groups --Prepare--> peers        (shipped first, N-1)
                   |
@@ -21,15 +21,15 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.ids import OpNumber
-from fusee.log.batch import DATA, build_batch
+from fusee.log.batch import DATA
 from fusee.vr import clocks, log_write
 from fusee.vr.backup import send_ack
 from fusee.vr.checkpoint import quorum_checkpoints
 from fusee.vr.commit import decide
+from fusee.vr.local import on_groups
 from fusee.vr.log_selection import Diverged
 from fusee.vr.messages import Prepare
 from fusee.vr.promises import is_log_view_saved
-from fusee.vr.quorum import quorum_op
 from fusee.vr.reconfig import learners
 from fusee.vr.state import ReplicaStatus
 
@@ -41,57 +41,6 @@ if TYPE_CHECKING:
     from fusee.vr.messages import PrepareOk
     from fusee.vr.ready import Ready
     from fusee.vr.state import ReplicaState
-
-
-def on_groups(
-    state: ReplicaState,
-    op: OpNumber,
-    sections: Sequence[tuple[int, bytes]],
-    now_us: int,
-    kind: int = DATA,
-) -> Batch:
-    """Build the next batch and make it the head. The caller must check the window first.
-
-    The driver sends the batch to the peers before it submits the local write (N-1).
-    """
-    assert op == state.head_op + 1, "ops are dense"
-    assert state.status is ReplicaStatus.NORMAL, "only a normal primary proposes (G-4)"
-    assert state.slot == state.view % state.member_count, "only the primary of a view proposes"
-    # Group time never decreases. It stands still while the clock is behind (TM-1).
-    ts_us = state.head_ts_us if state.head_ts_us > now_us else now_us
-    batch = build_batch(
-        state.group_id,
-        state.epoch,
-        state.view,
-        op,
-        state.head_hash,
-        state.commit_op,
-        ts_us,
-        sections,
-        kind,
-    )
-    state.head_op = op
-    state.head_hash = batch.hash
-    state.head_ts_us = ts_us
-    return batch
-
-
-def on_written(state: ReplicaState, op: OpNumber) -> bool:
-    """Record that the local disk holds the log up to `op`. Return whether the commit advanced."""
-    durable = state.durable
-    assert op <= state.head_op, "the disk holds a batch that was never appended"
-    assert op == durable[state.slot] + 1, "writes complete in order, each once (S-3)"
-    durable[state.slot] = op
-    # The commit position is the highest op that a quorum holds durably in this view (N-2).
-    decided = op if state.quorum == 1 else quorum_op(durable.values(), state.quorum)
-    if decided <= state.commit_op:
-        return False
-    assert decided <= state.head_op, "a quorum acked an op that was never proposed"
-    state.commit_op = decided
-    return True
-
-
-# ---------------------------------------------------------------- the primary of a group
 
 
 def can_propose(state: ReplicaState) -> bool:

@@ -1,16 +1,13 @@
 """Choose a replica's status and view after a restart.
 
 A restarted primary never leads its stored view again, only a later one (R-1). Batches that its
-quorum committed may be missing from its own disk. A group of one cannot lose batches that way, but
-follows the same rule and the same order: it saves the new view before it enters status normal, so
-its log never holds a batch of an unsaved view (G-4).
+quorum committed may be missing from its own disk.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.ids import View
 from fusee.vr.backup import acknowledge
 from fusee.vr.reconfig import epoch_end
 from fusee.vr.state import ReplicaStatus
@@ -19,23 +16,6 @@ from fusee.vr.view_change import enter
 if TYPE_CHECKING:
     from fusee.vr.ready import Ready
     from fusee.vr.state import ReplicaState
-
-
-def on_recovered(state: ReplicaState, ready: Ready) -> None:
-    """Move a standalone replica to the next view, after its log has been read to a certain end."""
-    assert state.status is ReplicaStatus.RECOVERING
-    assert state.member_count == 1, "a larger group changes views by quorum"
-    state.view = View(state.view + 1)
-    state.log_view = state.view
-    ready.persist_view = True
-
-
-def on_view_persisted(state: ReplicaState) -> None:
-    """Enter status normal, now that the new view is in the superblock."""
-    assert state.status is ReplicaStatus.RECOVERING
-    assert state.log_view == state.view
-    state.status = ReplicaStatus.NORMAL
-    state.check()
 
 
 def on_member_recovered(state: ReplicaState, now_ns: int, ready: Ready) -> None:

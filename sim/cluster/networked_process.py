@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import replace
 
 from fusee.testing.world.threads import SimThreads
 from sim.cluster.clocks import MachineClock

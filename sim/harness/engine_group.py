@@ -15,7 +15,6 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from contextlib import asynccontextmanager
-from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.checksum import NO_HASH
@@ -389,18 +388,18 @@ class Group:
         return True
 
 
-@dataclass(kw_only=True)
-class ScriptedBackend(StandaloneBackend):
+class ScriptedBackend(StandaloneBackend, kw_only=True):
     """A backend without a disk or a node thread, whose engine follows the scripted group."""
 
     membership: Membership
-    controller: RoleController = field(init=False)
+    controller: RoleController | None = None
 
     def create_controller(self, runtime: Runtime) -> RoleController:
         self.controller = RoleController(runtime, self.membership)
         return self.controller
 
     def create_services(self, runtime: Runtime) -> list[Service]:
+        assert self.controller is not None
         services: list[Service] = [FollowerService(runtime, self.controller)]
         if self.stored is not None:
             link = StoreLink(self.controller.roles.storable_op)

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from copy import deepcopy
-from dataclasses import MISSING, replace
+from dataclasses import MISSING
 
 import pytest
+from msgspec.structs import replace
 
 from fusee.runtime.config import SETTINGS
 from fusee.web.api.openapi import openapi_document

@@ -34,8 +34,8 @@ from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend, _s
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
+from fusee.vr.local import on_recovered, on_view_persisted
 from fusee.vr.ready import Ready
-from fusee.vr.restart import on_recovered, on_view_persisted
 from fusee.vr.state import ReplicaState
 
 T = TypeVar("T")

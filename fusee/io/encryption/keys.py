@@ -11,13 +11,13 @@ from __future__ import annotations
 import base64
 import hmac
 import os
-import re
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, cast
 
 from fusee.base.base64_text import decode_base64
 from fusee.base.errors import ConfigError
 from fusee.base.limits import KEY_FILE_BYTES_MAX, KEYS_MAX
+from fusee.base.patterns import lazy_pattern
 from fusee.base.text import decode_text, stripped
 from fusee.record.encryption.cipher import KEY_ID_BYTES
 
@@ -32,9 +32,9 @@ Keys = Key | Sequence[Key]
 KeySource = Keys | Callable[[], Keys]
 """What `Engine.open(key=...)` accepts."""
 
-_BASE64 = re.compile(r"[A-Za-z0-9+/_-]{43}=?")
-_HEXADECIMAL = re.compile(r"[0-9A-Fa-f]{64}")
-_ENDS_WITH_KEY = re.compile(r"([A-Za-z0-9+/_-]{38}=|[0-9A-Fa-f]{64})$")
+_BASE64 = lazy_pattern(r"[A-Za-z0-9+/_-]{43}=?")
+_HEXADECIMAL = lazy_pattern(r"[0-9A-Fa-f]{64}")
+_ENDS_WITH_KEY = lazy_pattern(r"([A-Za-z0-9+/_-]{38}=|[0-9A-Fa-f]{64})$")
 """A key that was given as a path. A directory may precede it, and "//" in it may have become "/".
 """
 _FORMAT = (

@@ -10,10 +10,11 @@ import os
 import platform
 import threading
 from collections.abc import Callable
-from dataclasses import dataclass, field
 from operator import attrgetter
 from random import Random
 from typing import TYPE_CHECKING, Any, Protocol
+
+import msgspec
 
 from fusee.base.limits import TURNS_PER_ITERATION_MAX
 from fusee.io.host.clock import SystemClock
@@ -123,20 +124,19 @@ class ThreadPeriodicCheck:
             self._check()
 
 
-@dataclass(frozen=True, slots=True)
-class Environment:
+class Environment(msgspec.Struct, frozen=True):
     """The sources of everything that differs between two runs of the same program."""
 
-    clock: Clock = field(default_factory=SystemClock)
+    clock: Clock = msgspec.field(default_factory=SystemClock)
     entropy: Callable[[int], bytes] = os.urandom
     """Returns the given number of random bytes, for IDs and for workflows' random values."""
-    random: Random = field(default_factory=Random)
+    random: Random = msgspec.field(default_factory=Random)
     """The source of jitter for retries."""
     make_threads: Callable[[int, Wake], Threads] = StepThreads
     start_short_job: Callable[[Callable[[], None], str], BackgroundJob] = start_thread_or_run_inline
     start_long_job: Callable[[Callable[[], None], str], BackgroundJob] = start_thread
     """Starts a job that may take minutes. It never runs inline: the caller retries instead."""
-    yield_to_loop: Callable[[], None] = field(default_factory=GilYielder)
+    yield_to_loop: Callable[[], None] = msgspec.field(default_factory=GilYielder)
     """Called by long background jobs to let the owner's thread take the GIL."""
     clock_check_s: float = 1.0
     """How often due times are compared with the wall clock, in case the clock was set."""
@@ -153,7 +153,7 @@ class Environment:
         ThreadPeriodicCheck
     )
     """Starts calling a function periodically, even while the owner's loop is blocked."""
-    python: str = field(default_factory=platform.python_version)
+    python: str = msgspec.field(default_factory=platform.python_version)
     """The Python version recorded with each start, so that a replay error can name a change."""
     timing: ProtocolTiming | None = None
     """The replication timeouts, or None for the defaults."""

@@ -10,9 +10,11 @@ import re
 from functools import lru_cache
 from typing import Any, cast
 
+from fusee.base.patterns import lazy_pattern
+
 MASK = "***"
 
-_CREDENTIAL_NAME = re.compile(
+_CREDENTIAL_NAME = lazy_pattern(
     r"""
     (?: (?:^|\ ) (?:auth|pwd|jwt|bearer|signature|userinfo|session\ ?id)
       | authorization | cookies? | cookie\ ?jar | password | passwd | passphrase | secrets?
@@ -24,25 +26,25 @@ _CREDENTIAL_NAME = re.compile(
     """,
     re.VERBOSE,
 )
-_CURSOR_NAME = re.compile(r"(?:next|page|continuation|pagination|idempotency) ?token$")
-_WORD = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
+_CURSOR_NAME = lazy_pattern(r"(?:next|page|continuation|pagination|idempotency) ?token$")
+_WORD = lazy_pattern(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])")
 _NAME_CHARACTERS_MAX = 100
 _QUERY_ONLY_NAMES = frozenset(("key", "sig"))
 
-_USER_INFO = re.compile(r"""://[^/\s?#"<>]+@""")
-_QUERY_PARAMETER = re.compile(r"""([?&]([\w.\-]{1,100})=)[^&#\s"'<>\\)]+""")
-_HEADER_TEXT = re.compile(r"(Bearer |[Xx]-[Aa]mz-[Ss]ecurity-[Tt]oken: ?)[\w.~+/=\-]{16,}")
-_REJECTED_HEADER = re.compile(r"""(header value:? )b?\\*['"].*""")
+_USER_INFO = lazy_pattern(r"""://[^/\s?#"<>]+@""")
+_QUERY_PARAMETER = lazy_pattern(r"""([?&]([\w.\-]{1,100})=)[^&#\s"'<>\\)]+""")
+_HEADER_TEXT = lazy_pattern(r"(Bearer |[Xx]-[Aa]mz-[Ss]ecurity-[Tt]oken: ?)[\w.~+/=\-]{16,}")
+_REJECTED_HEADER = lazy_pattern(r"""(header value:? )b?\\*['"].*""")
 """How requests, httpx and http.client quote a malformed header. They do not give its name."""
-_PYDANTIC_INPUT = re.compile(r"^((.*)\n  .*?\[type=\w+, input_value=)(.*)(?=, input_type=)", re.M)
-_ASSIGNMENT = re.compile(
+_PYDANTIC_INPUT = lazy_pattern(r"^((.*)\n  .*?\[type=\w+, input_value=)(.*)(?=, input_type=)", re.M)
+_ASSIGNMENT = lazy_pattern(
     r"""(?<![\w\-])([\w\-]{1,100})(['"]?(?:=|: |(?<=['"]), )b?)('[^']*'|"[^"]*")"""
 )
 
 _SECRETS_MAX = 100
 _SECRET_CHARACTERS_MIN = 8
 _LONG_SECRET_CHARACTERS_MIN = 16
-_PLAIN_WORDS = re.compile(r"[A-Za-z_ ]+")
+_PLAIN_WORDS = lazy_pattern(r"[A-Za-z_ ]+")
 
 
 def is_credential(name: object) -> bool:

@@ -12,9 +12,10 @@ reads its log and listens. Opening does not wait for a quorum: calls do.
 from __future__ import annotations
 
 import asyncio
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
 
 from fusee.base.addresses import split_address
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused

@@ -12,7 +12,6 @@ import functools
 import os
 import sqlite3
 from collections.abc import Callable
-from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -44,8 +43,8 @@ from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
 from fusee.runtime.store_sync.startup import OpenedStore, open_with_store
 from fusee.store.location import FileLocation, MemoryLocation
 from fusee.store.validation import open_database
+from fusee.vr.local import on_recovered, on_view_persisted
 from fusee.vr.ready import Ready
-from fusee.vr.restart import on_recovered, on_view_persisted
 from fusee.vr.state import ReplicaState, ReplicaStatus
 
 if TYPE_CHECKING:
@@ -75,8 +74,7 @@ CLOCK_BEHIND_S = 5.0
 """How far the wall clock may be behind the log before opening logs a warning."""
 
 
-@dataclass(slots=True)
-class OpenProgress:
+class OpenProgress(msgspec.Struct):
     """The progress of opening an engine. Health probes read it from other threads."""
 
     is_blank: bool = False
@@ -94,8 +92,7 @@ class OpenProgress:
     """On a worker or client, returns why it has no session with its server, or ""."""
 
 
-@dataclass(slots=True)
-class StandaloneBackend:
+class StandaloneBackend(msgspec.Struct):
     """The `Backend` of an engine without a cluster. Its node runs on the application's loop."""
 
     node: EngineNode

@@ -6,8 +6,9 @@ commit, so it never delays a step.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
+
+import msgspec
 
 from fusee.base.ids import OpNumber
 from fusee.base.limits import BATCH_CLOSE_BYTES
@@ -38,8 +39,7 @@ def _ignore(*_: object) -> None:
     pass
 
 
-@dataclass(frozen=True, slots=True)
-class StoreLink:
+class StoreLink(msgspec.Struct, frozen=True):
     """How a feeder and its backend inform each other. A backend sets the fields that it uses."""
 
     known_op: Callable[[], int]

@@ -1,7 +1,7 @@
 DESCRIPTION = (
     "A primary whose clock is behind stamps its batches with it, and time goes back (TM-1)."
 )
-MODULE = "fusee.vr.normal"
+MODULE = "fusee.vr.local"
 FRAGMENT = "    ts_us = state.head_ts_us if state.head_ts_us > now_us else now_us\n"
 INSTEAD = "    ts_us = now_us\n"
 LEVEL = "protocol"
