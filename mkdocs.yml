@@ -110,6 +110,7 @@ nav:
       - docs/troubleshooting.md
       - docs/fixing-runs.md
       - docs/backup.md
+      - docs/upgrading.md
       - docs/monitoring.md
       - docs/tracing.md
   - Reference:
@@ -123,6 +124,7 @@ nav:
       - docs/metrics.md
       - docs/worker-protocol.md
       - docs/compatibility.md
+      - CHANGELOG.md
       - docs/performance.md
   - Internals:
       - ARCHITECTURE.md
@@ -142,6 +144,7 @@ nav:
       - docs/internals/log.md
       - docs/internals/schedules.md
       - docs/internals/store.md
+      - docs/internals/formats.md
       - docs/internals/replication.md
       - docs/internals/node.md
       - docs/internals/server.md
