@@ -148,7 +148,7 @@ def step(
         on_cancel: What happens to a running attempt if the step is cancelled. With "wait" (the
             default) the function is asked to stop, and the run stays open for its outcome. With
             "try" it is asked to stop, but the run may end first. With "abandon" it is left running.
-        process: Whether to run the function in a worker process, so that its computation does not
+        process: Whether to run the function in a step process, so that its computation does not
             slow the engine. It must be a plain `def` at the top level of a module.
         heartbeat: The longest time for which an attempt may go without calling
             `current_step().heartbeat()`. It then fails with `HeartbeatTimeout`.
@@ -159,7 +159,7 @@ def step(
         builtin, a `functools.partial` that carries the options.
 
     Raises:
-        TypeError: If an option has the wrong type, or the function cannot run in a worker process.
+        TypeError: If an option has the wrong type, or the function cannot run in a step process.
         ValueError: If the name or a duration is invalid.
     """
     if type(process) is not bool:
@@ -191,7 +191,7 @@ def step(
 
 
 def _check_importable(fn: Callable[..., Any]) -> None:
-    """Raise `TypeError` unless a worker process can find the function by its name and call it."""
+    """Raise `TypeError` unless a step process can find the function by its name and call it."""
     name = name_of(fn)
     module = getattr(_innermost(fn), "__module__", None)
     if _is_async(fn):
@@ -208,7 +208,7 @@ def _check_importable(fn: Callable[..., Any]) -> None:
     else:
         return
     raise TypeError(
-        f"@step(process=True) cannot run {name} in a worker process, because it {problem}"
+        f"@step(process=True) cannot run {name} in a step process, because it {problem}"
     )
 
 
@@ -243,7 +243,7 @@ class StepSpec:
         declared = _resolve_declaration(fn)
         options = _legacy_options(fn) if is_legacy else declared.options
         self.in_process = declared.in_process
-        """Whether the function runs in a worker process."""
+        """Whether the function runs in a step process."""
         if self.in_process:
             _check_importable(fn)  # A decorator above `@step` may have made it async.
         self.name = options.name or own_name
