@@ -33,7 +33,7 @@ Version = dict[str, str]
 def check_installed() -> None:
     """Raise `ConfigError` if obstore is not installed."""
     if find_spec("obstore") is None:
-        raise ConfigError("backups need the package obstore: pip install 'fusee[backup]'")
+        raise ConfigError("backups need the package obstore: install Fusee's extra `backup`")
 
 
 def open_objects(address: StoreAddress, *, for_writing: bool = False) -> Objects:

@@ -251,7 +251,7 @@ def test_without_the_extra_probes_answer_and_metrics_say_what_to_install():
 
     assert said.splitlines() == [
         "200 [+]loop ok",
-        "501 metrics need prometheus-client: pip install 'fusee[server]'",
+        "501 metrics need prometheus-client: install Fusee's extra `server`",
     ]
 
 

@@ -266,7 +266,7 @@ main()
 
 def test_without_its_package_it_says_what_to_install(start_python):
     with start_python(WITHOUT) as process:
-        assert "pip install 'fusee[reload]'" in process.communicate(timeout=300)[0]
+        assert "install Fusee's extra `reload`" in process.communicate(timeout=300)[0]
     assert process.returncode == 2
 
 

@@ -88,7 +88,7 @@ def _metrics(vitals: Vitals) -> Page:
     except ModuleNotFoundError as error:
         if error.name != "prometheus_client":
             raise
-        return text_page(501, "metrics need prometheus-client: pip install 'fusee[server]'")
+        return text_page(501, "metrics need prometheus-client: install Fusee's extra `server`")
     return Page(200, MEDIA_TYPE, exposition_of(vitals))
 
 

@@ -50,7 +50,7 @@ def run_reloading(arguments: Sequence[str], target: str, drain_s: float) -> int:
     try:
         watchfiles = importlib.import_module("watchfiles")
     except ImportError as error:
-        text = f"--reload needs another package ({error}): pip install 'fusee[reload]'"
+        text = f"--reload needs another package ({error}): install Fusee's extra `reload`"
         raise CommandFailed(ExitCode.USAGE, text) from error
     places = watched_directories(target)
 

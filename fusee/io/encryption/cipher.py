@@ -31,7 +31,7 @@ try:
     from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 except ImportError as error:
     raise ConfigError(
-        "payload encryption needs the package cryptography: pip install 'fusee[encryption]'"
+        "payload encryption needs the package cryptography: install Fusee's extra `encryption`"
     ) from error
 
 if TYPE_CHECKING:

@@ -131,7 +131,7 @@ def _new_key() -> EllipticCurvePrivateKey:
         from cryptography.hazmat.primitives.asymmetric import ec
     except ImportError:
         raise ModuleNotFoundError(
-            "creating certificates needs the cryptography package: pip install 'fusee[server]'"
+            "creating certificates needs the cryptography package: install Fusee's extra `server`"
         ) from None
     return ec.generate_private_key(ec.SECP256R1())
 
