@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+import fusee
+
 ROOT = Path(__file__).parent.parent
 PAGES = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").rglob("*.md"))]
 PAGES += [ROOT / folder / "README.md" for folder in ("tests", "bench", "sim", "tla", "cluster")]
@@ -53,6 +55,13 @@ def test_a_page_that_names_what_is_gone_is_seen() -> None:
     text = "`fusee/log/frame.py`, `tests/gone/`, `docs/gone.md`, `fusee/<name>.py`, `id/ordinal`"
 
     assert missing(text) == ["tests/gone/", "docs/gone.md"]
+
+
+def test_the_changelog_and_the_ansible_collection_have_the_version_of_the_package() -> None:
+    releases = re.findall(r"^## (.*)", (ROOT / "CHANGELOG.md").read_text(), re.MULTILINE)
+
+    assert releases[0] == fusee.__version__
+    assert f"\nversion: {fusee.__version__}\n" in (ROOT / "ansible/galaxy.yml").read_text()
 
 
 def test_a_rule_id_means_one_rule() -> None:
