@@ -158,7 +158,7 @@ def build_history(turns: Iterable[Sequence[AnyRecord]]) -> History:
     return history
 
 
-def add_record(history: History, record: AnyRecord) -> None:
+def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - a case for each kind
     """Add the next record of a run. Raises `DamagedJournal` if it contradicts the earlier ones."""
     if history.closed is not None:
         raise DamagedJournal(f"{record!r} after the end of the run")
