@@ -140,6 +140,7 @@ class EngineCalls(CompletionCalls):
         """
         # The result waits for a later ticket than the start, so it acknowledges both.
         run = await self._start(workflow, workflow_id, args, kwargs, is_acknowledged=False)
+        del args, kwargs  # They are stored, and the wait may be long.
         return await run.result()
 
     async def signal_with_start(

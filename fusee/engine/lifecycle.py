@@ -89,7 +89,7 @@ def hold(core: Core, run: RunState, held: Hold) -> None:
     core.wake_signal_callers(run)
     if core.on_hold is not None:
         core.on_hold(run)
-    waiting, run.queries = run.queries, []
+    waiting, run.queries = run.queries, ()
     for _, _, reply in waiting:
         core.gate.when(run.last_ticket, reply, RunHeld(held.text, held.reason))
     if run.updates is not None and run.workflow_id.startswith(SCHEDULE_ID_PREFIX):  # SC-9
@@ -118,8 +118,8 @@ def hold_for(core: Core, run: RunState, error: CodeError | PayloadError | Damage
 
 def _withdraw_messages(sender: RunState) -> None:
     """Undo the messages that an unrecorded turn has staged for other runs."""
-    while sender.outbox:
-        _, receiver, record = sender.outbox.pop()
+    staged, sender.outbox = sender.outbox, ()
+    for _, receiver, record in reversed(staged):
         if receiver.signals is not None:
             receiver.signals.take_back(record)
 

@@ -206,7 +206,7 @@ def _reset_to_records(core: Core, run: RunState) -> None:
     run.in_flight = {}  # Late results of these attempts are not recorded here (LD-3).
     run.interrupted = None
     run.heartbeats = run.completions = None
-    run.queries.clear()
+    run.queries = ()
     run.updates = None
     run.held = None
     run.links = None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Protocol
 
 import msgspec
@@ -38,6 +39,8 @@ if TYPE_CHECKING:
     from fusee.journal.control import ControlState
     from fusee.journal.links import Links
     from fusee.record.kinds import AttemptFailed, CompletionStarted, Heartbeat
+
+_NO_TICKET = Ticket(0)
 
 
 class Hold(msgspec.Struct, frozen=True):
@@ -103,28 +106,55 @@ def _start_records(
     return started, continues, next((record for record in more if type(record) is Reset), None)
 
 
-class Signals(msgspec.Struct, eq=False):
-    """The signals that a run has received, the unread ones by name, and the waits for them."""
+class Signals:
+    """The signals that a run has received, the unread ones by name, and the waits for them.
 
-    count: int = 0
-    ids: dict[str, SignalReceived] = {}
-    received: dict[int, SignalReceived] = {}
-    unread: dict[str, deque[SignalReceived]] = {}
-    unfit: list[SignalReceived] = []
-    """Unread signals that no current wait can decode. A wait for another type may still take them.
+    Most runs get no signal, so each collection is made on first use (SP-5).
     """
-    refused_by: dict[str, set[object]] = {}
-    """By name, the codecs that can decode none of `unfit`. Their waits need not try again."""
-    told: set[int] = set()
-    """The numbers of the undecodable signals that have been logged."""
-    unread_bytes: int = 0
-    waiting: dict[str, deque[Wait]] = {}
-    withheld: bool = False
+
+    count = 0
+    unread_bytes = 0
+    withheld = False
     """Whether the warning was logged that signals are left to the next run (CN-6)."""
     stage: int = Stage.RUNNING
     """How far the run is from its end: the last `Finishing` record, or what its live code shows."""
-    overtakes: int = 0
+    overtakes = 0
     """How many signals in a row have gone to a handler while the code had something else to get."""
+
+    @cached_property
+    def ids(self) -> dict[str, SignalReceived]:
+        """All signals, by ID."""
+        return {}
+
+    @cached_property
+    def received(self) -> dict[int, SignalReceived]:
+        """All signals, by number."""
+        return {}
+
+    @cached_property
+    def unread(self) -> dict[str, deque[SignalReceived]]:
+        """By name, the signals that no wait has consumed, oldest first."""
+        return {}
+
+    @cached_property
+    def unfit(self) -> list[SignalReceived]:
+        """Unread signals that no current wait can decode. A wait for another type may take them."""
+        return []
+
+    @cached_property
+    def refused_by(self) -> dict[str, set[object]]:
+        """By name, the codecs that can decode none of `unfit`. Their waits need not try again."""
+        return {}
+
+    @cached_property
+    def told(self) -> set[int]:
+        """The numbers of the undecodable signals that have been logged."""
+        return set()
+
+    @cached_property
+    def waiting(self) -> dict[str, deque[Wait]]:
+        """By name, the waits for a signal, oldest first."""
+        return {}
 
     def add(self, record: SignalReceived, *, unread: bool = True) -> None:
         """Add a signal that has been recorded."""
@@ -149,7 +179,7 @@ class Signals(msgspec.Struct, eq=False):
     def add_waiter(self, wait: Wait) -> None:
         """Register a wait."""
         self.waiting.setdefault(wait.name, deque()).append(wait)
-        if self.refused_by:
+        if self.count and self.refused_by:
             self.reconsider(wait.name, wait.codec)
 
     def reconsider(self, name: str, codec: object) -> None:
@@ -250,6 +280,7 @@ class RunState:
         "codec",
         "completions",
         "control",
+        "end",
         "finishing",
         "groups",
         "head",
@@ -295,7 +326,7 @@ class RunState:
         self._reset: Reset | None = None
         self.head = group_head(workflow_id, ordinal)
         self.groups: list[bytes | memoryview] = []
-        self.last_ticket = Ticket(0)
+        self.last_ticket = _NO_TICKET
         self.parked_turns = 0
         """The length of `groups` when the run was last parked."""
         self.parked_op = 0
@@ -307,6 +338,8 @@ class RunState:
         the run is idle and may be parked.
         """
         self.closed_status: Status | None = None
+        self.end: Closed | None = None
+        """The run's last record, if its code has just ended it. It spares `closed` the decoding."""
         self.program: Program | None = None
         self.held: Hold | None = None
         self.control: RunControl | None = None
@@ -329,8 +362,9 @@ class RunState:
         self.timers: dict[int, TimerKey] = {}
         self.updates: UpdateIndex | None = None
         """Set once a call or a record concerns an update. It outlasts an unloading of the code."""
-        self.queries: list[tuple[str, bytes, Callable[[Any], None]]] = []
-        self.outbox: list[tuple[int, RunState, SignalReceived]] = []
+        self.queries: list[tuple[str, bytes, Callable[[Any], None]]] | tuple[()] = ()
+        """The queries that wait for the code. Like `outbox`, it is a list only while in use."""
+        self.outbox: list[tuple[int, RunState, SignalReceived]] | tuple[()] = ()
         """The messages of the current turn: position, receiver, and the receiver's record."""
         self.links: Links | None = None
         """Its children, waiters and outbox. None if it has none, or if its code is not loaded and
@@ -370,6 +404,8 @@ class RunState:
 
     def closed(self) -> Closed:
         """Return the run's `Closed` record. The run must have ended."""
+        if self.end is not None:
+            return self.end
         records = decode_records(self.groups[-1])
         record = self.turn(-1)[-1] if Encrypted in map(type, records) else records[-1]
         assert isinstance(record, Closed), f"run {self.key} ends with {record!r}"

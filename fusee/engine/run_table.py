@@ -338,7 +338,7 @@ class RunTable:
     def undo_close(self, run: RunState) -> None:
         """Reopen a run whose end was not committed."""
         assert run.closed_status is not None
-        run.closed_status = None
+        run.closed_status = run.end = None
         self.open_count += 1
 
     def undo_start(self, run: RunState) -> None:

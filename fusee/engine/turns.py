@@ -184,7 +184,8 @@ def deliver(core: Core, run: RunState, program: Program) -> None:
     arrival: OpResult | None
     if not isinstance(item, str):
         assert item.position in program.pending or item.position == CANCEL_POSITION, "wanted (J-10)"
-        arrival = signal_before(core, run, program, item) if signals.unread else item
+        has_unread = signals.count and signals.unread
+        arrival = signal_before(core, run, program, item) if has_unread else item
     elif item == UPDATE_TURN:
         if update.deliver_update(core, run, program):
             _after_turn(core, run, program)
@@ -396,7 +397,8 @@ def close(core: Core, run: RunState, program: Program) -> None:
     marks = program.machine.marks
     if ending.next_start is None:
         end = Closed(ending.status, core.log.recent_us, ending.payload)
-        records.append(end if run.control is None else control.with_reason(run, end))
+        run.end = end if run.control is None else control.with_reason(run, end)
+        records.append(run.end)
         core.table.close(run, ending.status)
         marks |= CLOSES
     if run.outbox:
@@ -438,14 +440,15 @@ def closed(
     if core.signal_callers:
         core.wake_signal_callers(run)
     unload(core, run)
-    cut_off, run.in_flight = run.in_flight, {}
-    for attempt in cut_off.values():
-        release_attempt(core, attempt, is_forced=is_forced)  # Its result is dropped.
+    if run.in_flight:
+        cut_off, run.in_flight = run.in_flight, {}
+        for attempt in cut_off.values():
+            release_attempt(core, attempt, is_forced=is_forced)  # Its result is dropped.
     if run.updates is not None:
         run_closed(core, run)
     if run.links is not None:
         note_closed(core, run)
-    waiting, run.queries = run.queries, []
+    waiting, run.queries = run.queries, ()
     for name, payload, reply in waiting:
         query(core, run.workflow_id, run.ordinal, name, payload, reply)
     for action in core.table.awaited.pop((run.workflow_id, run.ordinal), ()):

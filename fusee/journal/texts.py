@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 _GUARD = 'guard the change with ctx.patched("...") or register the old code under its version'
 
 
-class RunFacts(msgspec.Struct, frozen=True):
+class RunFacts(msgspec.Struct, frozen=True, gc=False):
     """The identity of a run, for messages, and its format level."""
 
     workflow_id: str

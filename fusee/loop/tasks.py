@@ -140,7 +140,7 @@ class WorkflowTask(asyncio.Task[T]):
         # constructor has returned.
         self.number = id(self) >> 4
         self.context = copy_context() if context is None else context
-        super().__init__(coro, loop=loop, name=name or f"Task-{number}", context=self.context)
+        _task_init(self, coro, loop=loop, name=name or f"Task-{number}", context=self.context)
         self.number = number
 
     def __hash__(self) -> int:

@@ -68,7 +68,7 @@ _DELAYED_STEP = (
 )
 
 
-class RunIdentity(msgspec.Struct, frozen=True):
+class RunIdentity(msgspec.Struct, frozen=True, gc=False):
     """The identity of a run, as `ctx.info` gives it.
 
     Attributes:

@@ -349,7 +349,7 @@ class ShardOwner:
     def _unload(self, run: RunState) -> None:
         detach(self._core, run)
         run.held, run.links, run.updates = _MOVED, None, None
-        run.queries.clear()
+        run.queries = ()
         run.queued = False
 
     def _call_later(

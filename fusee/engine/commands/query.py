@@ -44,6 +44,7 @@ def query(
     if run.held is not None:
         core.gate.when(run.last_ticket, reply, RunHeld(run.held.text, run.held.reason))
         return
+    run.queries = run.queries or []
     run.queries.append((name, payload, reply))
     if run.program is not None and run.program.machine.history is None:
         answer_queries(core, run)
@@ -90,7 +91,7 @@ def is_turn_discarded(program: Program) -> bool:
 
 def fail_queries(core: Core, run: RunState, text: str) -> None:
     """Answer the waiting queries with `QueryFailed`."""
-    waiting, run.queries = run.queries, []
+    waiting, run.queries = run.queries, ()
     for _, _, reply in waiting:
         core.gate.when(run.last_ticket, reply, QueryFailed(text))
 
@@ -102,7 +103,7 @@ def answer_queries(core: Core, run: RunState) -> None:
     if program.woken:
         hold_woken(core, run, program)
         return
-    waiting, run.queries = run.queries, []
+    waiting, run.queries = list(run.queries), ()
     for index, (name, payload, reply) in enumerate(waiting):
         if program.spoiled:
             run.queries = waiting[index:]

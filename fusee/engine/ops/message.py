@@ -37,13 +37,14 @@ def stage(
     except CommandRefusal as refused:
         raise refused.error from None
     signals.add(record)
+    sender.outbox = sender.outbox or []
     sender.outbox.append((position, receiver, record))
 
 
 def append_with_messages(core: Core, run: RunState, records: list[AnyRecord], marks: int) -> Ticket:
     """Append a turn together with the messages that it staged, then notify their receivers."""
     sent = {position: (receiver, record) for position, receiver, record in run.outbox}
-    run.outbox.clear()
+    run.outbox = ()
     ticket = core.append_split(run, records, marks, sent)
     for receiver, message in sent.values():
         offer(core, receiver, message.name)
