@@ -35,10 +35,12 @@ class RowPacker:
     """
 
     def __init__(self, sql: str, width: int, sizes: Sequence[int] = _SIZES) -> None:
-        self._sql = sql
-        self._sizes = sizes
         self._width = width
-        self._row = f"({','.join('?' * width)})"
+        row = f"({','.join('?' * width)})"
+        self._statements = [
+            (size, sql.format(rows=f"SELECT * FROM (VALUES {','.join([row] * size)}) LIMIT ?"))
+            for size in sizes
+        ]
 
     def execute(
         self,
@@ -48,13 +50,12 @@ class RowPacker:
     ) -> None:
         """Write the rows whose columns follow each other in `values`."""
         width = self._width
-        at_once = self._sizes[-1] * width
+        at_once = self._statements[-1][0] * width
         for first in range(0, len(values), at_once):
             some = values[first : first + at_once]
             count = len(some) // width
-            size = next(size for size in self._sizes if size >= count)
+            size, sql = next(one for one in self._statements if one[0] >= count)
             some += [0] * (size - count) * width
             some.append(count)
-            rows = f"SELECT * FROM (VALUES {','.join([self._row] * size)}) LIMIT ?"
             pause()
-            connection.execute(self._sql.format(rows=rows), some)
+            connection.execute(sql, some)
