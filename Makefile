@@ -4,7 +4,7 @@
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster demo-server soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-loops test-traced test-s3 evict check-quick sim sim-seeds sim-groups sim-model sim-files tla tla-tools tla-nightly \
-	alerts dashboards bench bench-costs bench-server bench-engines clean wheels docs test-ansible demo-ansible
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -221,6 +221,9 @@ bench: $(BENCH) ## compare the working tree's speed and memory with a commit's: 
 
 bench-costs: $(BENCH) ## measure the cost of a step by payload, and the gains from uvloop and other settings
 	@$(BIN)/python -m bench.costs $(ARGS)
+
+bench-features: $(DEV) ## measure what children, schedules, encryption, the web UI and backups cost
+	@$(BIN)/python -m bench.features $(ARGS)
 
 bench-server: $(CLUSTER) $(BENCH) ## measure server mode: latency, scaling, recovery, and many workers and clients
 	@$(BIN)/python -m bench.server $(ARGS)

@@ -27,6 +27,8 @@ import time
 from pathlib import Path
 from statistics import median
 
+from bench.rows import Limit, Row, exit_code, table
+from bench.stats import spread
 from fusee import Context, Engine, step, workflow
 from fusee.api.requests import BackupRequest
 from fusee.runtime.config_loader import load_config
@@ -121,54 +123,86 @@ def restore_cost(folder, size_mib):
     return json.loads(done.stdout)["bytes"], *json.loads(done.stderr.splitlines()[-1])
 
 
+def step_rows(folder: Path, backup, rounds: int, seconds: float) -> list[Row]:
+    """Return the CPU that a backup adds to a step, and its lag."""
+    costs, ratios, lags, steady = [], [], [], []
+    for number in range(rounds):
+        order = (None, backup) if number % 2 else (backup, None)  # This cancels a drift.
+        found = {
+            one is not None: asyncio.run(step_cost(folder / "data", one, seconds)) for one in order
+        }
+        costs.append(found[False][0])
+        ratios.append(found[True][0] / found[False][0])
+        lags.append(found[True][1])
+        steady.append(found[False][2] / found[True][2])
+    return [
+        Row(
+            "backup_cpu",
+            "Backup: CPU of a step with a backup, over one without",
+            spread(ratios),
+            {"ratio": median(ratios)},
+            [Limit("ratio", "", at_most=CPU_RATIO_MAX)],
+            [f"{median(costs) * 1e6:.1f} µs without a backup"],
+        ),
+        Row(
+            "backup_threads",
+            "Backup: the same, counting only what its own threads add",
+            spread(steady),
+            {"ratio": median(steady)},
+        ),
+        Row(
+            "backup_lag",
+            "Backup: the largest lag during those steps",
+            f"{max(lags):.1f} s",
+            {"lag_s": max(lags)},
+            [Limit("lag_s", "", at_most=LAG_S_MAX, unit="s")],
+        ),
+    ]
+
+
+def restore_rows(folder: Path, sizes_mib: tuple[int, ...]) -> list[Row]:
+    """Return the speed and the memory of restores of growing size."""
+    asyncio.run(fill(folder / "data", folder / "backup", sizes_mib))
+    restores = [restore_cost(folder, size_mib) for size_mib in sizes_mib]
+    what = f"Restores of {', '.join(f'{size / MIB:.0f}' for size, _, _ in restores)} MiB"
+    rates = [size / MIB / cpu_s for size, cpu_s, _ in restores]
+    peaks = [peak / MIB for _, _, peak in restores]
+    limits = [Limit("growth", "growth with the last size", at_most=GROWTH_MAX)]
+    return [
+        Row(
+            "restore_time",
+            f"{what}: bytes for a second of CPU",
+            f"{', '.join(f'{rate:.0f}' for rate in rates)} MiB",
+            {"growth": rates[-2] / rates[-1]},
+            limits,
+        ),
+        Row(
+            "restore_memory",
+            f"{what}: peak memory",
+            f"{', '.join(f'{peak:.0f}' for peak in peaks)} MiB",
+            {"growth": peaks[-1] / peaks[-2]},
+            limits,
+        ),
+    ]
+
+
+def measure(place: Path, *, quick: bool, config: str | None = None) -> list[Row]:
+    """Return all rows. `config` names a file whose [backup] table the steps use."""
+    rounds, seconds, sizes_mib = (1, 0.5, (1, 2, 4)) if quick else (8, 4.2, (16, 64, 192))
+    backup = load_config(config, {}).config.backup if config else place / "steps"
+    return step_rows(place, backup, rounds, seconds) + restore_rows(place, sizes_mib)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--dir", default=".", help="measure on the disk of this directory")
     parser.add_argument("--config", help="a file whose [backup] table the CPU and lag rows use")
-    parser.add_argument("--quick", action="store_true", help="a smoke test without bounds")
+    parser.add_argument("--quick", action="store_true", help="a smoke test that ignores bounds")
     given = parser.parse_args()
-    rounds, seconds, sizes_mib = (1, 0.5, (1, 2, 4)) if given.quick else (8, 4.2, (16, 64, 192))
     with tempfile.TemporaryDirectory(prefix=".fusee-bench-", dir=given.dir) as place:
-        folder = Path(place)
-        backup = load_config(given.config, {}).config.backup if given.config else folder / "steps"
-        costs, ratios, lags, steady = [], [], [], []
-        for number in range(rounds):
-            order = (None, backup) if number % 2 else (backup, None)  # This cancels a drift.
-            found = {
-                one is not None: asyncio.run(step_cost(folder / "data", one, seconds))
-                for one in order
-            }
-            costs.append(found[False][0])
-            ratios.append(found[True][0] / found[False][0])
-            lags.append(found[True][1])
-            steady.append(found[False][2] / found[True][2])
-        print(
-            f"CPU of a step: {median(costs) * 1e6:.1f} us without a backup, {median(ratios):.3f}"
-            f" times that with one (from {min(ratios):.3f} to {max(ratios):.3f})"
-        )
-        print(
-            f"relative to the loop's thread: {median(steady):.3f}"
-            f" (from {min(steady):.3f} to {max(steady):.3f})"
-        )
-        print(f"largest lag: {max(lags):.2f} s")
-        asyncio.run(fill(folder / "data", folder / "backup", sizes_mib))
-        restores = [restore_cost(folder, size_mib) for size_mib in sizes_mib]
-    for size_bytes, cpu_s, peak_bytes in restores:
-        print(
-            f"restore of {size_bytes / MIB:5.0f} MiB: {cpu_s:5.2f} s of CPU,"
-            f" {size_bytes / MIB / cpu_s:4.0f} MiB/s, {peak_bytes / MIB:4.0f} MiB of memory"
-        )
-    (middle_bytes, middle_s, middle_peak), (size_bytes, cpu_s, peak_bytes) = restores[-2:]
-    bounds = {
-        "CPU of a step": median(ratios) <= CPU_RATIO_MAX,
-        "lag": max(lags) <= LAG_S_MAX,
-        "restore time": cpu_s / size_bytes <= GROWTH_MAX * middle_s / middle_bytes,
-        "restore memory": peak_bytes <= GROWTH_MAX * middle_peak,
-    }
-    missed = [name for name, holds in bounds.items() if not (holds or given.quick)]
-    if missed:
-        print(f"missed: {', '.join(missed)}")
-    return 1 if missed else 0
+        rows = measure(Path(place), quick=given.quick, config=given.config)
+    print(table(rows))
+    return 0 if given.quick else exit_code(rows)
 
 
 if __name__ == "__main__":

@@ -19,13 +19,14 @@ import time
 from pathlib import Path
 
 from bench.parked import id_of, resident_mib, until, until_parked
+from bench.rows import Limit, Row, exit_code, table
 from fusee import Context, Engine, workflow
 from fusee.base.limits import MIB
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import open_directory_backend
 from fusee.sdk.registry import Registry
 
-COUNT = 10_000
+COUNT, COUNT_QUICK = 10_000, 200
 TRIALS = 3
 BUDGET_BYTES = 32 * MIB
 """The memory budget while cancelling. 10,000 loaded runs would need about three times as much."""
@@ -100,33 +101,46 @@ PARTS = {
 }
 
 
-def measure(count: int, *parts: str) -> float:
+def run_parts(place: Path, count: int, *parts: str) -> float:
     """Run parts in processes of their own on one new directory, and return the last figure."""
     output = b""
-    with tempfile.TemporaryDirectory(dir=".") as directory:
+    with tempfile.TemporaryDirectory(dir=place) as directory:
         for part in parts:
             command = [sys.executable, "-m", "bench.children", str(count), part, directory]
             output = subprocess.check_output(command)
     return float(output)
 
 
-def main(count: int) -> int:
-    """Print the three ratios, and return the exit code."""
-    trials = [[measure(count, part) for part in ("one", "ten", "outside")] for _ in range(TRIALS)]
+def measure(place: Path, *, quick: bool, count: int = COUNT) -> list[Row]:
+    """Return the three ratios."""
+    count, parts = COUNT_QUICK if quick else count, ("one", "ten", "outside")
+    trials = [[run_parts(place, count, p) for p in parts] for _ in range(1 if quick else TRIALS)]
     many_s, ten_s, outside_s = map(min, zip(*trials, strict=True))
-    few_s = ten_s / 10
-    added_bytes = measure(count, "park", "cancel")
-    rows = (
-        (f"CPU of {count:,} children over that of {count // 10:,}", many_s, few_s, "s", 12),
-        ("CPU of children over that of runs started from outside", many_s, outside_s, "s", 1.5),
-        (
-            f"memory added by cancelling {count:,} parked runs over the budget",
-            *(added_bytes / MIB, BUDGET_BYTES / MIB, "MiB", 1),
+    added_mib, budget_mib = run_parts(place, count, "park", "cancel") / MIB, BUDGET_BYTES / MIB
+    return [
+        Row(
+            "children_growth",
+            f"Children: CPU of a parent with {count:,}, over one with {count // 10:,}",
+            f"{10 * many_s / ten_s:.1f}",
+            {"ratio": 10 * many_s / ten_s},
+            [Limit("ratio", "", at_most=12)],
+            [f"{many_s:.2f} s against {ten_s / 10:.2f} s"],
         ),
-    )
-    for text, value, base, unit, bound in rows:
-        print(f"{text}: {value:.2f} / {base:.2f} {unit} = {value / base:.2f} (at most {bound})")
-    return int(any(value / base > bound for _, value, base, _, bound in rows))
+        Row(
+            "child_cpu",
+            "Children: CPU of a child, over a run that is started from outside",
+            f"{many_s / outside_s:.2f}",
+            {"ratio": many_s / outside_s},
+            [Limit("ratio", "", at_most=1.5)],
+        ),
+        Row(
+            "cancel_memory",
+            f"Cancelling {count:,} parked runs: added memory, with a budget of {budget_mib:g} MiB",
+            f"{added_mib:.1f} MiB",
+            {"added_mib": added_mib},
+            [Limit("added_mib", "", at_most=budget_mib, unit="MiB")],
+        ),
+    ]
 
 
 if __name__ == "__main__":
@@ -134,4 +148,6 @@ if __name__ == "__main__":
     if len(sys.argv) > 2:
         print(asyncio.run(PARTS[sys.argv[2]](Path(sys.argv[3]), size)))
     else:
-        sys.exit(main(size))
+        rows = measure(Path(), quick=False, count=size)
+        print(table(rows))
+        sys.exit(exit_code(rows))

@@ -19,6 +19,8 @@ import time
 from pathlib import Path
 from statistics import median
 
+from bench.rows import Limit, Row, exit_code, table
+from bench.stats import spread
 from fusee import Context, Engine, workflow
 
 CPU_RATIO_MAX = 1.25
@@ -48,33 +50,40 @@ async def cpu_us_per_step(parent: Path | None, key: bytes | None, steps: int) ->
         return (time.process_time() - began_s) / steps * 1e6
 
 
-def measure(label: str, parent: Path | None, steps: int, rounds: int) -> float:
-    """Print one row, and return its ratio."""
+def ratio_row(parent: Path | None, steps: int, rounds: int) -> Row:
+    """Compare steps with and without a key. Only the ratio on disk has a bound."""
     key = os.urandom(32)
     times: dict[bytes | None, list[float]] = {None: [], key: []}
     for number in range(rounds):
         for one in (key, None) if number % 2 else (None, key):
             times[one].append(asyncio.run(cpu_us_per_step(parent, one, steps)))
     ratios = [cost / plain for cost, plain in zip(times[key], times[None], strict=True)]
-    print(
-        f"{label}: {median(times[None]):.1f} us of CPU for a step without a key,"
-        f" {median(times[key]):.1f} us with one; ratio {median(ratios):.2f}"
-        f" ({min(ratios):.2f} to {max(ratios):.2f} in {rounds} rounds)"
+    label = "in memory" if parent is None else "on disk"
+    return Row(
+        f"encryption_{label.split()[1]}",
+        f"Encryption: CPU of a small step with a key, over one without, {label}",
+        spread(ratios),
+        {"ratio": median(ratios)},
+        [] if parent is None else [Limit("ratio", "", at_most=CPU_RATIO_MAX)],
+        [f"{median(times[key]):.1f} µs against {median(times[None]):.1f} µs"],
     )
-    return median(ratios)
 
 
-def main() -> None:
+def measure(place: Path, *, quick: bool) -> list[Row]:
+    """Return the rows on disk and in memory."""
+    steps, rounds = (STEPS_QUICK, ROUNDS_QUICK) if quick else (STEPS, ROUNDS)
+    return [ratio_row(parent, steps, rounds) for parent in (place, None)]
+
+
+def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--dir", type=Path, default=Path(), help="measure on this disk")
     parser.add_argument("--quick", action="store_true", help="a smoke test")
     options = parser.parse_args()
-    steps, rounds = (STEPS_QUICK, ROUNDS_QUICK) if options.quick else (STEPS, ROUNDS)
-    ratio = measure("on disk", options.dir, steps, rounds)
-    measure("in memory", None, steps, rounds)
-    print(f"the bound on disk is {CPU_RATIO_MAX}")
-    sys.exit(ratio > CPU_RATIO_MAX)
+    rows = measure(options.dir, quick=options.quick)
+    print(table(rows))
+    return exit_code(rows)
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())

@@ -13,7 +13,6 @@ reported, because it also has the freed buffers with which the open read the log
 from __future__ import annotations
 
 import asyncio
-import json
 import sys
 import time
 import tracemalloc
@@ -22,9 +21,10 @@ from multiprocessing import get_context
 from pathlib import Path
 
 from bench.parked import id_of, impatient, resident_mib, until_parked
+from bench.rows import Limit, Row, exit_code, table
 from fusee import Context, Cron, Engine, workflow
 
-COUNT = 10_000
+COUNT, COUNT_QUICK = 10_000, 100
 CALLERS = 500
 IDLE_S = 3.0
 NOISE_MIB, NOISE_MS = 0.25, 30.0
@@ -53,9 +53,9 @@ async def reopen(directory: Path, kind: str) -> dict[str, float]:
     async with Engine.open(directory, workflows=[sleeper]) as engine:
         opened_s = time.process_time()
         await asyncio.sleep(IDLE_S)
-        table = engine.runtime.core.table
+        runs = engine.runtime.core.table
         figures: dict[str, float] = {
-            "open": table.open_count,
+            "open": runs.open_count,
             "idle_cpu_ms": round((time.process_time() - opened_s) * 1e3),
             "grown_mib": round(resident_mib() - before_mib, 1),
             "held_mib": round(tracemalloc.get_traced_memory()[0] / 2**20, 2),
@@ -65,30 +65,49 @@ async def reopen(directory: Path, kind: str) -> dict[str, float]:
             schedules, before_s = engine.schedules, time.process_time()
             figures["listed"] = len(await schedules.list())
             figures["list_cpu_ms"] = round((time.process_time() - before_s) * 1e3)
-        figures["in_memory"] = len(table.open_runs())
+        figures["in_memory"] = len(runs.open_runs())
     return figures
 
 
-def measure(directory: Path, kind: str) -> dict[str, float]:
+def idle_figures(directory: Path, kind: str) -> dict[str, float]:
     return asyncio.run(reopen(directory, kind))
 
 
-def main() -> None:
-    count = int(sys.argv[2]) if len(sys.argv) > 2 else COUNT
+def measure(place: Path, *, quick: bool, count: int = COUNT) -> list[Row]:
+    """Return the memory and CPU of idle schedules, and the CPU of listing them."""
+    count = COUNT_QUICK if quick else count
     figures: dict[str, dict[str, float]] = {}
     for kind in ("runs", "schedules"):
-        directory = Path(sys.argv[1]) / kind
-        asyncio.run(fill(directory, kind, count))
+        asyncio.run(fill(place / kind, kind, count))
         with ProcessPoolExecutor(1, get_context("spawn")) as process:
-            figures[kind] = process.submit(measure, directory, kind).result()
-    print(json.dumps(figures))
+            figures[kind] = process.submit(idle_figures, place / kind, kind).result()
     runs, schedules = figures["runs"], figures["schedules"]
-    sys.exit(
-        schedules["held_mib"] > runs["held_mib"] + NOISE_MIB
-        or schedules["idle_cpu_ms"] > runs["idle_cpu_ms"] + NOISE_MS
-        or (schedules["listed"], schedules["in_memory"]) != (count, 0)
-    )
+
+    def row(name: str, what: str, unit: str, noise: float | None) -> Row:
+        return Row(
+            f"schedules_{name}",
+            f"{count:,} idle schedules, and as many parked runs: {what}",
+            f"{schedules[name]:g} {unit}, {runs[name]:g} {unit}",
+            {"excess": schedules[name] - runs[name]},
+            [] if noise is None else [Limit("excess", "excess", at_most=noise, unit=unit)],
+        )
+
+    return [
+        row("held_mib", "memory that Python holds", "MiB", NOISE_MIB),
+        row("grown_mib", "growth of the process by opening", "MiB", None),
+        row("idle_cpu_ms", f"CPU in {IDLE_S:g} s", "ms", NOISE_MS),
+        Row(
+            "schedules_list",
+            f"{count:,} idle schedules: CPU of listing them",
+            f"{schedules['list_cpu_ms']:,} ms",
+            schedules,
+            [Limit("listed", "listed", count, count), Limit("in_memory", "loaded", at_most=0)],
+        ),
+    ]
 
 
 if __name__ == "__main__":
-    main()
+    size = int(sys.argv[2]) if len(sys.argv) > 2 else COUNT
+    rows = measure(Path(sys.argv[1]), quick=False, count=size)
+    print(table(rows))
+    sys.exit(exit_code(rows))

@@ -18,6 +18,7 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 from bench import filled
+from bench.rows import Limit, Row, exit_code, table
 from fusee import Context, Engine, WorkflowFinished, workflow
 
 OPERATIONS, RUNS = 100_000, 1_000_000
@@ -84,11 +85,11 @@ async def step_ratio() -> float:
     that the two costs can be told apart.
     """
     async with served(":memory:") as (engine, get):
-        table, ratios = engine.runtime.core.table, []
+        runs, ratios = engine.runtime.core.table, []
         for number in range(UPDATES):
             before_s = time.process_time()
             run = await engine.start(chain, f"watched-{number}", OPERATIONS)
-            while time.process_time() - before_s < POLL_S and table.open_count:  # noqa: ASYNC110
+            while time.process_time() - before_s < POLL_S and runs.open_count:  # noqa: ASYNC110
                 await asyncio.sleep(0.05)
             with suppress(WorkflowFinished):
                 await run.pause()
@@ -101,32 +102,39 @@ async def step_ratio() -> float:
         return statistics.median(ratios)
 
 
-def verdict(what: str, ratio: float, bound: float) -> bool:
-    print(f"{what}: {ratio:.2f} (at most {bound}){'' if ratio <= bound else '  MISSED'}")
-    return ratio <= bound
-
-
-def compare(what: str, size: int, cost_of) -> bool:
+def page_row(page: str, what: str, size: int, cost_of) -> Row:
+    """Compare the cost of a page at one size with that at a hundredth of it."""
     (small_first, small), (large_first, large) = cost_of(size // 100), cost_of(size)
-    print(f"{size // 100:,} {what}: {small:.1f} ms a page, the first {small_first:.0f} ms")
-    print(f"{size:,} {what}: {large:.1f} ms a page, the first {large_first:.0f} ms")
-    return verdict(f"a page with 100 times the {what}", large / small, PAGE_BOUND)
+    return Row(
+        f"web_ui_{what}",
+        f"Web UI: CPU of {page} with {size // 100:,} {what}, and with {size:,}",
+        f"{small:.1f} ms, {large:.1f} ms; the first time {small_first:,.0f} ms, "
+        f"{large_first:,.0f} ms",
+        {"ratio": large / small},
+        [Limit("ratio", "ratio", at_most=PAGE_BOUND)],
+    )
 
 
-def main(scale: int) -> int:
-    with tempfile.TemporaryDirectory() as name:
-        root = Path(name)
-        held = [
-            compare(
-                "operations",
-                OPERATIONS // scale,
-                lambda size: asyncio.run(run_page_cost(root / f"run-{size}", size)),
-            ),
-            compare("runs", RUNS // scale, lambda size: list_cost(root / f"list-{size}", size)),
-            verdict("a step with open pages", asyncio.run(step_ratio()), STEP_BOUND),
-        ]
-    return 0 if all(held) else 1
+def measure(place: Path, *, quick: bool) -> list[Row]:
+    """Return the cost of a run's page, of the list, and of steps beside open pages."""
+    scale = 10 if quick else 1
+    pages = [
+        page_row(
+            "a run's page",
+            "operations",
+            OPERATIONS // scale,
+            lambda size: asyncio.run(run_page_cost(place / f"run-{size}", size)),
+        ),
+        page_row("the list", "runs", RUNS // scale, lambda n: list_cost(place / f"list-{n}", n)),
+    ]
+    ratio = asyncio.run(step_ratio())
+    what = "Web UI: CPU of steps with two open pages, over steps alone"
+    limits = [Limit("ratio", "", at_most=STEP_BOUND)]
+    return [*pages, Row("web_ui_steps", what, f"{ratio:.2f}", {"ratio": ratio}, limits)]
 
 
 if __name__ == "__main__":
-    sys.exit(main(10 if "--quick" in sys.argv else 1))
+    with tempfile.TemporaryDirectory() as name:
+        rows = measure(Path(name), quick="--quick" in sys.argv)
+    print(table(rows))
+    sys.exit(exit_code(rows))

@@ -46,9 +46,19 @@ class Plan:
         return quick if self.is_quick else full
 
 
-def ratio_row(name: str, measure: str, ratios: list[float], note: str, **bound: float) -> Row:
+def ratio_row(
+    name: str,
+    measure: str,
+    ratios: list[float],
+    note: str,
+    sides: dict[str, float] | None = None,
+    **bound: float,
+) -> Row:
+    """Return the row of a ratio. `sides` holds the absolute figures, which the manual shows."""
     limits = [Limit("ratio", "", bound.get("at_most"), bound.get("at_least"))] if bound else []
-    return Row(name, measure, spread(ratios), {"ratio": p50(ratios)}, limits, [note])
+    return Row(
+        name, measure, spread(ratios), {"ratio": p50(ratios), **(sides or {})}, limits, [note]
+    )
 
 
 def quotients(over: list[float], under: list[float]) -> list[float]:
@@ -82,6 +92,7 @@ async def measure_chain(plan: Plan) -> list[Row]:
             "chain p50 over a Unix socket / standalone",
             quotients(remote, local),
             f"{us(p50(remote))} against {us(p50(local))}; aim 1.6",
+            {"worker_us": p50(remote) / 1000, "standalone_us": p50(local) / 1000},
             at_most=2.2,
         ),
         ratio_row(
@@ -117,7 +128,8 @@ async def measure_scaling(plan: Plan) -> list[Row]:
                 await settled_cpu_s(site.server.process)
     measure = "throughput with steps of 1 ms: two workers / one"
     note = f"{p50(two):,.0f} steps/s against {p50(one):,.0f} steps/s; aim 1.9"
-    return [ratio_row("scaling", measure, quotients(two, one), note, at_least=1.6)]
+    sides = {"one_per_s": p50(one), "two_per_s": p50(two)}
+    return [ratio_row("scaling", measure, quotients(two, one), note, sides, at_least=1.6)]
 
 
 async def cpu_ns_per_step(site: Site, runs: int, steps: int) -> tuple[float, float]:
@@ -146,7 +158,8 @@ async def measure_server_cpu(plan: Plan) -> list[Row]:
                 f" {(1e6 + p50(of_worker)) / p50(of_server):.0f} with steps of 1 ms"
             ) + ("; aim 0.15" if bound else "; starts and results weigh more in short runs")
             measure = f"server CPU / worker CPU, runs of {steps} empty steps"
-            rows.append(ratio_row(f"server_cpu_{steps}", measure, shares, note, **bound))
+            sides = {"server_us": p50(of_server) / 1000, "worker_us": p50(of_worker) / 1000}
+            rows.append(ratio_row(f"server_cpu_{steps}", measure, shares, note, sides, **bound))
     with Transports() as transports:
         size_bytes, count = STEPS_PER_PACKET * STEP_BYTES, plan.size(1000, 20)
         saved = [await ring_saves_ns(transports, size_bytes, count) for _ in range(5)]
@@ -177,7 +190,7 @@ async def measure_kill(plan: Plan) -> list[Row]:
     ratios = [one / p50(failovers_ms) for one in took_ms]
     measure = "kill -9 of a worker until its runs move / failover"
     note = f"{p50(took_ms):.1f} ms against {p50(failovers_ms):.1f} ms; aim 1"
-    return [ratio_row("kill", measure, ratios, note, at_most=3)]
+    return [ratio_row("kill", measure, ratios, note, {"moved_ms": p50(took_ms)}, at_most=3)]
 
 
 async def others_p99_ns(site: Site, window_s: float, *, pauses: bool) -> float:
@@ -202,7 +215,8 @@ async def measure_pause(plan: Plan) -> list[Row]:
             paused.append(await others_p99_ns(site, 2.0, pauses=True))
     measure = "step p99 beside a stopped worker / normal"
     note = f"{us(p50(paused))} against {us(p50(normal))}; aim 1.2"
-    return [ratio_row("pause", measure, quotients(paused, normal), note, at_most=2)]
+    sides = {"paused_us": p50(paused) / 1000, "normal_us": p50(normal) / 1000}
+    return [ratio_row("pause", measure, quotients(paused, normal), note, sides, at_most=2)]
 
 
 async def measure_many(plan: Plan) -> list[Row]:
