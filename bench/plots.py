@@ -101,15 +101,20 @@ def _measured(results: Results) -> list[tuple[EngineResult, Figures]]:
     return [(engine, engine.figures) for engine in results.engines if engine.figures]
 
 
+def _chain_p50s_us(figures: Figures) -> tuple[float, float]:
+    order, empty = figures.workloads["order"], figures.workloads["empty"]
+    return order.chain_p50_us.median, empty.chain_p50_us.median
+
+
 def chain_plot(results: Results) -> str:
-    """Plot each engine's p50 and p99 for a dependent step, beside the disk floor."""
-    engines = sorted(_measured(results), key=lambda e: (e[0].nodes, e[1].chain_p50_us.median))
+    """Plot each engine's p50 for a dependent step in both workloads, beside the disk floor."""
+    engines = sorted(_measured(results), key=lambda e: (e[0].nodes, _chain_p50s_us(e[1])))
     floor_us = p50([figures.floor_us.median for _, figures in engines])
-    values = [us for _, one in engines for us in (one.chain_p50_us.median, one.chain_p99_us)]
+    values = [us for _, one in engines for us in _chain_p50s_us(one)]
     axis = LogAxis.around([floor_us, *values], 190, WIDTH - 180)
-    p50_x, p99_x, top = WIDTH - 104, WIDTH - 24, 98
-    marks = [_text(p50_x, top - 8, "p50", "end", fill=MUTED)]
-    marks.append(_text(p99_x, top - 8, "p99", "end", fill=MUTED))
+    order_x, empty_x, top = WIDTH - 104, WIDTH - 24, 98
+    marks = [_text(order_x, top - 8, "order", "end", fill=MUTED)]
+    marks.append(_text(empty_x, top - 8, "empty", "end", fill=MUTED))
     y, nodes = top - 10, 0
     for engine, figures in engines:
         if engine.nodes != nodes:
@@ -117,19 +122,15 @@ def chain_plot(results: Results) -> str:
             heading = "1 NODE" if nodes == 1 else f"{nodes} NODES"
             marks.append(_text(24, y + 5, heading, fill=MUTED, font_size=12))
         y += 28
-        colour, median, tail = (
-            COLOURS[_family(engine)],
-            figures.chain_p50_us.median,
-            figures.chain_p99_us,
-        )
+        colour, (order_us, empty_us) = COLOURS[_family(engine)], _chain_p50s_us(figures)
         weight = "bold" if _family(engine) == "fusee" else "normal"
         marks += [
             _text(24, y + 5, engine.title, font_weight=weight),
-            _line([(axis(median), y), (axis(tail), y)], colour, stroke_width=2),
-            _dot(axis(tail), y, colour, 4, is_hollow=True),
-            _dot(axis(median), y, colour, 5),
-            _text(p50_x, y + 5, duration(median), "end", font_weight=weight),
-            _text(p99_x, y + 5, duration(tail), "end", font_weight=weight),
+            _line([(axis(order_us), y), (axis(empty_us), y)], colour, stroke_width=2),
+            _dot(axis(empty_us), y, colour, 4, is_hollow=True),
+            _dot(axis(order_us), y, colour, 5),
+            _text(order_x, y + 5, duration(order_us), "end", font_weight=weight),
+            _text(empty_x, y + 5, duration(empty_us), "end", font_weight=weight),
         ]
     bottom = y + 20
     grid = [
@@ -139,7 +140,10 @@ def chain_plot(results: Results) -> str:
     for tick in axis.ticks:
         grid.insert(0, _line([(axis(tick), top), (axis(tick), bottom)], GRID))
         grid.append(_text(axis(tick), bottom + 18, _time_tick(tick), "middle", fill=MUTED))
-    subtitle = "Filled: p50. Hollow: p99. Logarithmic scale; further left is faster."
+    subtitle = (
+        "Median. Filled: with a 1 KB pydantic order. Hollow: an empty step. "
+        "Logarithmic scale; further left is faster."
+    )
     return _document("Time from one durable step to the next", subtitle, bottom + 36, grid + marks)
 
 
@@ -166,7 +170,7 @@ def load_plot(results: Results) -> str:
             parts += _series(points, points, families[index], is_second=is_second[index])
     parts += _legend([engine for engine, _ in engines], bottom + 70)
     subtitle = (
-        "From a run's scheduled start to its third step. "
+        "From a run's scheduled start to its third empty step. "
         "Each line ends at the highest load that the engine sustained."
     )
     return _document("Latency under rising load", subtitle, bottom + 114, parts)

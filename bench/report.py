@@ -1,7 +1,8 @@
-"""Regenerate the tables and plots of docs/performance.md from saved results.
+"""Write every published figure from the saved results.
 
-It reads engines.json, ratios.json, scale.json and server.json, and rewrites the text between each
-pair of `<!-- begin NAME -->` and `<!-- end NAME -->` lines. The rest of the page stays as it is.
+This rewrites the text between each pair of `<!-- begin NAME -->` and `<!-- end NAME -->` lines in
+README.md, docs/performance.md and bench/BOUNDS.md, and the plots. The rest of each page stays as
+it is. A section without results gets the command that measures them.
 """
 
 from __future__ import annotations
@@ -9,9 +10,10 @@ from __future__ import annotations
 import argparse
 import re
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -20,11 +22,22 @@ from bench.deployment import ROOT
 from bench.engines.results import Results
 from bench.machine import warning
 from bench.rows import Row
+from bench.stats import p50
 
 RESULTS = ROOT / "bench" / "results"
-PAGE = ROOT / "docs" / "performance.md"
 SECTION = re.compile(r"(<!-- begin (\w+) -->\n).*?(<!-- end \2 -->)", re.DOTALL)
-NO_FIGURES = "No figures are recorded."
+COMMANDS = {
+    "engines": 'make bench-engines ARGS="{}"',
+    "costs": 'make bench-costs ARGS="{}"',
+    "server": 'make bench-server ARGS="{}"',
+    "scale": 'make bench ARGS="--only scale {}"',
+    "features": 'make bench-features ARGS="{}"',
+    "ratios": 'make bench ARGS="{}"',
+}
+"""By the name of a file of results, the command that saves it."""
+PLOTS = {"docs/images/chain.svg": plots.chain_plot, "docs/images/load.svg": plots.load_plot}
+CHAIN_PLOT = "![The time from one step to the next, for each engine]({}images/chain.svg)"
+LOAD_PLOT = "![Open-loop latency against offered load, for each engine](images/load.svg)"
 
 
 class Rows(msgspec.Struct):
@@ -34,88 +47,132 @@ class Rows(msgspec.Struct):
     rows: list[Row]
 
 
-Document = TypeVar("Document", Results, Rows)
-
-
 class ReportError(Exception):
     """The results cannot be published. The message says why."""
 
 
-def load(path: Path, kind: type[Document]) -> Document | None:
-    """Read one file of results, or return None if there is none."""
-    if not path.exists():
-        return None
+def load(path: Path) -> Results | Rows:
+    """Read one file of results, and check that it is fit to publish."""
+    kind = Results if path.stem == "engines" else Rows
     try:
         document = msgspec.json.decode(path.read_bytes(), type=kind)
     except msgspec.DecodeError as error:
         raise ReportError(f"{path} does not hold this benchmark's results: {error}") from error
     if document.machine["quick"]:
         raise ReportError(f"{path} is from a smoke test; measure again without --quick")
+    if isinstance(document, Results) and not any(engine.figures for engine in document.engines):
+        raise ReportError(f"{path} has no engine with figures")
     if text := warning(document.machine["foreign_cpu_during"]):
         print(f"{path}: {text}", file=sys.stderr)
     return document
 
 
 def machine_table(machines: dict[str, dict[str, Any]]) -> str:
-    """Describe the machine of each benchmark, in one column each."""
+    """Describe the machine of each benchmark, in one row each."""
 
-    def cells(facts: dict[str, Any]) -> dict[str, str]:
-        return {
-            "commit": f"`{facts['commit']}`",
-            "date": facts["taken_at"].partition("T")[0],
-            "Python": facts["python"],
-            "CPUs": facts["cpu"],
-            "system": facts["system"],
-            "disk": f"{facts['file_system'].split()[0]} on {facts['disk']}",
-            "disk floor, p50": tables.duration(facts["raw_p50_us"]),
-            "CPU used by other programs": f"{facts['foreign_cpu_during']:.0%}",
-        }
+    def cells(facts: dict[str, Any]) -> list[str]:
+        return [
+            f"`{facts['commit']}`, {facts['taken_at'].partition('T')[0]}",
+            facts["python"],
+            facts["cpu"],
+            f"{facts['system']}, {facts['file_system'].split()[0]} on {facts['disk']}",
+            tables.duration(facts["raw_p50_us"]),
+            f"{facts['foreign_cpu_during']:.0%}",
+        ]
 
-    columns = [cells(facts) for facts in machines.values()]
-    rows = [[name, *(column[name] for column in columns)] for name in columns[0]]
-    return tables.markdown(["benchmark", *machines], rows)
+    heads = ["benchmark", "commit", "Python", "CPUs", "system", "disk floor", "CPU of others"]
+    return tables.markdown(heads, [[name, *cells(facts)] for name, facts in machines.items()])
 
 
-def render(results: Path, page: Path) -> dict[Path, str]:
-    """Return the new text of the page and of its plots, by path."""
-    sections: dict[str, str] = {}
-    files: dict[Path, str] = {}
-    machines: dict[str, dict[str, Any]] = {}
-    if engines := load(results / "engines.json", Results):
-        if not any(engine.figures for engine in engines.engines):
-            raise ReportError(f"{results / 'engines.json'} has no engine with figures")
-        machines["engines"] = engines.machine
-        files[page.parent / "images" / "chain.svg"] = plots.chain_plot(engines)
-        files[page.parent / "images" / "load.svg"] = plots.load_plot(engines)
-        chain = "![The time from one step to the next, for each engine](images/chain.svg)"
-        rising = "![Open-loop latency against offered load, for each engine](images/load.svg)"
-        sections["chain"] = f"{chain}\n\n{tables.chain_table(engines)}"
-        sections["throughput"] = tables.throughput_table(engines)
-        sections["load"] = f"{rising}\n\n{tables.load_table(engines)}"
-        sections["settings"] = tables.settings_table(engines)
-    for name in ("ratios", "scale", "server"):
-        if document := load(results / f"{name}.json", Rows):
-            machines[name] = document.machine
-            sections[name] = tables.bounds_table(document.rows)
-    if machines:
-        sections["machine"] = machine_table(machines)
+def headline(results: Results) -> str:
+    """Return the README's figures."""
+    floors = [one.figures.floor_us.median for one in results.engines if one.figures]
+    machine = (
+        f"Measured on {results.machine['cpu']}, with a disk that flushes in "
+        f"{tables.duration(p50(floors))}."
+    )
+    return "\n\n".join([tables.headline_table(results), machine, CHAIN_PLOT.format("docs/")])
+
+
+def advice(costs: Rows) -> str:
+    """Return the gains of the settings, and name the optimized Python."""
+    table, python = tables.advice_table(costs.rows), costs.machine.get("other_python")
+    return f"{table}\n\nThe optimized Python was `{python}`." if python else table
+
+
+def _of_rows(table: Callable[[Sequence[Row]], str]) -> Callable[[Rows], str]:
+    return lambda document: table(document.rows)
+
+
+PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
+    "README.md": {"headline": ("engines", headline)},
+    "docs/performance.md": {
+        "chain_plot": ("engines", lambda _: CHAIN_PLOT.format("")),
+        "chain_order": ("engines", partial(tables.chain_table, workload="order")),
+        "chain_empty": ("engines", partial(tables.chain_table, workload="empty")),
+        "throughput_order": ("engines", partial(tables.throughput_table, workload="order")),
+        "throughput_empty": ("engines", partial(tables.throughput_table, workload="empty")),
+        "load": ("engines", lambda results: f"{LOAD_PLOT}\n\n{tables.load_table(results)}"),
+        "settings": ("engines", tables.settings_table),
+        "step_kinds": ("costs", _of_rows(tables.step_kinds_table)),
+        "payloads": ("costs", _of_rows(tables.payloads_table)),
+        "advice": ("costs", advice),
+        "group": ("ratios", _of_rows(tables.group_table)),
+        "capacity": ("server", _of_rows(tables.capacity_table)),
+        "server": ("server", _of_rows(tables.server_table)),
+        "scale": ("scale", _of_rows(tables.plain_table)),
+        "features": ("features", _of_rows(tables.plain_table)),
+    },
+    "bench/BOUNDS.md": {
+        name: (name, _of_rows(tables.bounds_table))
+        for name in ("ratios", "scale", "server", "features")
+    },
+}
+"""By page and section: the results that the section shows, and the function that writes it."""
+
+
+def how_to_measure(name: str) -> str:
+    """Return the text of a section whose results are not saved."""
+    command = COMMANDS[name].format(f"--json bench/results/{name}.json")
+    return f"To measure this, run `{command}` and then `python -m bench.report`."
+
+
+def fill(page: Path, sections: dict[str, str]) -> str:
+    """Return the text of a page with new sections. The page must have exactly these."""
     text = page.read_text()
-    if absent := sections.keys() - {match[2] for match in SECTION.finditer(text)}:
-        raise ReportError(f"{page} has no begin and end lines for: {', '.join(sorted(absent))}")
-    files[page] = SECTION.sub(lambda m: f"{m[1]}\n{sections.get(m[2], NO_FIGURES)}\n\n{m[3]}", text)
+    if odd := sections.keys() ^ {match[2] for match in SECTION.finditer(text)}:
+        raise ReportError(f"{page} lacks these sections, or should not have them: {sorted(odd)}")
+    return SECTION.sub(lambda match: f"{match[1]}\n{sections[match[2]]}\n\n{match[3]}", text)
+
+
+def render(results: Path, root: Path) -> dict[Path, str]:
+    """Return the new text of the pages and plots under `root`, by path."""
+    paths = (results / f"{name}.json" for name in COMMANDS)
+    saved = {path.stem: load(path) for path in paths if path.exists()}
+    if not saved:
+        raise ReportError(f"{results} holds no results; run a benchmark with --json first")
+    files: dict[Path, str] = {}
+    for page, writers in PAGES.items():
+        sections = {
+            section: write(saved[name]) if name in saved else how_to_measure(name)
+            for section, (name, write) in writers.items()
+        }
+        if page == "docs/performance.md":
+            sections["machine"] = machine_table({name: one.machine for name, one in saved.items()})
+        files[root / page] = fill(root / page, sections)
+    if isinstance(engines := saved.get("engines"), Results):
+        files |= {root / path: plot(engines) for path, plot in PLOTS.items()}
     return files
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Write the page and its plots."""
+    """Write the pages and the plots."""
     parser = argparse.ArgumentParser(prog="python -m bench.report", description=__doc__)
     parser.add_argument("--results", type=Path, default=RESULTS, help="default: bench/results")
-    parser.add_argument("--page", type=Path, default=PAGE, help="default: docs/performance.md")
+    parser.add_argument("--root", type=Path, default=ROOT, help="the tree whose pages to rewrite")
     options = parser.parse_args(arguments)
-    if not any(options.results.glob("*.json")):
-        parser.error(f"{options.results} holds no results; run a benchmark with --json first")
     try:
-        files = render(options.results, options.page)
+        files = render(options.results, options.root)
     except (ReportError, OSError) as error:
         parser.error(str(error))
     for path, text in files.items():

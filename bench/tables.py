@@ -1,12 +1,16 @@
-"""Format results as Markdown tables, for the terminal and for docs/performance.md."""
+"""Format results as Markdown tables, for the terminal and for the pages of `bench.report`."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from itertools import zip_longest
 
-from bench.engines.results import EngineResult, Results, Spread
+from bench.engines.results import EngineResult, Results, Spread, StepFigures
+from bench.engines.trial import Workload
 from bench.rows import Row
+
+WORKLOADS: dict[Workload, str] = {"order": "with the order", "empty": "with empty steps"}
+NOT_MEASURED = "not measured"
 
 
 def significant(value: float) -> str:
@@ -37,18 +41,19 @@ def _with_range(spread: Spread, show: Callable[[float], str]) -> str:
     return f"{show(spread.median)} ({show(min(spread.trials))} to {show(max(spread.trials))})"
 
 
-def chain_table(results: Results) -> str:
+def chain_table(results: Results, workload: Workload) -> str:
     """Return the cost of a dependent step, with the disk floor and the flushes as a check."""
 
     def cells(engine: EngineResult) -> list[str]:
-        if (figures := engine.figures) is None:
+        if engine.figures is None:
             return [engine.status]
-        pairs = zip(figures.chain_p50_us.trials, figures.floor_us.trials, strict=True)
+        figures, floor_us = engine.figures.workloads[workload], engine.figures.floor_us
+        pairs = zip(figures.chain_p50_us.trials, floor_us.trials, strict=True)
         flushes = figures.flushes_per_step.median
         return [
             _with_range(figures.chain_p50_us, duration),
             duration(figures.chain_p99_us),
-            duration(figures.floor_us.median),
+            duration(floor_us.median),
             f"{Spread([step / floor for step, floor in pairs]).median:.1f}",
             f"{flushes:.1f}" if flushes else "none seen",
         ]
@@ -57,12 +62,13 @@ def chain_table(results: Results) -> str:
     return markdown(heads, [[engine.title, *cells(engine)] for engine in results.engines])
 
 
-def throughput_table(results: Results) -> str:
+def throughput_table(results: Results, workload: Workload) -> str:
     """Return the throughput, and the CPU and memory that it took."""
 
     def cells(engine: EngineResult) -> list[str]:
-        if (figures := engine.figures) is None:
+        if engine.figures is None:
             return [engine.status]
+        figures = engine.figures.workloads[workload]
         return [
             _with_range(figures.steps_per_s, significant),
             f"{figures.runs_at_once.median:.0f}",
@@ -92,6 +98,36 @@ def load_table(results: Results) -> str:
     return markdown(heads, [[engine.title, *cells(engine)] for engine in results.engines])
 
 
+def headline_table(results: Results) -> str:
+    """Return Fusee beside the best other engine with as many nodes, chosen for each column."""
+
+    def latency(figures: StepFigures) -> tuple[float, str]:
+        return figures.chain_p50_us.median, duration(figures.chain_p50_us.median)
+
+    def rate(figures: StepFigures) -> tuple[float, str]:
+        return -figures.steps_per_s.median, significant(figures.steps_per_s.median)
+
+    def best(engines: list[EngineResult]) -> list[tuple[str, str]]:
+        """Return the best figure of each column, and its engine."""
+        return [
+            min((*rank(e.figures.workloads[name]), e.title) for e in engines if e.figures)[1:]
+            for name in WORKLOADS
+            for rank in (latency, rate)
+        ]
+
+    rows: list[list[str]] = []
+    for nodes, where in ((1, "one node"), (3, "three nodes")):
+        alike = [engine for engine in results.engines if engine.figures and engine.nodes == nodes]
+        ours = [engine for engine in alike if engine.name.startswith("fusee-")]
+        if ours:
+            rows.append([f"**Fusee**, {where}", *(f"**{text}**" for text, _ in best(ours))])
+        if others := [engine for engine in alike if engine not in ours]:
+            cells = [f"{text} ({title.partition(',')[0]})" for text, title in best(others)]
+            rows.append([f"the best other engine, {where}", *cells])
+    heads = ["", "a step with the order", "such steps/s", "an empty step", "empty steps/s"]
+    return markdown(heads, rows)
+
+
 def settings_table(results: Results) -> str:
     """Return each engine's durability and versions, and how many of its trials gave figures."""
 
@@ -113,9 +149,12 @@ def engine_tables(results: Results) -> str:
         for problem in engine.problems
     ]
     parts = [
-        f"A chain of dependent steps\n{chain_table(results)}",
-        f"Throughput\n{throughput_table(results)}",
-        f"Open-loop latency, p50 / p99\n{load_table(results)}",
+        *(f"A chain {title}\n{chain_table(results, name)}" for name, title in WORKLOADS.items()),
+        *(
+            f"Throughput {title}\n{throughput_table(results, name)}"
+            for name, title in WORKLOADS.items()
+        ),
+        f"Open-loop latency with empty steps, p50 / p99\n{load_table(results)}",
         "\n".join(problems),
     ]
     return "\n\n".join(filter(None, parts))
@@ -129,3 +168,126 @@ def bounds_table(rows: Sequence[Row]) -> str:
         for row in rows
     ]
     return markdown(heads, cells)
+
+
+def plain_table(rows: Sequence[Row]) -> str:
+    """Return rows as plain measurements, without their bounds."""
+    remarks = {"FAILED": " (the measurement failed)", "DISTURBED": " (on a busy machine)"}
+    cells = [[row.measure, row.text + remarks.get(row.verdict, "")] for row in rows]
+    return markdown(["measure", "figure"], cells)
+
+
+def _figures(rows: Sequence[Row]) -> dict[str, dict[str, float]]:
+    """Return the figures of the rows that were measured, by name."""
+    return {row.name: row.figures for row in rows if not row.problem}
+
+
+def _cost(figures: dict[str, float] | None) -> str:
+    if figures is None:
+        return NOT_MEASURED
+    return f"{duration(figures['cpu_us'])} ({figures['empty_steps']:.1f})"
+
+
+def step_kinds_table(rows: Sequence[Row]) -> str:
+    """Return the CPU time of each kind of step without a payload."""
+    kinds = {
+        "step_empty": "an async step that returns at once: the *empty step*",
+        "step_suspends": "an async step that suspends once",
+        "step_thread": "a sync step, which runs in a thread",
+        "step_one_step_run": "a whole run of one empty step",
+    }
+    found = _figures(rows)
+    return markdown(["step", "CPU"], [[kind, _cost(found.get(n))] for n, kind in kinds.items()])
+
+
+def payloads_table(rows: Sequence[Row]) -> str:
+    """Return the CPU time of a step by the type and the size of its value."""
+    kinds = {"dict": "a dict", "dataclass": "a dataclass", "pydantic": "a pydantic model"}
+    found, sizes_kb = _figures(rows), (1, 10, 100)
+    cells = [
+        [f"the order as {title}", *(_cost(found.get(f"step_{kind}_{kb}kb")) for kb in sizes_kb)]
+        for kind, title in kinds.items()
+    ]
+    cells.append(["a pydantic model with more kinds of fields", _cost(found.get("step_shipment"))])
+    return markdown(["value, in and out", *(f"{kb} KB" for kb in sizes_kb)], cells)
+
+
+def advice_table(rows: Sequence[Row]) -> str:
+    """Return how many times as fast each change makes a step."""
+    changes = {"python": "an optimized Python", "gc": "fewer collections", "uvloop": "uvloop"}
+    loads = {
+        "empty": "CPU of an empty step",
+        "pydantic": "CPU of a step with the order",
+        "thread_chain": "CPU of a sync step in a chain",
+    }
+    found = _figures(rows)
+
+    def gain(name: str) -> str:
+        return f"{found[name]['gain']:.2f}" if name in found else NOT_MEASURED
+
+    cells = [
+        [title, *(gain(f"advice_{change}_{load}") for load in loads)]
+        for change, title in changes.items()
+    ]
+    return markdown(["gain with", *loads.values()], cells)
+
+
+def group_table(rows: Sequence[Row]) -> str:
+    """Return a group's absolute figures, from the rows of `python -m bench`."""
+    lines = {
+        "failover": (
+            "from `kill -9` of a primary with 10,000 open runs to the first new commit",
+            "{current:,.0f} ms",
+        ),
+        "idle_cpu": ("CPU of an idle replica", "{current:.1f} % of a core"),
+    }
+    return _picked_table(rows, lines)
+
+
+def capacity_table(rows: Sequence[Row]) -> str:
+    """Return what one core of a server carries, which follows from its CPU time for a step."""
+    found = _figures(rows)
+
+    def cells(figures: dict[str, float] | None) -> list[str]:
+        if figures is None:
+            return [NOT_MEASURED]
+        server_us, worker_us = figures["server_us"], figures["worker_us"]
+        workers = [f"{(work_us + worker_us) / server_us:.1f}" for work_us in (0, 1000)]
+        return [duration(server_us), duration(worker_us), significant(1e6 / server_us), *workers]
+
+    heads = [
+        "steps in a run", "the server's CPU a step", "a worker's CPU a step", "steps/s of a core",
+        "workers with empty steps", "workers with steps of 1 ms",
+    ]  # fmt: skip
+    return markdown(heads, [[str(n), *cells(found.get(f"server_cpu_{n}"))] for n in (10, 100)])
+
+
+def server_table(rows: Sequence[Row]) -> str:
+    """Return the absolute figures of server mode, other than its capacity."""
+    lines = {
+        "chain": (
+            "p50 of a dependent empty step: in a worker, and standalone",
+            "{worker_us:,.0f} µs, {standalone_us:,.0f} µs",
+        ),
+        "scaling": (
+            "steps that use 1 ms of CPU: with one worker, and with two",
+            "{one_per_s:,.0f} steps/s, {two_per_s:,.0f} steps/s",
+        ),
+        "kill": ("from `kill -9` of a worker to the next step of its run", "{moved_ms:,.0f} ms"),
+        "pause": (
+            "p99 between paced steps: normally, and while another worker is stopped",
+            "{normal_us:,.0f} µs, {paused_us:,.0f} µs",
+        ),
+        "many": ("the server's memory with 64 workers and 500 clients", "{server_mib:,.0f} MiB"),
+    }
+    return _picked_table(rows, lines)
+
+
+def _picked_table(rows: Sequence[Row], lines: dict[str, tuple[str, str]]) -> str:
+    """Return a table of lines: by a row's name, a description and a format for its figures."""
+    found = _figures(rows)
+    cells = [
+        [measure, text.format_map(found[name]) if name in found else NOT_MEASURED]
+        for name, (measure, text) in lines.items()
+    ]
+    return markdown(["measure", "figure"], cells)

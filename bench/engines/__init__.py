@@ -5,12 +5,12 @@ install     puts those packages into the cache directory
 schedule    runs the trials in rotated order, within a time limit
 trial       one trial of one engine, in a process of its own
 phases      what a trial measures: a chain, throughput, open-loop latency
-step        the step function that every engine runs
-drivers/    starts each engine and runs the workflow on it
+step        the step functions of the two workloads, which every engine runs
+drivers/    starts each engine and runs the workflows on it
 servers     child processes on loopback, and PostgreSQL
 usage       CPU, memory and disk flushes, read from /proc
 results     combines trials into figures
 
 A trial runs in the engine's own virtual environment. The modules from `trial` to `usage` therefore
-import only the standard library and, in a driver, that engine's SDK.
+import only the standard library, pydantic and, in a driver, that engine's SDK.
 """

@@ -49,10 +49,13 @@ def progress(outcome: Trial | str) -> str:
     if isinstance(outcome, str):
         return outcome
     samples = outcome.samples
+    steps = "".join(
+        f"{workload} {duration(p50(chain.gaps_us))} and "
+        f"{samples.throughputs[workload].steps_per_s:,.0f} steps/s, "
+        for workload, chain in samples.chains.items()
+    )
     return (
-        f"step {duration(p50(samples.chain.gaps_us))}, "
-        f"{samples.throughput.steps_per_s:,.0f} steps/s, "
-        f"sustains {max(samples.latencies_us, default=0):,} runs/s, "
+        f"{steps}sustains {max(samples.latencies_us, default=0):,} runs/s, "
         f"floor {duration(outcome.floor_us)}, others used {outcome.foreign_cpu:.0%} of the CPUs"
     )
 
@@ -120,7 +123,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("--cache", type=Path, default=ROOT / ".fusee-engines", metavar="DIR", help=cache)
     add("--json", type=Path, metavar="FILE", help="also write the results here")
     add("--trials", type=int, default=5, help="trials of each engine (default: 5)")
-    add("--minutes", type=float, default=12, help="time limit after installation (default: 12)")
+    add("--minutes", type=float, default=13, help="time limit after installation (default: 13)")
     add("--quick", action="store_true", help="a smoke test: one very short trial")
     installation = parser.add_mutually_exclusive_group().add_argument
     installation("--install-only", action="store_true", help="install, and measure nothing")

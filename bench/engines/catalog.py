@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import platform
 from dataclasses import dataclass
+from importlib.metadata import version
 from typing import Literal
 
 
@@ -39,10 +40,16 @@ class Contender:
 RESTATE_PLATFORM = "linux-arm64" if platform.machine() == "aarch64" else "linux-x64"
 _PSYCOPG = "psycopg[binary]==3.3.9"
 
-DBOS_SDK = Component("dbos-sdk", "PyPI", ("dbos==3.4.0", "sqlalchemy==2.1.10", _PSYCOPG))
-ABSURD_SDK = Component("absurd-sdk", "PyPI", ("absurd-sdk==0.5.1", "absurdctl==0.5.1", _PSYCOPG))
-RESTATE_SDK = Component("restate-sdk", "PyPI", ("restate-sdk==1.3.0", "hypercorn==0.18.0"))
-TEMPORAL_SDK = Component("temporal-sdk", "PyPI", ("temporalio==1.35.0",))
+
+def _sdk(name: str, *pins: str) -> Component:
+    """Return an SDK's environment. It gets the version of pydantic that Fusee is measured with."""
+    return Component(name, "PyPI", (*pins, f"pydantic=={version('pydantic')}"))
+
+
+DBOS_SDK = _sdk("dbos-sdk", "dbos==3.4.0", "sqlalchemy==2.1.10", _PSYCOPG)
+ABSURD_SDK = _sdk("absurd-sdk", "absurd-sdk==0.5.1", "absurdctl==0.5.1", _PSYCOPG)
+RESTATE_SDK = _sdk("restate-sdk", "restate-sdk==1.3.0", "hypercorn==0.18.0")
+TEMPORAL_SDK = _sdk("temporal-sdk", "temporalio==1.35.0")
 POSTGRESQL = Component("postgresql", "conda-forge", ("postgresql=18.6",))
 TEMPORAL = Component("temporal", "conda-forge", ("temporalio-cli=1.7.0",))
 # Restate's platform packages hold only the programs. Its wrapper packages add install telemetry.

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import asyncio
 import random
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from itertools import count, pairwise
 from pathlib import Path
 from time import perf_counter
+from typing import Any
 
 from bench.engines import usage
-from bench.engines.drivers import Driver
 from bench.engines.step import recording
 
 CHAIN_STEPS = 1000
@@ -58,10 +59,12 @@ def arrivals(rate: float, window_s: float, seed: int) -> list[float]:
 
 
 class Phases:
-    """Run the phases on one started engine."""
+    """Run the phases of one workload. `run` is the method of a started driver for that workload."""
 
-    def __init__(self, driver: Driver, directory: Path) -> None:
-        self._driver, self._directory, self._numbers = driver, directory, count()
+    def __init__(
+        self, run: Callable[[int, int], Coroutine[Any, Any, int]], directory: Path
+    ) -> None:
+        self._run, self._directory, self._numbers = run, directory, count()
 
     async def chain(self, seconds: float) -> Chain:
         """Run one workflow at a time."""
@@ -85,7 +88,6 @@ class Phases:
         Bursts that do not count warm the engine up. They also find how many runs it can finish in
         the time, so that every run that counts is complete, with its start and its result.
         """
-        await self._driver.scale_up()
         runs, warm_at = BURST_RUNS_MIN, perf_counter() + seconds / 4
         while perf_counter() < warm_at:
             fitting = round(runs * seconds / await self._burst(runs))
@@ -114,7 +116,7 @@ class Phases:
                 await asyncio.sleep(early_s)
             number = next(self._numbers)
             due[number] = began + offset
-            tasks.append(asyncio.create_task(self._driver.run(number, OPEN_LOOP_STEPS)))
+            tasks.append(asyncio.create_task(self._run(number, OPEN_LOOP_STEPS)))
         _, pending = await asyncio.wait(tasks, timeout=max(0, began + wait_s - perf_counter()))
         if pending or perf_counter() > began + wait_s:  # A busy loop delays the timeout itself.
             return None
@@ -150,7 +152,7 @@ class Phases:
         return perf_counter() - began
 
     async def _run_all(self, runs: int, steps: int) -> int:
-        calls = (self._driver.run(next(self._numbers), steps) for _ in range(runs))
+        calls = (self._run(next(self._numbers), steps) for _ in range(runs))
         return _check_steps(sum(await asyncio.gather(*calls)))
 
 

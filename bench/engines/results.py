@@ -9,7 +9,7 @@ from typing import Any, Literal
 from msgspec import Struct, field
 
 from bench.engines.catalog import Contender
-from bench.engines.trial import Samples
+from bench.engines.trial import Samples, Workload
 from bench.stats import p50, p99
 
 
@@ -43,19 +43,25 @@ class Load(Struct):
     p99_us: float
 
 
-class Figures(Struct):
-    """What was measured of one engine."""
+class StepFigures(Struct):
+    """What was measured of one engine with one workload."""
 
     chain_p50_us: Spread
     chain_p99_us: float
     """Over the steps of all trials: one trial of a slow engine has too few for a percentile."""
     chain_steps: int
     flushes_per_step: Spread
-    floor_us: Spread
     steps_per_s: Spread
     runs_at_once: Spread
     cpu_us_per_step: Spread
     memory_mib: Spread
+
+
+class Figures(Struct):
+    """What was measured of one engine."""
+
+    workloads: dict[Workload, StepFigures]
+    floor_us: Spread
     foreign_cpu: Spread
     loads: list[Load]
     """The loads that the engine sustained in every trial."""
@@ -86,25 +92,33 @@ class Results(Struct):
 def combine(trials: Sequence[Trial]) -> Figures:
     """Return the figures of one or more trials."""
     samples = [trial.samples for trial in trials]
-    gaps_us = [gap for one in samples for gap in one.chain.gaps_us]
     loads: list[Load] = []
     for rate in samples[0].latencies_us:
         if all(rate in one.latencies_us for one in samples):
             pooled = [latency for one in samples for latency in one.latencies_us[rate]]
             loads.append(Load(rate, len(pooled), round(p50(pooled), 1), round(p99(pooled), 1)))
     return Figures(
-        chain_p50_us=_spread([p50(one.chain.gaps_us) for one in samples]),
-        chain_p99_us=round(p99(gaps_us), 1),
-        chain_steps=len(gaps_us),
-        flushes_per_step=_spread([one.chain.flushes_per_step for one in samples]),
+        workloads={workload: _step_figures(samples, workload) for workload in samples[0].chains},
         floor_us=_spread([trial.floor_us for trial in trials]),
-        steps_per_s=_spread([one.throughput.steps_per_s for one in samples]),
-        runs_at_once=_spread([one.throughput.runs_at_once for one in samples]),
-        cpu_us_per_step=_spread([one.throughput.cpu_us_per_step for one in samples]),
-        memory_mib=_spread([one.throughput.memory_mib for one in samples]),
         foreign_cpu=_spread([trial.foreign_cpu for trial in trials]),
         loads=loads,
         settings=samples[-1].settings,
+    )
+
+
+def _step_figures(samples: Sequence[Samples], workload: Workload) -> StepFigures:
+    chains = [one.chains[workload] for one in samples]
+    throughputs = [one.throughputs[workload] for one in samples]
+    gaps_us = [gap for chain in chains for gap in chain.gaps_us]
+    return StepFigures(
+        chain_p50_us=_spread([p50(chain.gaps_us) for chain in chains]),
+        chain_p99_us=round(p99(gaps_us), 1),
+        chain_steps=len(gaps_us),
+        flushes_per_step=_spread([chain.flushes_per_step for chain in chains]),
+        steps_per_s=_spread([one.steps_per_s for one in throughputs]),
+        runs_at_once=_spread([one.runs_at_once for one in throughputs]),
+        cpu_us_per_step=_spread([one.cpu_us_per_step for one in throughputs]),
+        memory_mib=_spread([one.memory_mib for one in throughputs]),
     )
 
 

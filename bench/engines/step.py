@@ -1,11 +1,18 @@
-"""The step function that every engine runs. All timestamps are taken inside it.
+"""The step functions that every engine runs. All timestamps are taken inside them.
 
-Each driver defines the same workflow in its engine's SDK:
+Each driver defines the same two workflows in its engine's SDK, one for each workload:
 
-    def workflow(run, left):
+    def chain(run, left):
         steps = 0
         while left:
             left = step(count_down, run, left)
+            steps += 1
+        return steps
+
+    def order_chain(run, left):
+        order, steps = ORDER, 0
+        while order.state is not State.PAID:
+            order = step(pay, run, left - steps, order)
             steps += 1
         return steps
 
@@ -14,8 +21,15 @@ Each step takes the result of the one before, so the engine must make that resul
 
 from __future__ import annotations
 
+import asyncio
 import math
 from time import perf_counter
+
+from bench import payloads
+from bench.payloads import Order, State
+
+ORDER = payloads.order()
+"""The first value of a run: a pydantic model of about 1 KB."""
 
 
 class Recording:
@@ -46,3 +60,15 @@ def count_down(run: int, left: int) -> int:
 async def count_down_async(run: int, left: int) -> int:
     """Call `count_down`, for engines whose steps are coroutines."""
     return count_down(run, left)
+
+
+def pay(run: int, left: int, order: Order) -> Order:
+    """Record the time and return a copy of the order, which is paid if the run is to end."""
+    return order.model_copy(update={"state": State.NEW if count_down(run, left) else State.PAID})
+
+
+async def pay_async(run: int, left: int, order: Order) -> Order:
+    """Call `pay`, and suspend once, as a step that waits for I/O does."""
+    order = pay(run, left, order)
+    await asyncio.sleep(0)
+    return order

@@ -16,12 +16,14 @@ from contextlib import closing
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from time import perf_counter
-from typing import NoReturn
+from typing import Literal, NoReturn
 
 from bench.engines import usage
 from bench.engines.drivers import Driver
 from bench.engines.phases import Chain, Phases, Throughput
 from bench.engines.servers import Servers
+
+Workload = Literal["empty", "order"]
 
 RESULT_FILE = "result.json"
 SETTLE_CHECK_S, SETTLE_CHECKS_MAX, SETTLED_CPU_SHARE = 0.3, 10, 0.15
@@ -32,10 +34,10 @@ class Samples:
     """Everything that one trial measured."""
 
     settings: dict[str, str]
-    chain: Chain
-    throughput: Throughput
+    chains: dict[Workload, Chain]
+    throughputs: dict[Workload, Throughput]
     latencies_us: dict[int, list[float]]
-    """By offered runs a second, for each load that the engine sustained."""
+    """Of empty steps, by offered runs a second, for each load that the engine sustained."""
     measuring_s: float
     """The time spent in the phases, without starting the engine."""
 
@@ -58,12 +60,21 @@ async def measure(name: str, servers: Servers, window_s: float, seed: int) -> Sa
     driver: Driver = importlib.import_module(f"bench.engines.drivers.{module}").DRIVER()
     settings = await driver.start(variant, servers)
     await settle()
-    phases, began = Phases(driver, servers.directory), perf_counter()
-    await phases.chain(window_s / 2)  # Warm-up.
-    chain = await phases.chain(2 * window_s)
-    throughput = await phases.throughput(2 * window_s)
-    latencies_us = await phases.rising_load(window_s, seed)
-    return Samples(settings, chain, throughput, latencies_us, perf_counter() - began)
+    workloads: dict[Workload, Phases] = {
+        "empty": Phases(driver.run, servers.directory),
+        "order": Phases(driver.run_order, servers.directory),
+    }
+    began = perf_counter()
+    chains: dict[Workload, Chain] = {}
+    for workload, phases in workloads.items():
+        await phases.chain(window_s / 2)  # Warm-up.
+        chains[workload] = await phases.chain(2 * window_s)
+    await driver.scale_up()
+    throughputs: dict[Workload, Throughput] = {
+        workload: await phases.throughput(2 * window_s) for workload, phases in workloads.items()
+    }
+    latencies_us = await workloads["empty"].rising_load(window_s, seed)
+    return Samples(settings, chains, throughputs, latencies_us, perf_counter() - began)
 
 
 async def main(name: str, directory: str, cache: str, window_s: str, seed: str) -> NoReturn:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import math
 import os
 import subprocess
 import sys
@@ -22,8 +23,9 @@ from bench.engines.phases import Phases, StepsMissing, arrivals
 from bench.engines.results import Trial, combine
 from bench.engines.schedule import TrialRunner, fitted_window, rotated, run_rounds
 from bench.engines.servers import Servers
-from bench.engines.step import count_down
+from bench.engines.step import ORDER, count_down, pay_async, recording
 from bench.machine import NotADisk, check_disk
+from bench.payloads import State
 from tests.bench.samples import trial
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="the benchmark reads /proc")
@@ -44,6 +46,32 @@ class PlainLoop(Driver):
             left, done = count_down(number, left), done + 1
         return done
 
+    async def run_order(self, number: int, steps: int) -> int:
+        order, done = ORDER, 0
+        while order.state is not State.PAID:
+            order, done = await pay_async(number, steps - done, order), done + 1
+        return done
+
+
+@pytest.mark.parametrize(("deadline", "steps"), [(math.inf, 7), (0, 1)])
+def test_an_order_is_paid_at_its_last_step_or_after_the_deadline(
+    deadline: float, steps: int
+) -> None:
+    recording.reset(deadline)
+
+    assert asyncio.run(PlainLoop().run_order(0, 7)) == len(recording.stamps) == steps
+
+
+def test_the_step_with_an_order_suspends_once() -> None:
+    recording.reset()
+    step = pay_async(0, 2, ORDER)
+
+    step.send(None)
+    with pytest.raises(StopIteration) as end:
+        step.send(None)
+
+    assert end.value.value == ORDER
+
 
 def test_a_schedule_has_the_rate_and_is_the_same_for_every_engine() -> None:
     starts = arrivals(500, 2.0, seed=3)
@@ -62,7 +90,7 @@ def test_runs_start_without_waiting_for_earlier_ones(tmp_path: Path) -> None:
             await self.barrier.wait()
             return await super().run(number, steps)
 
-    latencies = asyncio.run(Phases(WaitsForAll(), tmp_path).open_loop([0, 0.01, 0.02], HANG_S))
+    latencies = asyncio.run(Phases(WaitsForAll().run, tmp_path).open_loop([0, 0.01, 0.02], HANG_S))
 
     assert latencies is not None
     assert len(latencies) == 3
@@ -77,7 +105,7 @@ def test_a_start_that_a_stalled_engine_delays_counts_from_its_scheduled_time(
             time.sleep(0.2 if number == 0 else 0)  # noqa: ASYNC251
             return done
 
-    latencies = asyncio.run(Phases(StallsOnce(), tmp_path).open_loop([0, 0.05], HANG_S))
+    latencies = asyncio.run(Phases(StallsOnce().run, tmp_path).open_loop([0, 0.05], HANG_S))
 
     assert latencies is not None
     assert latencies[1] >= 150_000
@@ -88,7 +116,7 @@ def test_a_load_whose_runs_stay_open_has_no_latencies(tmp_path: Path) -> None:
         async def run(self, number: int, steps: int) -> int:
             return await asyncio.Future()
 
-    assert asyncio.run(Phases(Stuck(), tmp_path).open_loop([0], 0.01)) is None
+    assert asyncio.run(Phases(Stuck().run, tmp_path).open_loop([0], 0.01)) is None
 
 
 def test_an_engine_that_reports_steps_it_did_not_run_is_caught(tmp_path: Path) -> None:
@@ -97,19 +125,20 @@ def test_an_engine_that_reports_steps_it_did_not_run_is_caught(tmp_path: Path) -
             return await super().run(number, steps - 1) + 1
 
     with pytest.raises(StepsMissing):
-        asyncio.run(Phases(SkipsAStep(), tmp_path).throughput(0.01))
+        asyncio.run(Phases(SkipsAStep().run, tmp_path).throughput(0.01))
 
 
 def test_a_chain_whose_time_is_already_over_still_has_a_figure(tmp_path: Path) -> None:
-    assert len(asyncio.run(Phases(PlainLoop(), tmp_path).chain(0)).gaps_us) == 1
+    assert len(asyncio.run(Phases(PlainLoop().run, tmp_path).chain(0)).gaps_us) == 1
 
 
 def test_the_p50_is_the_median_of_trials_and_the_p99_pools_their_steps() -> None:
     figures = combine([trial([10] * 100), trial([20] * 96 + [900] * 4), trial([70] * 100)])
 
-    assert figures.chain_p50_us.trials == [10, 20, 70]
-    assert figures.chain_p50_us.median == 20
-    assert figures.chain_p99_us == 900
+    empty, order = figures.workloads["empty"], figures.workloads["order"]
+    assert empty.chain_p50_us.trials == [10, 20, 70]
+    assert (empty.chain_p50_us.median, empty.chain_p99_us) == (20, 900)
+    assert (order.chain_p50_us.median, order.chain_p99_us) == (40, 1800)
 
 
 def test_a_load_counts_only_if_every_trial_sustained_it() -> None:
@@ -224,8 +253,9 @@ def test_fusee_is_measured_and_an_engine_that_is_not_installed_is_reported_as_mi
 
     local, restate = json.loads((tmp_path / "out.json").read_text())["engines"]
     assert (code, local["status"], local["problems"]) == (0, "measured", [])
-    assert min(local["figures"]["chain_p50_us"]["trials"]) > 0
-    assert min(local["figures"]["steps_per_s"]["trials"]) > 0
+    for workload in ("empty", "order"):
+        figures = local["figures"]["workloads"][workload]
+        assert min(figures["chain_p50_us"]["trials"] + figures["steps_per_s"]["trials"]) > 0
     assert (restate["status"], restate["figures"]) == ("missing", None)
     assert "restate-single (missing): restate is not installed" in capsys.readouterr().out
     assert [path.name for path in tmp_path.iterdir()] == ["out.json"]
@@ -245,5 +275,5 @@ def test_the_replicated_driver_runs_steps_in_the_measuring_process(tmp_path: Pat
                 raise
 
     (measured,) = trials
-    assert min(measured.samples.chain.gaps_us) > 0
-    assert measured.samples.throughput.steps_per_s > 0
+    assert min(measured.samples.chains["order"].gaps_us) > 0
+    assert measured.samples.throughputs["order"].steps_per_s > 0

@@ -1,4 +1,4 @@
-"""docs/performance.md and its plots are generated from saved results."""
+"""The published figures and plots are generated from saved results."""
 
 from __future__ import annotations
 
@@ -9,11 +9,13 @@ from xml.etree import ElementTree
 import msgspec
 import pytest
 
-from bench import ratios, report
+from bench import report
 from bench.__main__ import save
+from bench.deployment import ROOT
 from bench.engines.catalog import CONTENDERS
 from bench.engines.results import Results, engine_result
 from bench.plots import LogAxis
+from bench.rows import Limit, Row, failed_row
 from bench.tables import duration
 from tests.bench.samples import trial
 
@@ -29,46 +31,112 @@ MACHINE = {
     "foreign_cpu_during": 0.0,
     "quick": False,
 }
+MISSED = Limit("gain", "", at_least=0.9)
+PAGE = "docs/performance.md"
+ROWS = {
+    "ratios": [Row("failover", "failover", "0.80", {"gain": 0.8, "current": 41}, [MISSED])],
+    "scale": [Row("lists", "a list", "1.2 ms", {"gain": 0.8}, [MISSED], ["aim 3"])],
+    "features": [failed_row("backup", "no space")],
+    "costs": [
+        Row("step_dict_10kb", "", "", {"cpu_us": 1500, "empty_steps": 30}),
+        Row("advice_gc_pydantic", "", "", {"gain": 1.07}),
+    ],
+    "server": [Row("server_cpu_10", "", "", {"server_us": 20, "worker_us": 50})],
+}
 
 
-def generate(folder: Path, *, quick: bool = False) -> str:
-    fusee, missing, failed, overloaded = CONTENDERS[:4]
+def save_engines(folder: Path, *, quick: bool = False) -> None:
+    fusee, missing, failed, overloaded, faster = CONTENDERS[:5]
     engines = [
         engine_result(fusee, [trial([150], {10: [900], 20: [2500]})], [], is_missing=False),
         engine_result(missing, [], ["not installed"], is_missing=True),
         engine_result(failed, [], ["trial 1 failed"], is_missing=False),
         engine_result(overloaded, [trial([60_000])], ["trial 2 failed"], is_missing=False),
+        engine_result(faster, [trial([100], steps_per_s=800)], [], is_missing=False),
     ]
-    machine = MACHINE | {"quick": quick}
-    (folder / "engines.json").write_bytes(msgspec.json.encode(Results(machine, engines)))
-    save(folder / "ratios.json", machine, [ratios.LOCAL_CHAIN.row([[130]], [[100]], 1.0)])
-    page = Path(shutil.copy(report.PAGE, folder))
-    report.main([f"--results={folder}", f"--page={page}"])
-    return page.read_text()
+    results = Results(MACHINE | {"quick": quick}, engines)
+    (folder / "engines.json").write_bytes(msgspec.json.encode(results))
 
 
-def test_the_page_gets_figures_misses_and_absent_engines(tmp_path: Path) -> None:
-    page = " ".join(generate(tmp_path).split())
+def rewrite(folder: Path) -> dict[str, str]:
+    """Rewrite copies of the pages, and return them with single spaces."""
+    for page in report.PAGES:
+        (folder / page).parent.mkdir(exist_ok=True)
+        shutil.copy(ROOT / page, folder / page)
+    report.main([f"--results={folder}", f"--root={folder}"])
+    return {page: " ".join((folder / page).read_text().split()) for page in report.PAGES}
 
+
+def generate(folder: Path) -> dict[str, str]:
+    save_engines(folder)
+    for name, rows in ROWS.items():
+        save(folder / f"{name}.json", MACHINE, rows)
+    return rewrite(folder)
+
+
+def test_the_page_gets_both_workloads_and_absent_engines(tmp_path: Path) -> None:
+    page = generate(tmp_path)[PAGE]
+
+    assert 0 < page.find("| Fusee, local | 300 µs |") < page.find("| Fusee, local | 150 µs |")
     assert "| Fusee, local | 150 µs | 150 µs | 100 µs | 1.5 | 1.0 |" in page
     assert "| 20 runs/s: 2.50 ms / 2.50 ms |" in page
     assert "| DBOS, SQLite | missing |" in page
     assert "| DBOS, PostgreSQL | failed |" in page
     assert "| 1 of 2 |" in page
-    assert "| 1.30 [1.30-1.30] | <= 1.25 | NOT REACHED |" in page
 
 
-def test_the_prose_of_the_page_is_kept(tmp_path: Path) -> None:
-    page = generate(tmp_path)
+def test_the_headline_has_the_best_other_engine_of_each_column(tmp_path: Path) -> None:
+    readme = generate(tmp_path)["README.md"]
 
-    assert report.SECTION.sub("", page) == report.SECTION.sub("", report.PAGE.read_text())
+    assert "one node | **300 µs** | **617** | **150 µs** | **1,230** |" in readme
+    assert "| 200 µs (Restate) | 617 (Absurd) | 100 µs (Restate) | 1,230 (Absurd) |" in readme
+
+
+def test_the_page_gets_costs_advice_and_capacity(tmp_path: Path) -> None:
+    page = generate(tmp_path)[PAGE]
+
+    assert "| the order as a dict | not measured | 1.50 ms (30.0) | not measured |" in page
+    assert "| fewer collections | not measured | 1.07 |" in page
+    assert "| 10 | 20 µs | 50 µs | 50,000 | 2.5 | 52.5 |" in page
+    assert "first new commit | 41 ms |" in page
+    assert "| backup | - (the measurement failed) |" in page
+
+
+def test_bounds_and_verdicts_stay_out_of_the_manual(tmp_path: Path) -> None:
+    pages = generate(tmp_path)
+
+    assert "| a list | 1.2 ms | >= 0.9 | NOT REACHED | aim 3 |" in pages["bench/BOUNDS.md"]
+    assert "| a list | 1.2 ms |" in pages[PAGE]
+    assert [text for text in (">= 0.9", "NOT REACHED", "aim 3") if text in pages[PAGE]] == []
+
+
+def test_a_section_without_results_says_how_to_measure_them(tmp_path: Path) -> None:
+    save_engines(tmp_path)
+
+    assert (
+        'run `make bench-costs ARGS="--json bench/results/costs.json"`' in rewrite(tmp_path)[PAGE]
+    )
+
+
+def test_a_page_that_lost_a_section_is_refused(tmp_path: Path) -> None:
+    generate(tmp_path)
+    (tmp_path / "README.md").write_text("A step takes 1 ms.")
+
+    with pytest.raises(report.ReportError, match="headline"):
+        report.render(tmp_path, tmp_path)
+
+
+def test_the_prose_of_the_pages_is_kept(tmp_path: Path) -> None:
+    for page in generate(tmp_path):
+        new, old = (report.SECTION.sub("", (root / page).read_text()) for root in (tmp_path, ROOT))
+        assert new == old
 
 
 @pytest.mark.parametrize("name", ["chain.svg", "load.svg"])
 def test_a_plot_is_valid_and_names_only_engines_with_figures(tmp_path: Path, name: str) -> None:
-    assert f"](images/{name})" in generate(tmp_path)
+    assert f"](images/{name})" in generate(tmp_path)[PAGE]
 
-    labels = set(ElementTree.parse(tmp_path / "images" / name).getroot().itertext())
+    labels = set(ElementTree.parse(tmp_path / "docs/images" / name).getroot().itertext())
 
     assert "Fusee, local" in labels
     assert "DBOS, SQLite" not in labels
@@ -77,14 +145,16 @@ def test_a_plot_is_valid_and_names_only_engines_with_figures(tmp_path: Path, nam
 def test_the_figures_of_a_smoke_test_are_refused(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    save_engines(tmp_path, quick=True)
+
     with pytest.raises(SystemExit):
-        generate(tmp_path, quick=True)
+        rewrite(tmp_path)
 
     assert "measure again without --quick" in capsys.readouterr().err
 
 
-def test_the_committed_page_and_plots_match_the_committed_results() -> None:
-    files = report.render(report.RESULTS, report.PAGE)
+def test_the_committed_pages_and_plots_match_the_committed_results() -> None:
+    files = report.render(report.RESULTS, ROOT)
 
     assert [path.name for path, text in files.items() if path.read_text() != text] == []
 

@@ -8,7 +8,7 @@ from bench.engines.servers import Servers
 
 
 class Driver(ABC):
-    """An engine that runs the workflow of `bench.engines.step`, with its steps in this process.
+    """An engine that runs the workflows of `bench.engines.step`, with its steps in this process.
 
     A driver has no method to stop: the trial ends its servers and then exits.
     """
@@ -19,7 +19,11 @@ class Driver(ABC):
 
     @abstractmethod
     async def run(self, number: int, steps: int) -> int:
-        """Run the workflow under a new number and return its result, the count of its steps."""
+        """Run `chain` under a new number and return its result, the count of its steps."""
+
+    @abstractmethod
+    async def run_order(self, number: int, steps: int) -> int:
+        """Do the same with `order_chain`, whose runs have numbers of their own."""
 
     async def scale_up(self) -> None:  # noqa: B027
         """Prepare for concurrent runs, if settings for that would slow down a lone run."""

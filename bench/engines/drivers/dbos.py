@@ -1,8 +1,10 @@
 """DBOS, on SQLite or PostgreSQL.
 
-The workflow is synchronous and runs in a thread, which is DBOS's faster form. On SQLite, DBOS
+The workflows are synchronous and run in threads, which is DBOS's faster form. On SQLite, DBOS
 leaves the rollback journal on, at four flushes a commit. This driver switches to WAL with
 `synchronous=FULL`, which is as durable at one flush.
+
+DBOS stores the order with pickle, its default.
 """
 
 from __future__ import annotations
@@ -17,12 +19,14 @@ from dbos import DBOS
 
 from bench.engines.drivers import Driver
 from bench.engines.servers import Servers, start_postgresql
-from bench.engines.step import count_down
+from bench.engines.step import ORDER, count_down, pay
+from bench.payloads import State
 
 THREADS = 16
 """Fewer than the 20 connections of DBOS's pool, so that no workflow waits for a connection."""
 
 step = DBOS.step()(count_down)
+order_step = DBOS.step()(pay)
 
 
 @DBOS.workflow()
@@ -31,6 +35,16 @@ def chain(run: int, left: int) -> int:
     steps = 0
     while left:
         left = step(run, left)
+        steps += 1
+    return steps
+
+
+@DBOS.workflow()
+def order_chain(run: int, left: int) -> int:
+    """Pass the order through the steps."""
+    order, steps = ORDER, 0
+    while order.state is not State.PAID:
+        order = order_step(run, left - steps, order)
         steps += 1
     return steps
 
@@ -68,6 +82,9 @@ class DbosDriver(Driver):
 
     async def run(self, number: int, steps: int) -> int:
         return await asyncio.wrap_future(self._threads.submit(chain, number, steps))
+
+    async def run_order(self, number: int, steps: int) -> int:
+        return await asyncio.wrap_future(self._threads.submit(order_chain, number, steps))
 
 
 DRIVER = DbosDriver

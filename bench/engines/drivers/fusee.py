@@ -14,7 +14,8 @@ import fusee
 from bench.deployment import ROOT, cluster_command, group_addresses
 from bench.engines.drivers import Driver
 from bench.engines.servers import Servers
-from bench.engines.step import count_down_async, recording
+from bench.engines.step import ORDER, count_down_async, pay_async, recording
+from bench.payloads import State
 from fusee import Cluster, Context, Engine, workflow
 
 
@@ -28,8 +29,20 @@ async def chain(ctx: Context, run: int, left: int) -> int:
     return steps
 
 
+@workflow
+async def order_chain(ctx: Context, run: int, left: int) -> int:
+    """Pass the order through the steps."""
+    order, steps = ORDER, 0
+    while order.state is not State.PAID:
+        order = await ctx.step(pay_async, run, left - steps, order)
+        steps += 1
+    return steps
+
+
 async def _open(directory: Path, cluster: Cluster | None) -> Engine:
-    return await Engine.open(directory, workflows=[chain], cluster=cluster).__aenter__()
+    return await Engine.open(
+        directory, workflows=[chain, order_chain], cluster=cluster
+    ).__aenter__()
 
 
 class FuseeDriver(Driver):
@@ -57,6 +70,9 @@ class FuseeDriver(Driver):
 
     async def run(self, number: int, steps: int) -> int:
         return await self._engine.run(chain, f"run-{number}", number, steps)
+
+    async def run_order(self, number: int, steps: int) -> int:
+        return await self._engine.run(order_chain, f"order-{number}", number, steps)
 
 
 DRIVER = FuseeDriver

@@ -2,6 +2,9 @@
 
 Restate flushes its log by default. With three nodes, a record is flushed on two before it counts.
 One partition replaces the default of 24: on a small machine it is faster and takes less memory.
+
+The SDK stores the order as pydantic's JSON. Each step is given the type of its result, which the
+SDK would otherwise look up in the function's signature at every call.
 """
 
 from __future__ import annotations
@@ -20,7 +23,8 @@ import restate
 from bench.engines.catalog import RESTATE_PLATFORM
 from bench.engines.drivers import Driver
 from bench.engines.servers import HOST, ServerError, Servers, run_tool
-from bench.engines.step import count_down_async
+from bench.engines.step import ORDER, count_down_async, pay_async
+from bench.payloads import Order, State
 from cluster.local.ports import free_ports
 
 NODE_CONFIG = """\
@@ -43,6 +47,8 @@ ingress.bind-address = "{host}:{ingress_port}"
 log-server.rocksdb-disable-wal-fsync = false
 """
 
+RETURNS_INT, RETURNS_ORDER = restate.RunOptions(type_hint=int), restate.RunOptions(type_hint=Order)
+
 service = restate.Service("Bench")
 
 
@@ -51,7 +57,17 @@ async def chain(ctx: restate.Context, request: list[int]) -> int:
     """Run the steps."""
     (run, left), steps = request, 0
     while left:
-        left = await ctx.run_typed("count_down", count_down_async, run=run, left=left)
+        left = await ctx.run_typed("count_down", count_down_async, RETURNS_INT, run, left)
+        steps += 1
+    return steps
+
+
+@service.handler()
+async def order_chain(ctx: restate.Context, request: list[int]) -> int:
+    """Pass the order through the steps."""
+    (run, left), order, steps = request, ORDER, 0
+    while order.state is not State.PAID:
+        order = await ctx.run_typed("pay", pay_async, RETURNS_ORDER, run, left - steps, order)
         steps += 1
     return steps
 
@@ -114,7 +130,7 @@ class RestateDriver(Driver):
         return {"server": await run_tool(server, "--version"), "logs": logs}
 
     def _serve(self) -> str:
-        """Serve the workflow and return its URL."""
+        """Serve the workflows and return their URL."""
         address = f"{HOST}:{free_ports(1)[0]}"
         config = hypercorn.Config.from_mapping(
             bind=[address],
@@ -132,6 +148,9 @@ class RestateDriver(Driver):
 
     async def run(self, number: int, steps: int) -> int:
         return int(await self._ingress.post("/Bench/chain", [number, steps]))
+
+    async def run_order(self, number: int, steps: int) -> int:
+        return int(await self._ingress.post("/Bench/order_chain", [number, steps]))
 
 
 DRIVER = RestateDriver

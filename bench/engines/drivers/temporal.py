@@ -4,7 +4,8 @@
 of a lone workflow. `tuned` lifts that limit, hands activities straight to the worker, and uses
 SQLite's WAL. Both are durable at each step. Local activities would not be, so neither uses them.
 
-The workflow sandbox is off in both, which saves Temporal an import for each run.
+The workflow sandbox is off in both, which saves Temporal an import for each run. Values
+go through the SDK's data converter for pydantic.
 """
 
 from __future__ import annotations
@@ -14,11 +15,13 @@ from datetime import timedelta
 
 from temporalio import activity, workflow
 from temporalio.client import Client
+from temporalio.contrib.pydantic import pydantic_data_converter
 from temporalio.worker import UnsandboxedWorkflowRunner, Worker
 
 from bench.engines.drivers import Driver
 from bench.engines.servers import HOST, Servers, run_tool
-from bench.engines.step import count_down_async
+from bench.engines.step import ORDER, count_down_async, pay_async
+from bench.payloads import State
 from cluster.local.ports import free_ports
 
 QUEUE = "bench"
@@ -35,11 +38,12 @@ TUNED_CONFIG = (
 )
 
 step = activity.defn(count_down_async)
+order_step = activity.defn(pay_async)
 
 
 @workflow.defn
 class Chain:
-    """The workflow."""
+    """The workflow of empty steps."""
 
     @workflow.run
     async def run(self, run: int, left: int) -> int:
@@ -48,6 +52,22 @@ class Chain:
         while left:
             left = await workflow.execute_activity(
                 step, args=[run, left], start_to_close_timeout=ACTIVITY_TIMEOUT
+            )
+            steps += 1
+        return steps
+
+
+@workflow.defn
+class OrderChain:
+    """The workflow with an order."""
+
+    @workflow.run
+    async def run(self, run: int, left: int) -> int:
+        """Pass the order through the steps."""
+        order, steps = ORDER, 0
+        while order.state is not State.PAID:
+            order = await workflow.execute_activity(
+                order_step, args=[run, left - steps, order], start_to_close_timeout=ACTIVITY_TIMEOUT
             )
             steps += 1
         return steps
@@ -74,8 +94,8 @@ class TemporalDriver(Driver):
         worker = Worker(
             self._client,
             task_queue=QUEUE,
-            workflows=[Chain],
-            activities=[step],
+            workflows=[Chain, OrderChain],
+            activities=[step, order_step],
             workflow_runner=UnsandboxedWorkflowRunner(),
             max_concurrent_activities=200,
             max_concurrent_workflow_tasks=200,
@@ -86,17 +106,23 @@ class TemporalDriver(Driver):
         return {"server": version, "pragmas": " ".join(pragmas), "config": " ".join(config)}
 
     async def run(self, number: int, steps: int) -> int:
+        return await self._execute(Chain, number, steps)
+
+    async def run_order(self, number: int, steps: int) -> int:
+        return await self._execute(OrderChain, number, steps)
+
+    async def _execute(self, kind: type[Chain | OrderChain], number: int, steps: int) -> int:
         return await self._client.execute_workflow(
-            Chain.run,
+            kind.run,
             args=[number, steps],
-            id=f"run-{number}",
+            id=f"{kind.__name__}-{number}",
             task_queue=QUEUE,
             request_eager_start=self._is_tuned,
         )
 
 
 async def _connect(address: str) -> Client:
-    client = await Client.connect(address)
+    client = await Client.connect(address, data_converter=pydantic_data_converter)
     await client.count_workflows()  # Fails until the server has registered its namespace.
     return client
 
