@@ -27,6 +27,8 @@ from fusee import Cluster, Context, Engine, Signal, Workflow, workflow
 
 RUN_STEPS = 10
 """Steps in each run of a throughput measurement."""
+WAVE_RUNS = 1000
+"""How many of the runs that stay open start at once."""
 
 stamps: list[int] = []
 """The time of each call of a measured step in this process, in ns."""
@@ -133,10 +135,10 @@ class Worker:
 
     async def keep_open(self, runs: int) -> int:
         """Start runs that stay open until there are so many, and return how many were started."""
-        missing = runs - (await self._engine.count("status = 'running'")).total
-        await asyncio.gather(
-            *(self._engine.start(waiting, next(self._ids)) for _ in range(missing))
-        )
+        missing = max(0, runs - (await self._engine.count("status = 'running'")).total)
+        for first in range(0, missing, WAVE_RUNS):
+            wave = range(min(WAVE_RUNS, missing - first))
+            await asyncio.gather(*(self._engine.start(waiting, next(self._ids)) for _ in wave))
         return missing
 
     async def steps_per_s(self, runs: int) -> float | None:
