@@ -2,7 +2,8 @@
 
 The engine is the real one on real files, with asyncio's own loop and its run store in SQLite. Only
 two things differ from production, so that the counts are the same on every machine: time is
-virtual, and the store's transactions run on the loop's thread, where they are counted too.
+virtual, and the store's transactions and the sync steps run on the loop's thread, where they are
+counted too.
 """
 
 from __future__ import annotations
@@ -10,6 +11,10 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
+import pytest
+
+from bench import loads
+from bench.payloads import ORDER_LINES
 from tests.support.call_counts import CallCounts, counted_calls
 from tests.support.counter_app import count_up
 from tests.support.virtual_time import run_in_virtual_time
@@ -21,13 +26,20 @@ if TYPE_CHECKING:
     from fusee import Engine
 
 COUNT = 1_000
+REAL_STEPS = 100
 
 
-def calls_of(work: Callable[[Engine], Awaitable[None]], path: Path) -> CallCounts:
-    """Return the calls of some work on a warm engine, until its run store has all of it."""
+def calls_of(
+    work: Callable[[Engine], Awaitable[None]], path: Path, step: str = "empty"
+) -> CallCounts:
+    """Return the calls of some work, until the run store has all of it.
+
+    The engine is warm, and has already analysed the types of the named step of the benchmark.
+    """
 
     async def count(engine: Engine) -> CallCounts:
         await engine.run(count_up, "warm", 10)
+        await engine.run(loads.chain, "warm-step", step, 10, ORDER_LINES)
         await asyncio.sleep(2)
         with counted_calls() as counts:
             await work(engine)
@@ -37,7 +49,7 @@ def calls_of(work: Callable[[Engine], Awaitable[None]], path: Path) -> CallCount
         assert not list(table.in_memory())
         return counts
 
-    return run_in_virtual_time(count, path, count_up)
+    return run_in_virtual_time(count, path, count_up, loads.chain)
 
 
 async def chain(engine: Engine) -> None:
@@ -55,3 +67,22 @@ def test_a_step_of_a_chain_keeps_its_budget(tmp_path: Path) -> None:
 
 def test_a_run_of_one_step_keeps_its_budget(tmp_path: Path) -> None:
     calls_of(many_runs, tmp_path).check(COUNT, own_max=123, total_max=156)
+
+
+BUDGETS = {  # The most calls for a step of the benchmark: in Fusee, and in all.
+    "suspends": (85, 132),
+    "thread": (91, 132),
+    "dict": (212, 216),
+    "dataclass": (103, 110),
+    "pydantic": (1580, 2190),
+    "shipment": (2340, 3390),
+}
+
+
+@pytest.mark.parametrize("step", BUDGETS)
+def test_a_realistic_step_keeps_its_budget(step: str, tmp_path: Path) -> None:
+    async def work(engine: Engine) -> None:
+        await engine.run(loads.chain, "chain", step, REAL_STEPS, ORDER_LINES)
+
+    own_max, total_max = BUDGETS[step]
+    calls_of(work, tmp_path, step).check(REAL_STEPS, own_max=own_max, total_max=total_max)

@@ -22,8 +22,8 @@ if TYPE_CHECKING:
 
 _PRODUCT = Path(fusee.__file__).parent
 _REPOSITORY = Path(__file__).parents[2]
-_STAND_INS = (_REPOSITORY / "tests", _REPOSITORY / "sim", _PRODUCT / "testing")
-"""Calls of tests and of simulated devices are not counted."""
+_STAND_INS = (*(_REPOSITORY / name for name in ("tests", "bench", "sim")), _PRODUCT / "testing")
+"""Calls of tests, of the benchmark's workflows and of simulated devices are not counted."""
 
 
 class CallCounts:

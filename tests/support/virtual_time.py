@@ -18,6 +18,7 @@ from fusee.io.disk.directory import Directory
 from fusee.io.disk.file_device import FileDevice
 from fusee.io.disk.write_methods import candidate_methods
 from fusee.io.host.environment import Environment, run_inline
+from fusee.io.host.thread_pool import StepThreads
 from fusee.log.segment import SegmentSizes
 from fusee.runtime.backends.standalone import open_device_backend
 from fusee.runtime.config import EngineConfig
@@ -94,6 +95,18 @@ class TimedDevice(FileDevice):
         self._clock.now_ns += WRITE_NS
 
 
+class LoopThreads(StepThreads):
+    """Runs the code of a step's thread as a callback of the loop."""
+
+    def _add_thread(self) -> None:
+        pass
+
+    def submit(self, *args: Any, **kwargs: Any) -> None:
+        super().submit(*args, **kwargs)
+        self._jobs.put(None)  # `_work` returns when it takes this.
+        asyncio.get_running_loop().call_soon(self._work)
+
+
 def run_in_virtual_time(
     work: Callable[[Engine], Awaitable[T]],
     path: Path,
@@ -116,6 +129,7 @@ def run_in_virtual_time(
         has_admin=False,
         environment=Environment(
             clock=clock,
+            make_threads=LoopThreads,
             start_short_job=run_inline,
             start_long_job=run_inline,
             yield_to_loop=lambda: None,
