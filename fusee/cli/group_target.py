@@ -17,11 +17,11 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.group_view import GroupView
 from fusee.admin.status.poll import NoAnswer, poll_group
 from fusee.admin.status.replies import PollFailure, PollResult, Reply, group_of
-from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import DirectoryRefused
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.host_config import config_defaults
 from fusee.cli.options import optional_dir_option, require_directory
+from fusee.cli.seed_options import addresses_of, is_on_command_line, with_seed_flags
 from fusee.io.net.tls import Tls, TlsFiles, TlsRefused
 from fusee.offline.directory import NoFuseeDirectory, read_superblock
 
@@ -137,7 +137,7 @@ def group_options(command: F) -> F:
     def run(*args: Any, target: GroupTarget, directory: Path | None, **kwargs: Any) -> Any:
         # An explicit --dir takes precedence over seeds from the environment.
         if not target.seeds or (
-            _is_on_command_line("directory") and not _is_on_command_line("seeds")
+            is_on_command_line("directory") and not is_on_command_line("seeds")
         ):
             target = _target_on_this_host(directory, target.tls)
         return command(*args, target=target, **kwargs)
@@ -150,19 +150,10 @@ def _target_on_this_host(directory: Path | None, tls: Tls | None) -> GroupTarget
     try:
         return _target_in(require_directory(directory), tls)
     except (CommandFailed, DirectoryRefused, OSError):
-        cluster = None if _is_on_command_line("directory") else config_defaults().cluster
+        cluster = None if is_on_command_line("directory") else config_defaults().cluster
         if cluster is None:
             raise
-        return GroupTarget(_addresses_of(cluster), tls, cluster.me)
-
-
-def _addresses_of(cluster: ClusterConfig) -> tuple[str, ...]:
-    return tuple(join_address(*split_address(text)) for text in cluster.replicas.values())
-
-
-def _is_on_command_line(parameter: str) -> bool:
-    source = click.get_current_context().get_parameter_source(parameter)
-    return source is click.core.ParameterSource.COMMANDLINE
+        return GroupTarget(addresses_of(cluster), tls, cluster.me)
 
 
 def seeded_options(command: F) -> F:
@@ -171,48 +162,10 @@ def seeded_options(command: F) -> F:
     @functools.wraps(command)
     def run(*args: Any, target: GroupTarget, **kwargs: Any) -> Any:
         if not target.seeds and (cluster := config_defaults().cluster) is not None:
-            target = GroupTarget(_addresses_of(cluster), target.tls)
+            target = GroupTarget(addresses_of(cluster), target.tls)
         return command(*args, target=target, **kwargs)
 
     return cast("F", _seed_options(run))
-
-
-def optional_group_options(command: F) -> F:
-    """Like `group_options`, but the command gets `group`, which is None if `directory` applies."""
-
-    @functools.wraps(command)
-    def run(
-        *args: Any,
-        seeds: tuple[str, ...],
-        tls_cert: Path | None,
-        tls_key: Path | None,
-        tls_ca: Path | None,
-        **kwargs: Any,
-    ) -> Any:
-        seeds = _seeds_instead_of(kwargs["directory"], seeds)
-        group = GroupTarget(seeds, _tls_of(tls_cert, tls_key, tls_ca)) if seeds else None
-        return command(*args, group=group, **kwargs)
-
-    return _with_seed_flags(cast("F", run))
-
-
-def _seeds_instead_of(directory: Path | None, seeds: tuple[str, ...]) -> tuple[str, ...]:
-    """Return the replicas to contact, or an empty tuple if the command should use the directory."""
-    if _is_on_command_line("seeds"):
-        return seeds
-    source = click.get_current_context().get_parameter_source("directory")
-    is_workers_url = directory is None and not _is_on_command_line("directory")
-    if source is not click.core.ParameterSource.DEFAULT and not is_workers_url:
-        return ()
-    if (cluster := config_defaults().cluster) is not None:
-        return seeds or _addresses_of(cluster)
-    return () if directory is not None and directory.exists() else seeds
-
-
-def _with_seed_flags(command: F) -> F:
-    for option in (_tls_ca, _tls_key, _tls_cert, _seed):
-        command = option(command)
-    return command
 
 
 def _seed_options(command: F) -> F:
@@ -225,53 +178,14 @@ def _seed_options(command: F) -> F:
         tls_ca: Path | None,
         **kwargs: Any,
     ) -> Any:
-        target = GroupTarget(seeds, _tls_of(tls_cert, tls_key, tls_ca))
+        target = GroupTarget(seeds, tls_of(tls_cert, tls_key, tls_ca))
         return command(*args, target=target, **kwargs)
 
-    return _with_seed_flags(cast("F", run))
+    return with_seed_flags(cast("F", run))
 
 
-def parse_addresses(
-    context: click.Context, parameter: click.Parameter, values: tuple[str, ...]
-) -> tuple[str, ...]:
-    """Parse addresses that are repeated or separated by commas or spaces. Drop duplicates."""
-    seeds: list[str] = []
-    for text in " ".join(values).replace(",", " ").split():
-        try:
-            seeds.append(join_address(*split_address(text)))
-        except ValueError as error:
-            raise click.BadParameter(str(error), context, parameter) from None
-    return tuple(dict.fromkeys(seeds))
-
-
-_seed = click.option(
-    "--seed",
-    "seeds",
-    multiple=True,
-    metavar="ADDRESS",
-    envvar="FUSEE_SEED",
-    show_envvar=True,
-    callback=parse_addresses,
-    help="A replica to contact, as [fusee://]HOST[:7001]; the other members are discovered from"
-    " it. Repeat the option, or separate addresses with commas. [default: the members listed in"
-    " --dir or in the configuration]",
-)
-
-
-def _file_option(name: str, help: str) -> Callable[[Any], Any]:
-    variable = "FUSEE_" + name.upper().replace("-", "_")
-    kind = click.Path(path_type=Path)
-    return click.option(
-        f"--{name}", type=kind, metavar="FILE", envvar=variable, show_envvar=True, help=help
-    )
-
-
-_tls_cert = _file_option("tls-cert", "A certificate of the cluster (PEM), if it uses TLS.")
-_tls_key = _file_option("tls-key", "The certificate's private key (PEM).")
-_tls_ca = _file_option("tls-ca", "The cluster's CA certificate (PEM).")
-
-
-def _tls_of(certificate: Path | None, key: Path | None, authority: Path | None) -> Tls | None:
+def tls_of(certificate: Path | None, key: Path | None, authority: Path | None) -> Tls | None:
+    """Return the TLS settings from the options, or else from the configuration."""
     if certificate is None and key is None and authority is None:
         cluster = config_defaults().cluster
         files = None if cluster is None else _configured_tls_files(cluster)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 import os
 import sys
 import traceback
@@ -13,6 +12,7 @@ import click
 import fusee
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
 from fusee.cli.host_config import config_option
+from fusee.cli.lazy_group import LazyGroup
 from fusee.cli.output import prepare_streams
 
 MODULES = {
@@ -35,26 +35,11 @@ MODULES = {
     "schedule": "fusee.cli.schedule.commands",
     "ui": "fusee.cli.ui.command",
 }
-"""The module of each subcommand. Only the one that runs is imported.
-
-Importing the engine would double the time of a command that only polls a group.
-"""
+"""The module of each subcommand."""
 
 
-class Fusee(click.Group):
+class Fusee(LazyGroup):
     """A command group that ends every command with an `ExitCode`, whatever error occurs."""
-
-    def list_commands(self, ctx: click.Context) -> list[str]:
-        """Return the names of all commands."""
-        return list(MODULES)
-
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
-        """Import and return a subcommand."""
-        if cmd_name not in MODULES:
-            return None
-        module = importlib.import_module(MODULES[cmd_name])
-        command: click.Command = getattr(module, cmd_name.replace("-", "_"))
-        return command
 
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command."""
@@ -81,7 +66,7 @@ class Fusee(click.Group):
         return value
 
 
-@click.group(cls=Fusee, context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=Fusee, homes=MODULES, context_settings={"help_option_names": ["-h", "--help"]})
 @click.version_option(fusee.__version__, prog_name="fusee", message="%(prog)s %(version)s")
 @click.option("--debug", is_flag=True, help="Show the traceback of an error.")
 @config_option

@@ -10,8 +10,8 @@ import click
 import pytest
 
 from fusee import Context, workflow
-from fusee.cli.group_target import parse_addresses
 from fusee.cli.options import Seconds
+from fusee.cli.seed_options import parse_addresses
 from fusee.cli.values import payload_of
 from tests.support import dev_shop as shop
 from tests.support.owners import live

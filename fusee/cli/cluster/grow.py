@@ -23,11 +23,11 @@ from fusee.cli.group_target import (
     GroupTarget,
     failure_of_call,
     group_options,
-    parse_addresses,
     require_initialised,
 )
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, print_json
+from fusee.cli.seed_options import parse_addresses
 from fusee.wire.admin_messages import Grow
 
 if TYPE_CHECKING:

@@ -15,9 +15,9 @@ from fusee.cli.options import REASON, RUN_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
 from fusee.cli.runs.list import combined
-from fusee.cli.runs.offline_target import call_files
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import target_options
+from fusee.cli.runs.temporary_engine import call_files
 from fusee.engine.list_types import NO_CODE
 from fusee.wire.worker_messages import NO_WORKER
 
@@ -113,7 +113,7 @@ def _make_command(verb: _Verb) -> click.Command:
     return command
 
 
-COMMANDS = tuple(map(_make_command, _VERBS))
+cancel, terminate, pause, resume = map(_make_command, _VERBS)
 
 
 def _send(

@@ -1,42 +1,26 @@
-"""Serve `fusee runs` commands from the files, when no process has the directory open."""
+"""Answer the questions of `fusee runs` from the files, when no process has the directory open."""
 
 from __future__ import annotations
 
-import asyncio
-import functools
 import time
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 import msgspec
 
 from fusee.admin.messages import (
-    CallResult,
-    DeleteReply,
-    DeleteRun,
     RunReply,
-    SendSignal,
-    SignalAck,
     TreeReply,
 )
-from fusee.api.requests import Caller, DeleteRequest, Request, ShowRequest, SignalRequest
-from fusee.base.errors import RunNotFound
-from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.key_option import command_cipher
-from fusee.embed.engine import Engine
-from fusee.engine.describe import RunInfo, RunStatus, describe, journal
+from fusee.engine.describe import RunStatus, describe, journal
 from fusee.engine.list_types import ListRequest, RunCount, RunPage
 from fusee.engine.lookup import not_found
 from fusee.engine.run_state import records_of
 from fusee.engine.tree import grow
 from fusee.journal.history import build_history
-from fusee.offline.directory import read_superblock
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
-from fusee.runtime.backends.standalone import open_directory_backend
-from fusee.runtime.config import EngineConfig
-from fusee.sdk.registry import Registry
 from fusee.store.search.executor import SearchExecutor
 
 if TYPE_CHECKING:
@@ -127,56 +111,3 @@ def _build_tree(table: RunTable, root: RunState | FinishedRun) -> TreeReply:
             wanted = growing.send(None if run is None else describe(run))
     except StopIteration as grown:
         return TreeReply(grown.value)
-
-
-def signal_files(
-    directory: Path, request: SendSignal, on_described: Callable[[RunInfo], object]
-) -> SignalAck:
-    """Open the directory without any code, append a signal, describe its run, close it."""
-
-    async def send(client: Caller) -> bool:
-        value_differs = await client.call(
-            SignalRequest(
-                request.id, request.ordinal, request.name, request.payload, request.signal_id
-            )
-        )
-        with suppress(RunNotFound):  # A repeated signal is acknowledged by an earlier run, too.
-            on_described((await client.call(ShowRequest(request.id, None)))[0])
-        return value_differs
-
-    return SignalAck(_with_temporary_engine(directory, send))
-
-
-def delete_files(directory: Path, request: DeleteRun) -> DeleteReply:
-    """Open the directory without any code, delete a run, close it."""
-    delete = DeleteRequest(request.id, request.ordinal)
-    return DeleteReply(_with_temporary_engine(directory, lambda client: client.call(delete)))
-
-
-def call_files(directory: Path, request: Request[A]) -> CallResult:
-    """Open the directory without any code, execute a request that needs none, and close it."""
-    result = _with_temporary_engine(directory, lambda client: client.call(request))
-    return CallResult(request.answer_of(result))
-
-
-def _with_temporary_engine(directory: Path, act: Callable[[Caller], Awaitable[A]]) -> A:
-    if read_superblock(directory).is_of_group:
-        raise CommandFailed(
-            ExitCode.REFUSED,
-            "this directory belongs to a replica; only its group can change its runs",
-        )
-    # No admin socket: this short-lived engine has no workflows, so its answers would mislead other
-    # commands.
-    engine = Engine(
-        functools.partial(open_directory_backend, directory, keeps_level=True),
-        Registry(()),
-        EngineConfig(defer_encryption=True),  # A command never turns encryption on.
-        has_admin=False,
-        cipher=command_cipher(),
-    )
-
-    async def carry() -> A:
-        async with engine:
-            return await act(engine.runtime.client)
-
-    return asyncio.run(carry())

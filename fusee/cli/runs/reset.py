@@ -17,9 +17,9 @@ from fusee.cli.options import NAME, RUN_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.runs.list import parsed
-from fusee.cli.runs.offline_target import call_files
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import Target, target_options
+from fusee.cli.runs.temporary_engine import call_files
 from fusee.engine.list_types import NO_CODE
 from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.search.expressions import narrowed, text_of

@@ -1,14 +1,34 @@
-"""Format one run for display: its status, its pending operations and its journal."""
+"""`fusee runs show`: a run's status, its pending operations and its journal."""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
 
+from fusee.admin.messages import AskRun, RunReply
 from fusee.base.escapes import escape_message
-from fusee.cli.output import PayloadCell, duration, print_table, timestamp, visible
+from fusee.cli.options import (
+    output_option,
+    run_argument,
+    run_option,
+)
+from fusee.cli.output import (
+    JSON,
+    TSV,
+    PayloadCell,
+    duration,
+    print_json,
+    print_table,
+    print_tsv,
+    timestamp,
+    visible,
+)
+from fusee.cli.runs.list import print_files_notes
+from fusee.cli.runs.offline_target import show_files
+from fusee.cli.runs.run_ref import resolve_and_ask
+from fusee.cli.runs.target import Target, target_options
 from fusee.engine.describe import text_of
 
 if TYPE_CHECKING:
@@ -21,6 +41,61 @@ PENDING_HEADER = ("POS", "KIND", "NAME", "ATTEMPT", "NEXT", "LAST ERROR")
 RESULT_CHARS_MAX = 1_000
 """The table shows this much of a result. JSON and TSV show all of it."""
 _INDENT = " "
+
+
+@click.command("show")
+@run_argument
+@run_option
+@click.option(
+    "--journal", "with_journal", is_flag=True, help="Also list every operation of the run."
+)
+@target_options
+@output_option
+def show(
+    workflow_id: str,
+    ordinal: int | None,
+    with_journal: bool,
+    target: Target,
+    output: str,
+) -> None:
+    """Show a run (ID or ID/N): its status, its result, and the operations that it waits for."""
+    full_inputs = with_journal and output in (JSON, TSV)
+    found = resolve_and_ask(
+        target,
+        workflow_id,
+        ordinal,
+        lambda name, number: target.ask(
+            AskRun(name, number, full_inputs, with_result=True),
+            RunReply,
+            lambda: show_files(target.directory, name, number, full_inputs=full_inputs),
+        ),
+    )
+    shown = found if isinstance(found, RunReply) else found.answer
+    info, journal = shown.info, shown.journal
+    result = None if shown.result is None else result_json(shown.result)
+    if output == JSON:
+        document: dict[str, Any] = {
+            "source": "owner" if isinstance(found, RunReply) else "files",
+            "run": info,
+        }
+        if result is not None:
+            document["result"] = msgspec.Raw(result)
+        print_json({**document, "journal": journal} if with_journal else document)
+    elif output == TSV and with_journal:
+        print_tsv(JOURNAL_HEADER, [journal_cells(entry) for entry in journal])
+    elif output == TSV:
+        rows = [(name, _field(value)) for name, value in msgspec.to_builtins(info).items()]
+        print_tsv(("FIELD", "VALUE"), [*rows, ("result", PayloadCell(_field(result)))])
+    else:
+        print_run(info, journal if with_journal else None, result)
+    if not isinstance(found, RunReply):
+        print_files_notes(target.directory, found.reports)
+
+
+def _field(value: Any) -> str:
+    if value is None:
+        return ""
+    return value if isinstance(value, str) else msgspec.json.encode(value).decode()
 
 
 def result_json(payload: bytes) -> str:

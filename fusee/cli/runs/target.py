@@ -3,6 +3,8 @@
 The owner is the process that has the directory open. A process may open or close the directory
 while a command runs. A request that fails for that reason has changed nothing, so the command
 retries it for a few seconds.
+
+The modules that reach a group are imported only for a group, because they bring asyncio and TLS.
 """
 
 from __future__ import annotations
@@ -11,7 +13,7 @@ import functools
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import msgspec
 
@@ -21,13 +23,15 @@ from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
 from fusee.api.encryption import KEY_NEEDED
 from fusee.base.errors import DirectoryLocked
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
-from fusee.cli.group_target import GroupTarget, optional_group_options
 from fusee.cli.key_option import command_cipher, key_option
 from fusee.cli.options import optional_dir_option, require_directory, timeout_option
-from fusee.cli.runs.remote_target import ask_replicas
+from fusee.cli.seed_options import seeds_instead_of, with_seed_flags
 from fusee.io.disk.directory import LockHolder, find_holder
 from fusee.offline.directory import DirectoryChanged, check_directory, read_superblock
 from fusee.record.encryption.cipher import Cipher
+
+if TYPE_CHECKING:
+    from fusee.cli.group_target import GroupTarget
 
 A = TypeVar("A", bound=Answer)
 T = TypeVar("T")
@@ -135,6 +139,8 @@ class Target(msgspec.Struct, frozen=True):
             ) from error
 
     def _ask_group(self, group: GroupTarget, request: Request, changes: bool) -> Answer:
+        from fusee.cli.runs.remote_target import ask_replicas
+
         answer = ask_encrypted(
             self.cipher, request, lambda sent: ask_replicas(group, sent, self.timeout_s, changes)
         )
@@ -155,15 +161,23 @@ def target_options(command: F) -> F:
         *args: Any,
         directory: Path | None,
         timeout_s: float,
-        group: GroupTarget | None,
+        seeds: tuple[str, ...],
+        tls_cert: Path | None,
+        tls_key: Path | None,
+        tls_ca: Path | None,
         **kwargs: Any,
     ) -> Any:
+        group = None
+        if seeds := seeds_instead_of(directory, seeds):
+            from fusee.cli.group_target import GroupTarget, tls_of
+
+            group = GroupTarget(seeds, tls_of(tls_cert, tls_key, tls_ca))
         # With a group, the directory is never read.
         place = require_directory(directory) if group is None else directory or Path()
         target = Target(place, timeout_s, group, command_cipher())
         return command(*args, target=target, **kwargs)
 
-    return cast("F", optional_dir_option(timeout_option(key_option(optional_group_options(run)))))
+    return cast("F", optional_dir_option(timeout_option(key_option(with_seed_flags(run)))))
 
 
 def _checked(answer: Answer, expected: type[A]) -> A:

@@ -1,0 +1,176 @@
+"""`fusee runs signal`, which also warns if the run leaves the signal unread.
+
+Such a signal stays buffered, because the run may wait for it later. But on a command line the usual
+cause is a misspelt name or a value of the wrong type.
+"""
+
+from __future__ import annotations
+
+import uuid
+
+import click
+
+from fusee.admin.messages import (
+    CallResult,
+    SendCall,
+    SendSignal,
+    SignalAck,
+)
+from fusee.api.requests import ShowRequest
+from fusee.cli.exit_codes import CommandFailed, failure_of
+from fusee.cli.options import (
+    NAME,
+    RUN_ID,
+    SIGNAL_ID,
+    output_option,
+    run_option,
+)
+from fusee.cli.output import (
+    JSON,
+    TSV,
+    print_json,
+    print_note,
+    print_tsv,
+    print_warning,
+)
+from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
+from fusee.cli.runs.list import combined
+from fusee.cli.runs.target import Target, target_options
+from fusee.cli.runs.temporary_engine import signal_files
+from fusee.cli.values import payload_of
+from fusee.engine.describe import RunInfo
+
+
+@click.command("signal")
+@click.argument("words", metavar="[ID] NAME [JSON]", nargs=-1)
+@bulk_options("running")
+@click.option(
+    "--id",
+    "signal_id",
+    type=SIGNAL_ID,
+    metavar="SIGNAL_ID",
+    help="The signal's ID. Repeating a signal with the same ID delivers it once. [default: a new"
+    " ID]",
+)
+@run_option
+@target_options
+@output_option
+@click.pass_context
+def signal(
+    ctx: click.Context,
+    words: tuple[str, ...],
+    query: str | None,
+    pause_s: float,
+    is_agreed: bool,
+    signal_id: str | None,
+    ordinal: int | None,
+    target: Target,
+    output: str,
+) -> None:
+    """Send signal NAME to a run, with a JSON value (@FILE reads it from a file, - from stdin).
+
+    Returns once the signal is durable. If no process has the directory open, the run receives the
+    signal when one opens it. With --query, omit the ID: the signal goes to every running run that
+    matches.
+
+    A signal that the run is not waiting for, or whose value has the wrong type, stays buffered; a
+    warning then names what the run waits for.
+    """
+    expected = ("name", "value") if query is not None else ("id", "name", "value")
+    if not len(expected) - 1 <= len(words) <= len(expected):
+        ctx.fail(f"expected {'NAME' if query is not None else 'ID NAME'} [JSON]")
+    given = dict(zip(expected, words, strict=False))
+    name, payload = NAME.convert(given["name"], None, ctx), payload_of(given.get("value"))
+    unique = signal_id or uuid.uuid4().hex
+    if query is None:
+        workflow_id = RUN_ID.convert(given["id"], None, ctx)
+        answer = _send(target, SendSignal(workflow_id, name, payload, unique, ordinal), warns=True)
+        _print_signalled(answer, unique, output)
+        return
+    if ordinal is not None:
+        ctx.fail("--run names a run of one ID; with --query write run = 2")
+    sent = 0
+
+    def send(run: tuple[str, int]) -> None:
+        nonlocal sent
+        # Warn about the first run only. That shows a typo early enough for Ctrl-C.
+        _send(target, SendSignal(run[0], name, payload, unique, run[1]), warns=sent == 0)
+        sent += 1
+
+    done = for_each(
+        target,
+        BulkOptions(combined(query, "running", None), pause_s, is_agreed),
+        f"send them signal {name!r}",
+        send,
+        f"; to resume, repeat the command with --id {unique}, and no run gets the signal twice",
+        follows_chains=True,
+    )
+    if output == JSON:
+        print_json({"signalled": done, "id": unique})
+    elif output == TSV:
+        print_tsv(("SIGNALLED", "ID"), [(str(done), unique)])
+    else:
+        click.echo(f"signalled {done} runs (durable)")
+
+
+def _print_signalled(answer: SignalAck, unique: str, output: str) -> None:
+    if output == JSON:
+        print_json({"signalled": True, "id": unique, "value_differs": answer.value_differs})
+    elif output == TSV:
+        print_tsv(("SIGNALLED", "ID"), [("durable", unique)])
+    else:
+        click.echo("signalled (durable)")
+    if answer.value_differs:
+        print_note(
+            f"signal {unique} was already sent with another value or name; the first is kept, and"
+            " this one is dropped"
+        )
+
+
+def _send(target: Target, request: SendSignal, *, warns: bool) -> SignalAck:
+    """Send a signal. With `warns`, also warn if the run leaves it unread."""
+    advice = (
+        f"the signal may or may not be durable. Repeat it with --id {request.signal_id}: the run"
+        " will receive it only once"
+    )
+    offline: list[RunInfo] = []
+    answer = target.change(
+        request, SignalAck, lambda: signal_files(target.directory, request, offline.append), advice
+    )
+    if warns and (info := offline[0] if offline else _describe_newest_run(target, request.id)):
+        _warn_if_unread(info, request.signal_id)
+    return answer
+
+
+def _describe_newest_run(target: Target, workflow_id: str) -> RunInfo | None:
+    """Ask the engine about a run. Return None if it cannot say: the signal is durable anyway."""
+    show = ShowRequest(workflow_id, None)
+    try:
+        answered = target.ask(SendCall(show), CallResult, lambda: None)
+        return None if answered is None else show.result_of(answered.answer)[0]
+    except Exception as error:
+        if not isinstance(error, CommandFailed) and failure_of(error) is None:
+            raise
+        return None
+
+
+def _warn_if_unread(info: RunInfo, signal_id: str) -> None:
+    """Print a warning if the run has left this signal unread, with what it waits for instead."""
+    signal = info.newest_unread_signal
+    if signal is None or signal.signal_id != signal_id or info.closed_at is not None:
+        return
+    waits = [op for op in info.pending if op.kind == "wait"]
+    if signal.has_wrong_type:
+        problem = f"cannot read the value of signal {signal.name!r}"
+    elif all(wait.name != signal.name for wait in waits):
+        problem = f"is not waiting for signal {signal.name!r}"
+    else:
+        return  # It will be read when the run's code next gets a turn.
+    awaited = dict.fromkeys(
+        f"{wait.name!r} ({wait.value_type})" if wait.value_type else repr(wait.name)
+        for wait in waits
+    )
+    print_warning(
+        f"{info.id}/{info.ordinal} {problem}, which stays buffered; the run waits for"
+        f" {', '.join(awaited) or 'no signal now'}"
+    )
