@@ -7,6 +7,7 @@ covers them all. A container whose items need no conversion is passed to msgspec
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from operator import is_
 from typing import TYPE_CHECKING, Any, cast
 
@@ -282,13 +283,16 @@ class DictPlan(Plan):
 class UnionPlan(Plan):
     """A union, whose members differ in their kind of JSON, their tag or their fields."""
 
-    __slots__ = ("members",)
+    __slots__ = ("by_kind", "members")
 
     def __init__(self, label: str, members: Sequence[Plan]) -> None:
         super().__init__(label, frozenset[str]().union(*(m.kinds for m in members)))
         # Try `int` before `float`, which also accepts an int.
         self.members = tuple(sorted(members, key=lambda m: m.kinds == NUMBER))
         self.plain = frozenset[type]().union(*(m.plain for m in self.members))
+        readers = {kind: [m for m in self.members if kind in m.kinds] for kind in self.kinds}
+        self.by_kind = {kind: (plans[:-1], plans[-1]) for kind, plans in readers.items()}
+        """For each kind of JSON, the members that may read it. The last one's error is raised."""
 
     def children(self) -> tuple[Plan, ...]:
         return self.members
@@ -310,12 +314,12 @@ class UnionPlan(Plan):
         raise TypeMismatch(f"expected {self.label}, got {describe(value)}")
 
     def lift(self, raw: Any) -> Any:
-        kind = kind_of(raw)
-        failed: PlanError | None = None
-        for member in self.members:
-            if kind in member.kinds:
-                try:
+        kind, plain = kind_of(raw), split_details(raw)[0]
+        if kind not in self.by_kind:
+            raise TypeMismatch(f"expected {self.label}, got {kind}")
+        others, last = self.by_kind[kind]
+        for member in others:
+            if not member.cannot_lift(plain):
+                with suppress(PlanError):
                     return member.lift(raw)
-                except PlanError as error:
-                    failed = error
-        raise failed or TypeMismatch(f"expected {self.label}, got {kind}")
+        return last.lift(raw)

@@ -22,8 +22,14 @@ MARK = b'"$fusee"'
 """Every payload that holds a tag of any kind contains these bytes."""
 EXACT_MARK = b'{"$fusee":["exact",'
 """Every payload that holds an `exact` tag contains these bytes."""
+_DOLLAR = ord("$")
 
 Details = dict[str, Any]
+
+
+def may_have_tag(payload: bytes) -> bool:
+    """Return whether a payload contains `MARK`. The search for one byte is much faster."""
+    return _DOLLAR in payload and MARK in payload
 
 
 def writes_exactly() -> bool:
@@ -47,8 +53,8 @@ def split_details(raw: Any) -> tuple[Any, Details | None]:
     found: Any = raw
     if type(raw) is dict and len(found) == 1:
         match found.get(KEY):
-            case ["exact", plain, dict() as details]:  # pyright: ignore[reportUnknownVariableType]
-                return plain, cast("Details", details)
+            case ["exact", plain, details] if isinstance(details, dict):
+                return plain, details  # pyright: ignore[reportUnknownVariableType]
             case _:
                 pass
     return found, None

@@ -22,6 +22,7 @@ import dataclasses
 from collections import deque
 from datetime import datetime, time
 from decimal import Decimal
+from functools import lru_cache
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -62,7 +63,7 @@ class Patcher:
         if hints.is_pydantic(cls) and hints.generic_model(cls) is hints.generic_model(type(copy)):
             return self._diff_model(original, copy)
         if type(copy) is not cls:
-            return _replacement(original)
+            return replacement(original)
         if hints.is_dataclass(cls):
             return self._diff_dataclass(original, copy)
         return self._diff_container(original, copy)
@@ -70,7 +71,7 @@ class Patcher:
     def _diff_container(self, original: Any, copy: Any) -> Patch:
         cls = class_of(original)
         if cls is deque and original.maxlen != copy.maxlen:
-            return _replacement(original)
+            return replacement(original)
         if issubclass(cls, _SEQUENCES) and len(original) == len(copy):
             return self._diff_items(range(len(copy)), original, copy)
         if issubclass(cls, dict) and len(original) == len(copy):
@@ -82,7 +83,7 @@ class Patcher:
                 return {}
         elif _is_same_leaf(original, copy):
             return {}
-        return _replacement(original)
+        return replacement(original)
 
     def _diff_items(self, keys: Iterable[Any], originals: Any, copies: Any) -> Patch:
         items: Patch = {}
@@ -132,7 +133,7 @@ class Patcher:
         for name, value in private.items():
             try:
                 try:
-                    patches[name] = _replacement(value)
+                    patches[name] = replacement(value)
                 except PlanError as error:
                     patches[name] = self._typed(class_of(original), name, value, error)
             except PlanError as error:
@@ -165,30 +166,26 @@ class Patcher:
             return ANY.lift(patch["value"])
         if "items" in patch:
             return self._apply_items(copy, patch["items"])
-        cls = class_of(copy)
-        is_model = hints.is_pydantic(cls)
-        names = cls.model_fields if is_model else getattr(cls, "__dataclass_fields__", ())
-        for name, inner in patch.get("fields", {}).items():
-            if name in names:
+        cls: type[Any] = type(copy)  # pyright: ignore[reportUnknownVariableType]
+        is_model, names = field_names(cls)
+        if "fields" in patch:
+            for name, inner in patch["fields"].items():
+                if name not in names:
+                    continue
                 value = self._apply_named(cls, name, _get(copy, name), inner)
                 if is_model:
                     copy.__dict__[name] = value
                 else:
                     object.__setattr__(copy, name, value)
-        if is_model:
-            self._apply_model_state(copy, patch)
+        if is_model and "extra" in patch:
+            extra = self.apply(_extra(copy), patch["extra"])
+            object.__setattr__(copy, "__pydantic_extra__", extra)
+        if is_model and "set" in patch:
+            known = names.union(extra) if (extra := _extra(copy)) else names
+            object.__setattr__(copy, "__pydantic_fields_set__", known.intersection(patch["set"]))
         if "private" in patch:
             self._apply_private(cls, _private(copy), patch["private"])
         return copy
-
-    def _apply_model_state(self, model: Any, patch: Patch) -> None:
-        cls = class_of(model)
-        if "extra" in patch:
-            extra = self.apply(_extra(model), patch["extra"])
-            object.__setattr__(model, "__pydantic_extra__", extra)
-        if "set" in patch:
-            known = {*cls.model_fields, *(_extra(model) or ())}
-            object.__setattr__(model, "__pydantic_fields_set__", known.intersection(patch["set"]))
 
     def _apply_named(self, cls: type, name: str, copy: Any, patch: Patch) -> Any:
         try:
@@ -216,6 +213,14 @@ class Patcher:
             if patch := patches.get(str(index)):
                 items[key] = self.apply(items[key], patch)
         return items if items is copy else _tuple_like(copy, items)
+
+
+@lru_cache(maxsize=4096)
+def field_names(cls: Any) -> tuple[bool, set[str]]:
+    """Return whether a class is a model, and the names of its fields, which must not be changed."""
+    if hints.is_pydantic(cls):
+        return True, set(cls.model_fields)
+    return False, set(getattr(cls, "__dataclass_fields__", ()))
 
 
 def field_value(instance: Any, name: str) -> Any:
@@ -277,7 +282,8 @@ def _stored_fields(original: Any, copy: Any) -> list[str]:
     return names
 
 
-def _replacement(value: Any) -> Patch:
+def replacement(value: Any) -> Patch:
+    """Return the patch that replaces a copy with `value`. Raises `PlanError`."""
     try:
         if isinstance(value, datetime):  # also a subclass, which `ANY` refuses
             return {"value": {KEY: ("datetime", SCALAR_PLANS[datetime].lower(value))}}

@@ -2,8 +2,8 @@
 
 A payload is JSON, so that any tool can show it. `None` is stored as zero bytes. Workflow code
 always receives what a replay would decode, never the original object, so `roundtrip` returns both
-the payload and the decoded copy. Immutable scalars skip the decoding. docs/internals/payloads.md
-lists the rules for every type.
+the payload and the decoded copy. Immutable scalars and simple values (see `snapshots`) skip the
+decoding. docs/internals/payloads.md lists the rules for every type.
 
 The `where` argument names the value in errors, for example "result of step 'fetch'".
 """
@@ -21,16 +21,18 @@ from fusee.base.exits import pass_on_exit
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec import schema
 from fusee.record.codec.converters import Converter, add_converter
-from fusee.record.codec.exact import EXACT_MARK, MARK, plain_payload, writes_exactly
+from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.record.codec.scalars import SCALAR_PLANS, write
+from fusee.record.codec.snapshots import Snapshotter
 from fusee.record.codec.tags import ANY
 from fusee.record.failure.recorded import repr_of, text_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    _Snapshot = Callable[[Any], tuple[bytes, Any] | None]
     _Read = Callable[[bytes | memoryview], Any]
 
 T = TypeVar("T")
@@ -44,7 +46,8 @@ class Codec:
 
     `encode(value)` returns the payload, and raises `EncodeError` or `PayloadTooLarge`.
     `decode(data)` returns the value, and raises `DecodeError`. `roundtrip(value)` returns the
-    payload and its decoded value, and raises the errors of `encode`.
+    payload and its decoded value, and raises the errors of `encode`. `snapshot(value)` returns
+    the JSON and the copy of a simple value, and None for any other.
     """
 
     __slots__ = (
@@ -55,6 +58,7 @@ class Codec:
         "label",
         "plan",
         "roundtrip",
+        "snapshot",
         "where",
     )
 
@@ -64,11 +68,11 @@ class Codec:
         self.label = label_of(annotation)
         self.plan = plan
         self.where = where
-        self.encode = _encoder(plan, where, limit)
-        read = _reader(annotation, plan)
-        read_tagged = _tagged_reader(read, plan)
+        self.snapshot = Snapshotter(plan).take
+        self.encode = _encoder(plan, self.snapshot, where, limit)
+        read, read_tagged = _readers(annotation, plan)
         self.decode = _decoder(read, read_tagged, plan, self.label, where)
-        self.roundtrip = _roundtripper(read, read_tagged, plan, where, limit)
+        self.roundtrip = _roundtripper(read, read_tagged, plan, self.snapshot, where, limit)
 
     def check_legacy(self) -> None:
         """Raise `EncodeError` if format levels 1 and 2 refuse the annotation.
@@ -188,14 +192,15 @@ def register_type(
 # ---------------------------------------------------------------- encoding and decoding
 
 
-def _encoder(plan: Plan, where: str, limit: int) -> Callable[[Any], bytes]:
+def _encoder(plan: Plan, snapshot: _Snapshot, where: str, limit: int) -> Callable[[Any], bytes]:
     plain, lower = plan.plain, plan.lower
 
     def encode(value: Any) -> bytes:
         """Return the payload of `value`."""
         try:
             if type(value) not in plain:
-                value = lower(value)
+                taken = snapshot(value) if value is not None else None
+                value = lower(value) if taken is None else msgspec.Raw(taken[0])
             if value is None:
                 return b""
             data = write(value)
@@ -209,53 +214,45 @@ def _encoder(plan: Plan, where: str, limit: int) -> Callable[[Any], bytes]:
     return encode
 
 
-def _reader(annotation: Any, plan: Plan) -> _Read:
+def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
+    """Return the readers of payloads without and with tags, which msgspec does not understand."""
     decoder = schema.decoder_of(annotation, plan)
-    if decoder is None:
-        return lambda data: plan.lift(_read_plain(data))
-    native = decoder.decode
-    nodes = reachable(plan)
-    is_open, is_hooked = any(node.open for node in nodes), any(node.hooked for node in nodes)
-    if not (is_open or is_hooked):
-        return native
-
-    def read(data: bytes | memoryview) -> Any:
-        if not is_open or MARK not in bytes(data):
-            value = native(data)  # Only msgspec checks constraints, so it always runs.
-            if not is_hooked:
-                return value
-        return plan.lift(_read_plain(data))
-
-    return read
-
-
-def _tagged_reader(read: _Read, plan: Plan) -> _Read:
-    """Return the reader of payloads that may hold tags, which msgspec does not understand."""
     nodes = reachable(plan)
     is_constrained = any(node.constrained for node in nodes)
-    is_open = any(node.open for node in nodes)
+    is_open, is_hooked = any(node.open for node in nodes), any(node.hooked for node in nodes)
+
+    def lift(data: bytes | memoryview) -> Any:
+        return plan.lift(_read_plain(data))
+
+    native: _Read = lift if decoder is None else decoder.decode
+
+    def check_and_lift(data: bytes | memoryview) -> Any:
+        native(data)  # Only msgspec checks constraints.
+        return lift(data)
+
+    read = check_and_lift if is_hooked and decoder is not None else native
 
     def read_tagged(view: bytes | memoryview) -> Any:
         data = bytes(view)
-        if _OBJECT_MARK in data and not is_open and writes_exactly():
+        if not is_open and _OBJECT_MARK in data and writes_exactly():
             # An object was written without annotation, as for a signal that is sent by its name.
             # A class would take the tag for an unknown field, and give every field its default.
             with suppress(PlanError):
                 data = write(plan.lower(ANY.lift(_read_plain(data))))
         if EXACT_MARK not in data:
-            return read(data)
+            return lift(data) if is_open and MARK in data else read(data)
         if is_constrained and MARK not in (plain := plain_payload(data)):
             read(plain)
-        return plan.lift(_read_plain(data))
+        return lift(data)
 
-    return read_tagged
+    return read, read_tagged
 
 
 def _decoder(read: _Read, read_tagged: _Read, plan: Plan, label: str, where: str) -> _Read:
     def decode(data: bytes | memoryview) -> Any:
         """Return the value of a payload."""
         try:
-            return read_tagged(data) if MARK in bytes(data) else read(data or b"null")
+            return read_tagged(data) if may_have_tag(bytes(data)) else read(data or b"null")
         except BaseException as exc:
             pass_on_exit(exc)
             raise _decode_error(exc, data, plan, label, where) from exc
@@ -264,25 +261,28 @@ def _decoder(read: _Read, read_tagged: _Read, plan: Plan, label: str, where: str
 
 
 def _roundtripper(
-    read: _Read, read_tagged: _Read, plan: Plan, where: str, limit: int
+    read: _Read, read_tagged: _Read, plan: Plan, snapshot: _Snapshot, where: str, limit: int
 ) -> Callable[[Any], tuple[bytes, Any]]:
     plain, lower = plan.plain, plan.lower
 
     def roundtrip(value: Any) -> tuple[bytes, Any]:
         """Return the payload of `value` and what it decodes to."""
-        immutable = type(value) in plain
+        has_copy = type(value) in plain
         try:
-            lowered = value if immutable else lower(value)
-            data = b"" if lowered is None else write(lowered)
+            if has_copy or value is None or (taken := snapshot(value)) is None:
+                lowered = value if has_copy else lower(value)
+                data = b"" if lowered is None else write(lowered)
+            else:
+                (data, value), has_copy = taken, True
         except BaseException as exc:
             pass_on_exit(exc)
             raise encode_error(exc, where) from exc
         if len(data) > limit:
             raise too_large(len(data), limit, where)
-        if immutable:
+        if has_copy:
             return data, value
         try:
-            return data, read_tagged(data) if MARK in data else read(data or b"null")
+            return data, read_tagged(data) if may_have_tag(data) else read(data or b"null")
         except BaseException as exc:
             pass_on_exit(exc)
             if isinstance(exc, MemoryError):

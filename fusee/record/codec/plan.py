@@ -107,6 +107,10 @@ class Plan:
         """Return the value for `raw`, which is JSON decoded without types. Raises `PlanError`."""
         raise NotImplementedError
 
+    def cannot_lift(self, plain: Any) -> bool:
+        """Return True if a glance at the plain form shows that `lift` would fail."""
+        return False
+
     def mismatch(self, value: Any) -> TypeMismatch:
         """Return the error for a value of another type."""
         return TypeMismatch(f"expected {self.label}, got {describe(value)}")

@@ -3,15 +3,18 @@
 Pydantic writes and reads the value, but its JSON loses data: NaN becomes null, sets are written in
 hash order, and much of a model's state is left out. So the writer reads every value back once. From
 format level 3 on, it stores the differences as a patch, and records which variant of the validator
-read the value. Below that level it refuses the differences that `==` finds.
+read the value. Below that level it refuses the differences that `==` finds. For a simple schema,
+`model_snapshots` finds the same patch without reading the value back.
 """
 
 from __future__ import annotations
 
 import math
 from collections import deque
+from contextlib import suppress
 from datetime import datetime
 from enum import Enum
+from functools import cached_property
 from importlib import import_module
 from itertools import product
 from typing import TYPE_CHECKING, Any, Literal, cast, get_args, get_origin
@@ -22,12 +25,14 @@ from fusee.record.codec import hints
 from fusee.record.codec.containers import OBJECT
 from fusee.record.codec.exact import (
     EXACT_MARK,
+    may_have_tag,
     plain_tree,
     split_details,
     with_details,
     writes_exactly,
 )
-from fusee.record.codec.model_patches import Patcher, field_value
+from fusee.record.codec.model_patches import Patch, Patcher, field_value
+from fusee.record.codec.model_snapshots import SimpleSchema, analyse, write_fields
 from fusee.record.codec.plan import (
     JsonSource,
     Plan,
@@ -38,6 +43,7 @@ from fusee.record.codec.plan import (
     json_source,
 )
 from fusee.record.codec.scalars import NAIVE, NOT_FINITE, NULL, write
+from fusee.record.codec.source import NotSimple
 from fusee.record.codec.tags import ALL_KINDS, ANY
 from fusee.record.codec.validators import (
     NO_CONSTRAINTS,
@@ -61,7 +67,7 @@ _SCHEMA_KINDS = {"string": "str", "integer": "int", "boolean": "bool", "array": 
 class PydanticPlan(Plan):
     """A type that pydantic serializes and validates."""
 
-    __slots__ = ("by_alias", "patcher", "variants")
+    __slots__ = ("__dict__", "by_alias", "patcher", "variants")
 
     def __init__(
         self, label: str, kinds: frozenset[str], patcher: Patcher, *, native: bool = True
@@ -78,21 +84,50 @@ class PydanticPlan(Plan):
 
     def _variant(self, name: str) -> Any:
         if name not in self.variants:
+            is_simple = name == NO_VALIDATORS and self.simple is not None
             try:
-                self.variants[name] = build_variant(self._core()[2], name)
+                self.variants[name] = build_variant(self._core()[2], name, is_simple=is_simple)
             except Exception:  # The schema has a shape that the editor does not know.
                 self.variants[name] = None
         return self.variants[name]
 
+    @cached_property
     def _readers(self) -> list[str]:
-        """Return the variants that a writer tries, in order. "" is the type's own validator."""
+        """The variants that a writer tries, in order. "" is the type's own validator."""
         if self._variant(NO_VALIDATORS) is None:
             return [""]
         return [NO_VALIDATORS, NO_CONSTRAINTS if self._variant(NO_CONSTRAINTS) else ""]
 
+    @cached_property
+    def simple(self) -> SimpleSchema | None:
+        """What is known about the schema if it is simple. It is analysed on first use."""
+        return analyse(self._core()[2], by_alias=self.by_alias)
+
+    def snapshot(self, value: Any) -> tuple[Any, Any]:
+        """Return the lowered value and its copy. Raises if the schema or value is not simple."""
+        simple, reader = self.simple, self._readers[0]
+        if simple is None or (simple.has_validators and reader != NO_VALIDATORS):
+            raise NotSimple
+        copy, patch = simple.copy_and_patch(value)
+        if simple.is_direct:
+            data = write_fields(copy)
+        elif simple.has_sets:
+            data = self._write(copy, "json")
+        else:
+            data = write(self._dump(copy, "json", by_alias=self.by_alias))
+        if may_have_tag(data):  # The user's data may look like one.
+            raise NotSimple
+        return _stored(data, patch or {}, "json", reader), copy
+
     def lower(self, value: Any) -> Any:
+        if self.simple:
+            with suppress(Exception):  # The general path stores the value, or names the fault.
+                return self.snapshot(value)[0]
+        return self._lower_by_reading(value)
+
+    def _lower_by_reading(self, value: Any) -> Any:
         failures: list[Exception] = []
-        for reader, form in product(self._readers(), _FORMS):
+        for reader, form in product(self._readers, _FORMS):
             try:
                 data = self._write(value, form)
                 patch = self.patcher.diff(value, self._read(data, form, reader))
@@ -101,13 +136,7 @@ class PydanticPlan(Plan):
                     raise
                 failures.append(exc)
                 continue
-            if form != "json":
-                patch["form"] = form
-            if reader:
-                patch["reader"] = reader
-            if patch or EXACT_MARK in data:  # A user's data may look like a tag.
-                return with_details(msgspec.Raw(data), patch)
-            return msgspec.Raw(data)
+            return _stored(data, patch, form, reader)
         named = [failure for failure in failures if isinstance(failure, PlanError)]
         refusal = named[0] if named else self._unreadable(failures[0])
         refusal.is_final = isinstance(self, ModelPlan)
@@ -151,22 +180,21 @@ class PydanticPlan(Plan):
                         f"{self.label} has no field {path!r:.200}; check its spelling or its alias"
                     ) from None
 
-    def _write(self, value: Any, form: str) -> bytes:
+    def _dump(self, value: Any, mode: str, *, by_alias: bool) -> Any:
         dump = self._core()[0].to_python
-        options = {
-            "by_alias": self.by_alias and form == "json",
-            "round_trip": True,
-            "warnings": False,
-        }
+        return dump(value, mode=mode, by_alias=by_alias, round_trip=True, warnings=False)
+
+    def _write(self, value: Any, form: str) -> bytes:
+        by_alias = self.by_alias and form == "json"
         try:
-            python = dump(value, mode="python", **options)
+            python = self._dump(value, "python", by_alias=by_alias)
         except TypeError:  # A set of models has no such dump, because dicts are not hashable.
             if form == "python" or not writes_exactly():
                 raise
             python = None
         if form == "python":
             return write(ANY.lower(_simplify(python)))
-        return write(self._ordered(_settle(python, dump(value, mode="json", **options))))
+        return write(self._ordered(_settle(python, self._dump(value, "json", by_alias=by_alias))))
 
     def _ordered(self, written: Any) -> Any:
         return written
@@ -219,7 +247,7 @@ class AdapterPlan(PydanticPlan):
 class ModelPlan(PydanticPlan):
     """A pydantic model, which may be a row of SQLModel."""
 
-    __slots__ = ("cls", "is_row")
+    __slots__ = ("cls", "is_row", "origin")
 
     def __init__(
         self, label: str, cls: Any, root_kinds: frozenset[str] | None, patcher: Patcher
@@ -227,6 +255,7 @@ class ModelPlan(PydanticPlan):
         super().__init__(label, root_kinds or OBJECT, patcher)
         config: Mapping[str, Any] = cls.model_config
         self.cls = cls
+        self.origin = hints.generic_model(cls)
         self.by_alias = not (config.get("populate_by_name") or config.get("validate_by_name"))
         self.is_row = bool(config.get("table"))
 
@@ -258,13 +287,21 @@ class ModelPlan(PydanticPlan):
             if get_origin(field.annotation) is Literal and not field.exclude
         }
 
+    def cannot_lift(self, plain: Any) -> bool:
+        # A class that is not complete must not build its validators yet.
+        if isinstance(plain, dict) and self.cls.__pydantic_complete__ and (simple := self.simple):
+            members = cast("dict[str, Any]", plain)
+            for key, tags in simple.tags.items():
+                if type(tag := members.get(key)) is str and tag not in tags:
+                    return True
+        return False
+
     def accepts(self, value: Any) -> bool:
-        cls = class_of(value)
+        cls: type[Any] = type(value)  # pyright: ignore[reportUnknownVariableType]
+        if cls is self.cls:
+            return True
         # `Page(items=[...])` and `Page[Item](items=[...])` are equal for pydantic.
-        is_unspecified = (
-            hints.generic_model(cls) is self.cls or hints.generic_model(self.cls) is cls
-        )
-        return cls is self.cls or (is_unspecified and writes_exactly())
+        return (self.origin is cls or hints.generic_model(cls) is self.cls) and writes_exactly()
 
     def lower(self, value: Any) -> Any:
         if type(value) is not self.cls and not self.accepts(value):
@@ -312,6 +349,17 @@ class ModelPlan(PydanticPlan):
             raise PlanError(f"it would come back with another value from {self.label}'s JSON").at(
                 f".{name}"
             )
+
+
+def _stored(data: bytes, patch: Patch, form: str, reader: str) -> Any:
+    """Return the lowered value for a dump, with the details that its reader needs."""
+    if form != "json":
+        patch["form"] = form
+    if reader:
+        patch["reader"] = reader
+    if patch or EXACT_MARK in data:  # A user's data may look like a tag.
+        return with_details(msgspec.Raw(data), patch)
+    return msgspec.Raw(data)
 
 
 def read_model(cls: Any, raw: Any) -> Any:

@@ -24,7 +24,7 @@ from fusee.base.format_levels import INITIAL_LEVEL, FormatLevel, call_at_level, 
 from fusee.record.codec import hints
 from fusee.record.codec.containers import OBJECT, DictPlan, ListPlan, SetPlan, TuplePlan, UnionPlan
 from fusee.record.codec.converters import Converter, converter_for, plain_class
-from fusee.record.codec.model_patches import Patcher
+from fusee.record.codec.model_patches import Patcher, field_names
 from fusee.record.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
 from fusee.record.codec.plan import (
     CONTEXT_REFUSAL,
@@ -111,6 +111,7 @@ _PATCHER = Patcher(plan_of)
 def clear_plan_cache() -> None:
     """Clear the cache of plans. Existing codecs keep theirs."""
     _plans.clear()
+    field_names.cache_clear()
 
 
 def check_legacy(annotation: Any) -> None:

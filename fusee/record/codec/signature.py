@@ -18,6 +18,7 @@ import contextlib
 import copy
 import functools
 import inspect
+import marshal
 import sys
 import types
 import typing
@@ -236,10 +237,13 @@ class CallSignature:
                 if len(data) <= self._limit:
                     return data, args, kwargs
         placed = self._place(args, kwargs)
-        lowered = self._lower(placed)
+        copies: dict[str, Any] = {}
+        lowered = self._lower(placed, copies)
         data = self._write(lowered)
-        safe = [(p, self._snapshot(p, value, lowered[p.key])) for p, value in placed]
-        return data, *_as_given(safe, kwargs)
+        for param, value in placed:
+            if param.key not in copies:
+                copies[param.key] = self._decoded(param, value, lowered[param.key])
+        return data, *_as_given([(param, copies[param.key]) for param, _ in placed], kwargs)
 
     def copy_call(
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
@@ -369,13 +373,20 @@ class CallSignature:
             return False  # It is not stored, so the run uses the default in the code.
         return True
 
-    def _lower(self, placed: _Placed) -> dict[str, Any]:
+    def _lower(self, placed: _Placed, copies: dict[str, Any] | None = None) -> dict[str, Any]:
+        """Return the lowered arguments by key. Add the copies of the simple ones to `copies`."""
         lowered: dict[str, Any] = {}
         for param, value in placed:
             if param.refusal and value is not None:
                 raise EncodeError(param.refusal)
+            plan = param.codec.plan
             try:
-                lowered[param.key] = param.codec.plan.lower(value)
+                if type(value) in plan.plain or (taken := _snapshot(param, value)) is None:
+                    lowered[param.key] = plan.lower(value)
+                    continue
+                lowered[param.key] = msgspec.Raw(taken[0])
+                if copies is not None:
+                    copies[param.key] = taken[1]
             except TypeMismatch as error:
                 raise self._mismatch(f"{param.codec.where}: {error}") from error
             except PlanError as error:
@@ -399,12 +410,14 @@ class CallSignature:
 
     def _copy(self, param: _Param, value: Any) -> Any:
         try:
-            return self._snapshot(param, value, param.codec.plan.lower(value))
+            if taken := _snapshot(param, value):
+                return taken[1]
+            return self._decoded(param, value, param.codec.plan.lower(value))
         except BaseException as raised:
             pass_on_exit(raised)
             return value  # A default that cannot be stored, and may be compared by identity.
 
-    def _snapshot(self, param: _Param, value: Any, lowered: Any) -> Any:
+    def _decoded(self, param: _Param, value: Any, lowered: Any) -> Any:
         if type(value) in param.codec.plan.plain:
             return value
         if not param.annotated:
@@ -550,6 +563,15 @@ def layers_of(fn: Any) -> list[Any]:
             call = None if isinstance(fn, type) else class_of(fn).__call__
             fn = call if isinstance(call, types.FunctionType) else None
     return layers
+
+
+def _snapshot(param: _Param, value: Any) -> tuple[bytes, Any] | None:
+    """Return the JSON and the copy of a simple argument, and None for any other."""
+    taken = param.codec.snapshot(value)
+    if taken is None or param.annotated:
+        return taken
+    # Without annotation, a part that occurs twice stays one object, as with `deepcopy`.
+    return taken[0], marshal.loads(marshal.dumps(value))
 
 
 def _is_by_position(param: _Param, kwargs: Mapping[str, Any]) -> bool:

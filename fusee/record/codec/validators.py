@@ -7,7 +7,7 @@ variant without them. The edits are heuristics: the writer checks them by readin
 
 from __future__ import annotations
 
-from functools import partial
+from functools import cache, partial
 from importlib import import_module
 from typing import Any, cast
 
@@ -18,34 +18,51 @@ NO_CONSTRAINTS = "no_constraints"
 NO_UNKNOWN_FIELDS = "no_unknown_fields"
 """The variant that rejects unknown fields, unless a model's config says what to do with them."""
 
-_CONSTRAINTS = frozenset(
+CONSTRAINTS = frozenset(
     ("gt", "ge", "lt", "le", "multiple_of", "max_digits", "decimal_places", "now_op")
 ) | {"min_length", "max_length", "pattern"}
 _NOT_SCHEMAS = frozenset(("default", "metadata", "serialization", "config", "expected", "function"))
-_FUNCTIONS = ("function-before", "function-after", "function-wrap")
+FUNCTIONS = ("function-before", "function-after", "function-wrap")
 _FIELD_SETS = ("model-fields", "dataclass-args", "typed-dict")
-_MODEL_STATE = ("__dict__", "__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__")
+MODEL_STATE = ("__dict__", "__pydantic_fields_set__", "__pydantic_extra__", "__pydantic_private__")
 
 
 class _BlankModel:
     """Takes a model's place in a schema, or pydantic would reuse the model's own validator."""
 
-    __slots__ = _MODEL_STATE
+    __slots__ = MODEL_STATE
 
 
-def build_variant(schema: Any, variant: str) -> Any:
-    """Return the validator of a variant, or None if it would be the same as the original."""
-    editor = _Editor(variant)
+def build_variant(schema: Any, variant: str, *, is_simple: bool = False) -> Any:
+    """Return the validator of a variant, or None if it would be the same as the original.
+
+    For a simple schema (`model_snapshots`), pydantic makes the instances itself, which is faster.
+    """
+    editor = _Editor(variant, keeps_models=is_simple and _can_rebuild_models())
     edited = editor.edit(dict(schema), {})
-    return import_module("pydantic_core").SchemaValidator(edited) if editor.is_changed else None
+    if not editor.is_changed:
+        return None
+    options = {"_use_prebuilt": False} if editor.keeps_models else {}
+    return import_module("pydantic_core").SchemaValidator(edited, **options)
+
+
+@cache
+def _can_rebuild_models() -> bool:
+    """Return whether pydantic can be told not to reuse the validators of models."""
+    try:
+        import_module("pydantic_core").SchemaValidator({"type": "any"}, _use_prebuilt=False)
+    except TypeError:
+        return False
+    return True
 
 
 class _Editor:
     """Copies a core schema, with the edits of one variant."""
 
-    def __init__(self, variant: str) -> None:
+    def __init__(self, variant: str, *, keeps_models: bool) -> None:
         self._variant = variant
         self.is_changed = False
+        self.keeps_models = keeps_models
 
     def edit(self, part: Any, config: dict[str, Any]) -> Any:
         """Return the copy of any part of a schema. `config` is that of the enclosing class."""
@@ -73,6 +90,8 @@ class _Editor:
         kind = node["type"]
         ref = {"ref": node["ref"]} if "ref" in node else {}
         if kind == "model":
+            if self.keeps_models:
+                return node
             blank = {"type": kind, "cls": _BlankModel, "schema": node["schema"], "config": config}
             blank["root_model"] = node.get("root_model", False)
             function = {"type": "no-info", "function": partial(_model_from_blank, node["cls"])}
@@ -83,16 +102,16 @@ class _Editor:
             if kind in _FIELD_SETS and not config.get("extra_fields_behavior"):
                 node["extra_behavior"] = node.get("extra_behavior") or "forbid"
                 self.is_changed = True
-        elif kind in _FUNCTIONS and self._variant == NO_VALIDATORS and _is_validator(node):
+        elif kind in FUNCTIONS and self._variant == NO_VALIDATORS and is_validator(node):
             self.is_changed = True
             return {"type": "chain", "steps": [node["schema"]], **ref}
-        elif not kind.endswith("url") and not _CONSTRAINTS.isdisjoint(node):
+        elif not kind.endswith("url") and not CONSTRAINTS.isdisjoint(node):
             self.is_changed = True
-            return {key: item for key, item in node.items() if key not in _CONSTRAINTS}
+            return {key: item for key, item in node.items() if key not in CONSTRAINTS}
         return node
 
 
-def _is_validator(node: dict[str, Any]) -> bool:
+def is_validator(node: dict[str, Any]) -> bool:
     """Return whether a function is the application's validator, and not how a type is built."""
     function = node["function"]["function"]
     owner = getattr(function, "__self__", None)
@@ -110,7 +129,7 @@ def _is_validator(node: dict[str, Any]) -> bool:
 
 def _model_from_blank(cls: Any, blank: _BlankModel) -> Any:
     model = cls.__new__(cls)
-    for name in _MODEL_STATE:
+    for name in MODEL_STATE:
         if hasattr(blank, name):
             object.__setattr__(model, name, getattr(blank, name))
     if cls.__pydantic_post_init__:

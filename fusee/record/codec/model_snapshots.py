@@ -1,0 +1,399 @@
+"""Snapshots of pydantic values: the JSON, the patch and the copy, made without reading.
+
+A *simple* schema has only parts that pydantic writes and reads without loss. What can still differ
+is in the value: a wrong class, NaN, a zone, or the set of given fields. One function, generated
+from the schema, checks those. It returns the patch that `Patcher.diff` would find, and the copy
+that the reader would make (PV-1).
+
+The tables below list what is known to be harmless, so a schema with anything that a later pydantic
+adds takes the general path.
+"""
+
+from __future__ import annotations
+
+from datetime import UTC, date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from enum import Enum, Flag
+from functools import cache
+from importlib import import_module
+from inspect import getattr_static, isdatadescriptor
+from itertools import combinations
+from operator import attrgetter
+from typing import TYPE_CHECKING, Any, NamedTuple
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import msgspec
+
+from fusee.record.codec.model_patches import Patch, replacement
+from fusee.record.codec.plan import class_of
+from fusee.record.codec.scalars import write
+from fusee.record.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, require, unless
+from fusee.record.codec.tags import ANY
+from fusee.record.codec.validators import CONSTRAINTS, FUNCTIONS, MODEL_STATE, is_validator
+from fusee.record.codec.zones import zone_details
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_Node = dict[str, Any]
+Tags = dict[str, frozenset[str]]
+"""The strings that the `Literal` fields of a class allow, by JSON key."""
+
+_LEAVES: dict[str, tuple[type, str]] = {
+    "none": (type(None), "True"),
+    "bool": (bool, "True"),
+    "str": (str, "True"),
+    "int": (int, IS_INT),
+    "float": (float, IS_FLOAT),
+    "decimal": (Decimal, "item.is_finite()"),
+    "uuid": (UUID, "True"),
+    "date": (date, "True"),
+    "time": (time, "item.tzinfo is None and not item.fold"),
+    "timedelta": (timedelta, "0 <= item.days < 365"),
+}
+"""For each kind of immutable value: its class, and what else the value must satisfy."""
+_JSON_CLASSES = (type(None), bool, str, int, float, list, dict)
+_SEQUENCES: dict[str, type] = {"list": list, "tuple": tuple, "set": set, "frozenset": frozenset}
+
+_READ_KEYS = """type schema schema_ref definitions cls config fields name items_schema keys_schema
+    values_schema variadic_item_index choices discriminator expected members function version
+    tz_constraint validation_alias serialization_alias extra_behavior init json_schema"""
+_IGNORED_KEYS = """ref metadata strict frozen default default_factory default_factory_takes_data
+    validate_default copy_default model_name dataclass_name computed_fields generic_origin sub_type
+    slots kw_only from_attributes revalidate_instances microseconds_precision allow_inf_nan
+    fail_fast json_schema_input_schema python_schema"""
+_KEYS = frozenset(f"{_READ_KEYS} {_IGNORED_KEYS}".split())
+"""The keys that a node may have. Any other key must be false, as `custom_init` usually is."""
+_SETTINGS = """title strict extra_fields_behavior from_attributes revalidate_instances loc_by_alias
+    validate_default populate_by_name validate_by_name validate_by_alias serialize_by_alias
+    hide_input_in_errors cache_strings regex_engine allow_inf_nan"""
+_CONFIG_KEYS = frozenset(_SETTINGS.split())
+
+
+write_fields = msgspec.json.Encoder(enc_hook=attrgetter("__dict__")).encode
+"""Return the JSON of a simple value whose schema `is_direct`. It is twice as fast as a dump."""
+
+
+class SimpleSchema(NamedTuple):
+    """What is known about a simple schema."""
+
+    copy_and_patch: Callable[[Any], tuple[Any, Patch | None]]
+    """Raises if the value is not simple."""
+    has_validators: bool
+    """Whether the results hold only for a reader without validators and constraints."""
+    is_direct: bool
+    """Whether `write_fields` gives the same bytes as pydantic's dump."""
+    has_sets: bool
+    tags: Tags
+    """Every variant of the validator refuses other strings under these keys."""
+
+
+class _Part(NamedTuple):
+    """A part of a schema: its code, and what a union needs to know."""
+
+    pair: str
+    """The expression for the copy and the patch of `item`."""
+    cls: Any = None
+    """The exact class of all values, if they have one."""
+    test: str = ""
+    """If values are their own copy and have no patch: whether `item` is simple."""
+    tags: Tags | None = None
+    """Set for a class with fields."""
+
+
+def analyse(schema: Any, *, by_alias: bool) -> SimpleSchema | None:
+    """Return what is known about a core schema, or None if it is not simple."""
+    builder = _Builder(by_alias)
+    try:
+        part = builder.part(dict(schema), {})
+        function = builder.source.compile(part.pair)
+    except Exception:  # `NotSimple`, or a schema of an unknown shape
+        return None
+    tags = {} if builder.converts_input or builder.has_aliases else part.tags or {}
+    is_direct = builder.is_direct and not (builder.has_sets or (by_alias and builder.has_aliases))
+    return SimpleSchema(function, builder.has_validators, is_direct, builder.has_sets, tags)
+
+
+def have_distinct_tags(one: Tags, other: Tags) -> bool:
+    """Return whether a `Literal` field keeps each of two classes from reading the other's JSON."""
+    return any(one[key].isdisjoint(other[key]) for key in one.keys() & other)
+
+
+class _Builder:
+    """Generates the function. Most methods take a node, and the config of the class around it."""
+
+    def __init__(self, by_alias: bool) -> None:
+        self.source = Source()
+        self.is_direct = True
+        self.has_sets = self.has_aliases = self.has_validators = False
+        self.converts_input = False
+        """Whether a validator sees the JSON before pydantic does."""
+        self._by_alias = by_alias
+        self._definitions: dict[str, _Node] = {}
+        self._classes: dict[int, _Part] = {}
+        """The parts of the classes by the ID of their node, since a class may refer to itself."""
+
+    def part(self, node: _Node, config: _Node) -> _Part:
+        """Return the part for any node. Raises `NotSimple`."""
+        node = self._unwrap(node)
+        builders: dict[str, Callable[[_Node, _Node], _Part]] = {
+            **dict.fromkeys(_LEAVES, self._leaf),
+            **dict.fromkeys(_SEQUENCES, self._sequence),
+            "any": lambda node, config: _Part("(copy_json(item, depth), None)"),
+            "datetime": self._datetime,
+            "enum": self._choice,
+            "literal": self._choice,
+            "dict": self._dict,
+            "nullable": self._nullable,
+            "union": self._union,
+            "tagged-union": self._tagged_union,
+            "model": self._class,
+            "dataclass": self._class,
+        }
+        require(node["type"] in builders)
+        return builders[node["type"]](node, config)
+
+    def _unwrap(self, node: _Node) -> _Node:
+        """Check a node's keys, and skip the nodes that change neither the JSON nor the copy."""
+        kind = node["type"]
+        for key, setting in node.items():
+            if key in CONSTRAINTS:
+                self.has_validators = True
+            else:
+                require(key in _KEYS or setting is None or setting is False)
+        if kind == "definition-ref":
+            return self._unwrap(self._definitions[node["schema_ref"]])
+        if kind == "json-or-python":
+            require(node["ref"].startswith("pydantic.types.JsonValue:"))
+            return {"type": "any"}
+        if kind == "definitions":
+            self._definitions |= {inner["ref"]: inner for inner in node["definitions"]}
+        elif kind in FUNCTIONS:
+            require(is_validator(node))
+            self.has_validators = True
+            self.converts_input |= kind != "function-after"
+        elif kind not in ("default", "model-field", "dataclass-field"):
+            return node
+        return self._unwrap(node["schema"])
+
+    # ------------------------------------------------------------ leaves
+
+    def _leaf(self, node: _Node, config: _Node) -> _Part:
+        cls, condition = _LEAVES[node["type"]]
+        self.is_direct &= cls not in (time, timedelta)
+        if version := node.get("version"):
+            condition = f"item.version == {version:d}"
+        is_exact = f"type(item) is {self.source.name(cls)}"
+        return _immutable(condition if cls in (int, float) else f"{is_exact} and {condition}", cls)
+
+    def _choice(self, node: _Node, config: _Node) -> _Part:
+        choices = node.get("members") or node["expected"]
+        (cls,) = set(map(class_of, choices))
+        values = [choice.value if isinstance(choice, Enum) else choice for choice in choices]
+        require({*map(type, values)} in ({str}, {int}, {bool}) and not issubclass(cls, Flag))
+        validate = import_module("pydantic_core").SchemaValidator(node).validate_json
+        copies = [validate(write(choice)) for choice in choices]
+        require(copies == choices and {*map(type, copies)} == {cls})
+        name = self.source.name
+        is_listed = "True" if node["type"] == "enum" else f"item in {name({*choices})}"
+        return _immutable(f"type(item) is {name(cls)} and {is_listed}", cls)
+
+    def _datetime(self, node: _Node, config: _Node) -> _Part:
+        require(node.get("tz_constraint") in (None, "aware"))
+        self.is_direct &= _datetimes().is_direct
+        return _Part(f"{self.source.name(_datetimes().copy_and_patch)}(item)", datetime)
+
+    # ------------------------------------------------------------ containers
+
+    def _sequence(self, node: _Node, config: _Node) -> _Part:
+        cls, items = _SEQUENCES[node["type"]], node["items_schema"]
+        if cls is tuple:
+            require(node.get("variadic_item_index") == 0)
+            (items,) = items
+        item = self.part(items, config)
+        if cls in (set, frozenset):
+            require(_is_key(item.cls))
+            self.has_sets = True
+            # The order of insertion decides the order of iteration.
+            copy = f"{cls.__name__}(sorted(copies, key={self.source.name(write)}))"
+        else:
+            copy = "copies" if cls is list else "tuple(copies)"
+        return self._container(cls, [], "value", item, copy)
+
+    def _dict(self, node: _Node, config: _Node) -> _Part:
+        keys = self._unwrap(node["keys_schema"])
+        key = self.part({"type": "str"} if keys["type"] == "any" else keys, config)
+        is_lax = keys["type"] != "literal" and not (keys.get("strict") or config.get("strict"))
+        require(key.cls is str or (is_lax and _is_key(key.cls)))
+        checks = ["for item in value:", f"    {unless(key.test)}"]
+        item = self.part(node["values_schema"], config)
+        return self._container(dict, checks, "value.values()", item, "dict(zip(value, copies))")
+
+    def _container(self, cls: type, body: list[str], items: str, item: _Part, copy: str) -> _Part:
+        name = self.source.name()
+        body += ["copies, patches = [], {}", f"for item in {items}:"]
+        body += [
+            f"    {line}" for line in (*_steps(item, "str(len(copies))"), "copies.append(item)")
+        ]
+        self.source.define(name, cls, [*body, f"return {copy}, patches and {{'items': patches}}"])
+        return _Part(f"{name}(item, depth)", cls)
+
+    # ------------------------------------------------------------ unions
+
+    def _nullable(self, node: _Node, config: _Node) -> _Part:
+        inner = self.part(node["schema"], config)
+        if inner.test:
+            return _immutable(f"item is None or {inner.test}", None)
+        return _Part(f"((None, None) if item is None else {inner.pair})")
+
+    def _union(self, node: _Node, config: _Node) -> _Part:
+        choices = [item[0] if class_of(item) is tuple else item for item in node["choices"]]
+        members = [self.part(choice, config) for choice in choices]
+        require(all(m.tags is not None or m.cls in _JSON_CLASSES for m in members))
+        for one, other in combinations(members, 2):
+            require(one.cls is not other.cls)
+            if all(m.tags is not None or m.cls is dict for m in (one, other)):
+                require(have_distinct_tags(one.tags or {}, other.tags or {}))
+        return self._by_class(members)
+
+    def _tagged_union(self, node: _Node, config: _Node) -> _Part:
+        found = node["discriminator"]
+        keys = [found] if type(found) is str else [key for (key,) in found]
+        members = {tag: self.part(choice, config) for tag, choice in node["choices"].items()}
+        for member in members.values():
+            (tags,) = (tags for key, tags in (member.tags or {}).items() if key in keys)
+            require(all(members[tag].cls is member.cls for tag in tags))
+        return self._by_class(list(members.values()))
+
+    def _by_class(self, members: list[_Part]) -> _Part:
+        cases = (f"{m.pair} if type(item) is {self.source.name(m.cls)} else " for m in members)
+        return _Part(f"({''.join(cases)}give_up())")
+
+    # ------------------------------------------------------------ classes
+
+    def _class(self, node: _Node, config: _Node) -> _Part:
+        """Return the part of a model or a dataclass."""
+        if id(node) in self._classes:
+            return self._classes[id(node)]
+        cls, config, inner = node["cls"], node.get("config", {}), self._unwrap(node["schema"])
+        require(_CONFIG_KEYS.issuperset(config) and cls.__new__ is object.__new__)
+        is_model = inner["type"] == "model-fields"
+        fields = inner["fields"] if is_model else {f["name"]: f for f in inner["fields"]}
+        require(all(field.get("init", True) for field in fields.values()))
+        keys = self._json_keys(fields, config)
+        nodes = {name: self._unwrap(field) for name, field in fields.items()}
+        tags = {
+            keys[name]: frozenset(field["expected"])
+            for name, field in nodes.items()
+            if field["type"] == "literal" and all(isinstance(c, str) for c in field["expected"])
+        }
+        function = self.source.name()
+        part = self._classes[id(node)] = _Part(f"{function}(item, depth)", cls, tags=tags)
+        body = ["fields, patches = value.__dict__.copy(), {}"]
+        body.append(unless(f"[*fields] == {self.source.name([*fields])}"))
+        for name, field in nodes.items():
+            item = self._field(field, fields[name]["schema"], config)
+            body += [f"item = fields[{name!r}]", *_steps(item, repr(name))]
+            if not item.test:
+                body.append(f"fields[{name!r}] = item")
+        body += [
+            "if patches: patches = {'fields': patches}",
+            f"copy = new({self.source.name(cls)})",
+        ]
+        extra = inner.get("extra_behavior") or config.get("extra_fields_behavior")
+        if is_model:
+            require(list(fields) == list(cls.model_fields) and not cls.model_config.get("table"))
+            body += self._model_state(cls, fields, allows_extra=extra == "allow")
+        else:
+            require(list(fields) == list(cls.__dataclass_fields__) and extra != "allow")
+            require(not any(isdatadescriptor(getattr_static(cls, name, None)) for name in fields))
+            self.is_direct &= not any(name.startswith("_") for name in fields)
+            body.append("copy.__dict__.update(fields)")
+        self.source.define(function, cls, [*body, "return copy, patches"])
+        return part
+
+    def _field(self, node: _Node, outer: _Node, config: _Node) -> _Part:
+        part = self.part(node, config)
+        if part.cls is not float or type(outer.get("default")) is not int:
+            return part
+        self.is_direct = False  # In `price: float = 0`, the default stays an int.
+        is_small_int = "type(item) is int and abs(item) < 2**53"
+        return _Part(f"((item, {{'value': item}}) if {is_small_int} else {part.pair})")
+
+    def _json_keys(self, fields: _Node, config: _Node) -> _Node:
+        """Return the key of each field. The reader must find each field under its own key."""
+        aliases = {name: field.get("validation_alias") or name for name, field in fields.items()}
+        for name, alias in aliases.items():
+            self.has_aliases |= alias != name
+            require(alias == name or alias not in fields)
+            if self._by_alias:
+                require(alias == (fields[name].get("serialization_alias") or name))
+                require(alias == name or config.get("validate_by_alias", True))
+            elif alias != name:
+                require(config.get("validate_by_name") or config.get("populate_by_name"))
+        require(len({*aliases.values()}) == len(fields))
+        return aliases if self._by_alias else {name: name for name in fields}
+
+    def _model_state(self, cls: type, fields: _Node, *, allows_extra: bool) -> list[str]:
+        """Return the lines that check and copy what a model holds besides its fields."""
+        name = self.source.name
+        body = ["extra, given = value.__pydantic_extra__, value.__pydantic_fields_set__.copy()"]
+        body.append(unless("type(given) is set and value.__pydantic_private__ is None"))
+        if allows_extra:
+            self.is_direct = False
+            taken = name({*fields, *(field.get("validation_alias") for field in fields.values())})
+            body.append(unless(f"type(extra) is dict and {taken}.isdisjoint(extra)"))
+            body += ["extra = copy_json(extra, depth)", f"known = {name({*fields})}.union(extra)"]
+        else:
+            body += [unless("extra is None"), f"known = {name({*fields})}"]
+        body.append("if given != known: patches['set'] = sorted(given); given &= known")
+        setters = (name(getattr_static(cls, slot).__set__) for slot in MODEL_STATE)
+        states = ("fields", "given", "extra", "None")
+        return body + [f"{put}(copy, {state})" for put, state in zip(setters, states, strict=True)]
+
+
+def _immutable(test: str, cls: Any) -> _Part:
+    test = test.removesuffix(" and True")
+    return _Part(f"((item, None) if {test} else give_up())", cls, test)
+
+
+def _steps(part: _Part, key: str) -> list[str]:
+    """Return the lines that replace `item` with its copy, and add its patch under a key."""
+    if part.test:
+        return [unless(part.test)]
+    return [f"item, patch = {part.pair}", f"if patch: patches[{key}] = patch"]
+
+
+def _is_key(cls: Any) -> bool:
+    """Return whether the class may be that of a dict's keys or a set's items."""
+    return cls in (int, UUID, date) or (cls is not None and issubclass(cls, str))
+
+
+class _Datetimes:
+    """How the installed pydantic writes and reads datetimes. It has its own class of zones."""
+
+    def __init__(self) -> None:
+        core = import_module("pydantic_core")
+        self._validate = core.SchemaValidator({"type": "datetime"}).validate_json
+        example = datetime(1, 2, 3, microsecond=1000, tzinfo=UTC)
+        self.is_direct = core.to_json(example) == write(example)
+        self._own_zone = class_of(self._validate(write(example)).tzinfo)
+
+    def copy_and_patch(self, moment: Any) -> tuple[datetime, Patch | None]:
+        """Return the copy and the patch of a datetime. Raises if it is not simple."""
+        zone = moment.tzinfo
+        if type(moment) is not datetime or type(zone) not in (self._own_zone, timezone, ZoneInfo):
+            raise NotSimple
+        offset: Any = moment.utcoffset()
+        if offset.seconds % 60 or offset.microseconds:
+            raise NotSimple
+        if type(zone) is self._own_zone and not moment.fold:
+            return moment, None
+        if not zone_details(moment):
+            return self._validate(write(moment)), None
+        patch = replacement(moment)
+        return ANY.lift(msgspec.json.decode(write(patch["value"]))), patch
+
+
+_datetimes = cache(_Datetimes)

@@ -1,0 +1,413 @@
+"""Snapshots give the same bytes, values and refusals as the general path.
+
+Each seed makes a random annotation and values for it, some of which are spoiled.
+"""
+
+import copy
+import dataclasses
+import enum
+import gc
+import operator
+import random
+from collections import OrderedDict
+from datetime import UTC, date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from typing import Annotated, Any, Literal, NamedTuple, NotRequired, Optional, TypedDict, Union
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import msgspec
+import pydantic
+import pytest
+
+from fusee.base.errors import DecodeError, EncodeError
+from fusee.base.format_levels import call_at_level
+from fusee.record.codec import model_snapshots, pydantic_models, snapshots, source
+from fusee.record.codec.payload import clear_codec_cache, codec_for
+from fusee.record.codec.signature import step_signature
+
+SEEDS = range(120)
+RECORDS = (pydantic.BaseModel, msgspec.Struct)
+
+
+class State(enum.StrEnum):
+    NEW = "new"
+    PAID = "paid"
+
+
+class Size(enum.Enum):
+    SMALL = 1
+    LARGE = 2
+
+
+class Colour(enum.Enum):
+    RED = "red"
+    BLUE = "1"
+
+
+class Text(str):
+    __slots__ = ()
+
+
+class Items(list):
+    pass
+
+
+NOON = datetime(2026, 6, 2, 12, tzinfo=UTC)
+BERLIN = ZoneInfo("Europe/Berlin")
+MOMENTS = [
+    NOON,
+    NOON.replace(microsecond=1000),
+    NOON.replace(fold=1),
+    NOON.astimezone(BERLIN),
+    datetime(2026, 10, 25, 2, 30, tzinfo=BERLIN, fold=1),
+    datetime(1880, 1, 1, tzinfo=BERLIN),
+    datetime(1, 1, 1, tzinfo=timezone(timedelta(hours=5))),
+    NOON.astimezone(timezone(timedelta(hours=-3, minutes=-30))),
+    NOON.astimezone(timezone(timedelta(hours=1), "CET")),
+    pydantic.TypeAdapter(datetime).validate_json('"2026-06-02T12:00:00+02:00"'),
+]
+TEXTS = ["", "a", " b ", "1", "true", "2026-06-02", 'é\x00\x7f"\\\u2028😀', "$fusee"]
+JSON = [None, 1, 1.0, "x", [1, [True, 2.5]], {"a": {"b": None}}, {}]
+LEAVES = {
+    str: TEXTS,
+    int: [0, 1, -7, 2**63, 10**40],
+    bool: [True, False],
+    float: [0.0, -0.0, 1.0, 0.1, 1e16, 1e-7, 5e-324, 1.7976931348623157e308, 0, 3],
+    Decimal: [Decimal(text) for text in ("1.10", "-0", "1E+3", "1E-30", "0.000", "9" * 40)],
+    UUID: [UUID(int=7), UUID("12345678-1234-4234-9234-123456789abc")],
+    datetime: MOMENTS,
+    date: [date.min, date(2026, 6, 2)],
+    time: [time(0), time(1, 2, 3, 40), time(1, fold=1), time(1, tzinfo=UTC)],
+    timedelta: [timedelta(0), timedelta(364, 86399, 999999), timedelta(0, 0, -1), timedelta.max],
+    bytes: [b"", b"ab", b"\xff"],
+    State: list(State),
+    Size: list(Size),
+    Colour: list(Colour),
+    Literal["a", "1"]: ["a", "1"],
+    Literal[1, 2]: [1, 2],
+    Literal[State.NEW]: [State.NEW],
+    Any: JSON,
+}
+MODEL_LEAVES = {
+    Annotated[int, pydantic.Field(ge=0)]: [0, 5, -1],
+    Annotated[str, pydantic.Field(max_length=1, pattern="a")]: TEXTS,
+    Annotated[str, pydantic.AfterValidator(lambda text: text + "!")]: TEXTS,
+    Annotated[int, pydantic.BeforeValidator(lambda number: number + 1)]: [1, 2],
+    Annotated[int, pydantic.PlainSerializer(lambda number: 0)]: [0, 1],
+    Annotated[str, pydantic.StringConstraints(strip_whitespace=True)]: TEXTS,
+    Annotated[Decimal, pydantic.Field(decimal_places=1)]: LEAVES[Decimal],
+    pydantic.AwareDatetime: MOMENTS,
+    pydantic.PastDatetime: MOMENTS,
+    pydantic.NaiveDatetime: MOMENTS,
+    pydantic.UUID4: LEAVES[UUID],
+    pydantic.StrictInt: [1],
+    pydantic.JsonValue: JSON,
+}
+CYCLE = []
+CYCLE.append(CYCLE)
+DEEP = []
+for _ in range(210):
+    DEEP = [DEEP]
+SPOILED = [
+    *(None, True, 1, 1.0, "1", "paid", State.PAID, Text("a"), "\ud800", 10**5000, b"a", (1,), {1}),
+    *(float("nan"), float("inf"), Decimal("NaN"), NOON, NOON.replace(tzinfo=None), NOON.date()),
+    *([], Items(), {}, OrderedDict(), {1: 2}, {Text("a"): 1}, [float("nan")], CYCLE, DEEP),
+    *({"$fusee": 1}, {"$fusee": ["exact", 1, {}]}),
+]
+CONFIGS = [
+    *[{}] * 6,
+    *({"extra": extra} for extra in ("allow", "forbid")),
+    {"strict": True},
+    {"frozen": True, "validate_default": True},
+    {"populate_by_name": True},
+    {"alias_generator": str.upper},
+    {"alias_generator": str.upper, "populate_by_name": True},
+    {"str_to_upper": True},
+    {"use_enum_values": True},
+]
+FIELD_OPTIONS = [*[{}] * 30, {"alias": "b"}, {"serialization_alias": "s"}, {"exclude": True}]
+
+
+class Types:
+    """Makes random annotations, each with a function that makes its values."""
+
+    def __init__(self, seed):
+        self.random = random.Random(seed)
+
+    def spoiling(self, make):
+        return lambda: self.random.choice(SPOILED) if self.random.random() < 0.03 else make()
+
+    def any(self, depth, in_model):
+        kinds = [self.leaf] * 5
+        if depth:
+            kinds += [self.sequence, self.mapping, self.optional, self.union, self.record]
+            kinds += [self.model] * in_model
+        annotation, make = self.random.choice(kinds)(depth - 1, in_model)
+        return annotation, self.spoiling(make)
+
+    def leaf(self, depth, in_model):
+        leaves = LEAVES | MODEL_LEAVES if in_model else LEAVES
+        annotation = self.random.choice(list(leaves))
+        return annotation, lambda: self.random.choice(leaves[annotation])
+
+    def sequence(self, depth, in_model):
+        cls = self.random.choice([list, list, tuple, set, "pair"])
+        item, make = self.key() if cls is set else self.any(depth, in_model)
+        if cls == "pair":
+            return tuple[item, int], lambda: (make(), 1)
+        annotation = tuple[item, ...] if cls is tuple else cls[item]
+        return annotation, lambda: cls(make() for _ in range(self.random.randrange(4)))
+
+    def key(self):
+        key = self.random.choice([str, str, str, int, UUID, date, State, Size, Literal["a", "1"]])
+        return key, lambda: self.random.choice(LEAVES[key])
+
+    def mapping(self, depth, in_model):
+        (key, make_key), (item, make) = self.key(), self.any(depth, in_model)
+        return dict[key, item], lambda: {
+            make_key(): make() for _ in range(self.random.randrange(3))
+        }
+
+    def optional(self, depth, in_model):
+        item, make = self.any(depth, in_model)
+        return Optional[item], lambda: self.random.choice([None, make()])  # noqa: UP045
+
+    def union(self, depth, in_model):
+        shape = self.random.choice(["any", "scalars", "classes", "tagged"])
+        if shape == "any":
+            members = [self.any(depth, in_model) for _ in range(2)]
+        elif shape == "scalars":
+            classes = self.random.sample([str, int, bool, float], 2)
+            members = [(c, lambda c=c: self.random.choice(LEAVES[c])) for c in classes]
+            members.append(self.sequence(depth, in_model))
+        else:
+            build = self.model if in_model else self.record
+            tags = self.random.choice(["xy", "xyz", "xyz", "xx" if shape == "classes" else "yx"])
+            members = [build(depth, in_model, tag) for tag in tags]
+        annotation = Union[tuple(member for member, _ in members)]  # noqa: UP007
+        if shape == "tagged" and in_model:
+            annotation = Annotated[annotation, pydantic.Field(discriminator="kind")]
+        makers = [make for _, make in members]
+        return annotation, lambda: operator.call(self.random.choice(makers))
+
+    def fields(self, depth, in_model, tag):
+        fields = {"kind": (Literal[tag], self.spoiling(lambda: tag))} if tag else {}
+        names = self.random.sample("abcd", self.random.randrange(1, 4))
+        return fields | {name: self.any(depth, in_model) for name in names}
+
+    def record(self, depth, in_model, tag=None):
+        fields = self.fields(depth, in_model, tag)
+        pairs = [(name, annotation) for name, (annotation, _) in fields.items()]
+        kind = "dataclass" if in_model else self.random.choice(["dataclass", *"dsnt"])
+        if kind == "t":
+            cls = TypedDict("Record", dict(pairs) | {"z": NotRequired[int]})
+        elif kind == "n":
+            cls = NamedTuple("Record", pairs)
+        elif kind == "s":
+            cls = msgspec.defstruct("Record", pairs, rename=self.random.choice([None, "upper"]))
+        else:
+            cls = dataclasses.make_dataclass("Record", pairs, slots=self.random.random() < 0.2)
+
+        def make():
+            names = self.random.sample(list(fields), len(fields))
+            value = cls(**{name: fields[name][1]() for name in names})
+            state = value if kind == "t" else getattr(value, "__dict__", {})
+            self.spoil_state(state)
+            return value
+
+        return cls, make
+
+    def spoil_state(self, state):
+        chance = self.random.random()
+        if chance < 0.03:
+            state["z"] = 1
+        elif chance < 0.05 and state:
+            state.popitem()
+        elif chance < 0.1 and state:  # The order of a model's fields is that of its dump.
+            name = next(iter(state))
+            state[name] = state.pop(name)
+
+    def model(self, depth, in_model, tag=None):
+        fields = self.fields(depth, True, tag)
+        config = {} if tag else self.random.choice(CONFIGS)
+        declared, optional = {}, set()
+        for name, (annotation, make) in fields.items():
+            options = {} if name == "kind" else self.random.choice(FIELD_OPTIONS)
+            if self.random.random() < 0.5:
+                optional.add(name)
+                default = make()
+                options = options | self.random.choice(
+                    [
+                        {"default": default},
+                        {"default_factory": lambda default=default: copy.deepcopy(default)},
+                    ]
+                )
+            declared[name] = (annotation, pydantic.Field(**options))
+        cls = pydantic.create_model("Model", __config__=pydantic.ConfigDict(**config), **declared)
+        subclass = type("Subclass", (cls,), {})
+
+        def make():
+            value = (subclass if self.random.random() < 0.02 else cls).model_construct()
+            value.__dict__.update({name: make() for name, (_, make) in fields.items()})
+            given = {n for n in fields if n not in optional or self.random.random() < 0.5}
+            value.__pydantic_fields_set__.update(given)
+            if config.get("extra") == "allow" and self.random.random() < 0.7:
+                name = self.random.choice("eeeab")
+                value.__pydantic_extra__[name] = self.random.choice([*JSON, NOON])
+                value.__pydantic_fields_set__.update(self.random.choice([name, ""]))
+            self.spoil_state(value.__dict__)
+            return value
+
+        return cls, make
+
+
+def shown(value):
+    """Return everything about a value that code can observe, including what `==` overlooks."""
+    if isinstance(value, pydantic.BaseModel):
+        state = (value.__dict__, value.model_extra, sorted(value.model_fields_set))
+        return type(value), shown(state)
+    if dataclasses.is_dataclass(value) and hasattr(value, "__dict__"):
+        return type(value), shown(value.__dict__)
+    if isinstance(value, dict):
+        return type(value), shown(list(value.items()))
+    if isinstance(value, (list, tuple)):
+        return type(value), [shown(item) for item in value]
+    return type(value), repr(value)
+
+
+def mutable_parts(value):
+    """Return the mutable objects in a value by their IDs."""
+    parts, todo = {}, [value]
+    while todo:
+        part = todo.pop()
+        is_record = dataclasses.is_dataclass(part) or isinstance(part, RECORDS)
+        if id(part) not in parts and not isinstance(part, type):
+            if is_record or isinstance(part, (list, dict, set)):
+                parts[id(part)] = part
+            if id(part) in parts or isinstance(part, tuple):
+                todo += gc.get_referents(part)
+    return parts
+
+
+def outcome(function, value):
+    try:
+        result = function(value)
+    except (EncodeError, DecodeError) as error:
+        # Pydantic's own text names the validator, of which there are two builds.
+        return "refused", str(error).partition("validation error")[0]
+    return shown(result), mutable_parts(result).keys().isdisjoint(mutable_parts(value))
+
+
+def outcomes(annotation, values):
+    def step(value):
+        pass
+
+    step.__annotations__ = {"value": annotation}
+    clear_codec_cache()
+    try:
+        codec = codec_for(annotation, where="value")
+    except EncodeError:
+        return []
+    signature = step_signature(step)
+    functions = [
+        codec.roundtrip,
+        lambda value: codec.decode(codec.encode(value)),
+        lambda value: signature.snapshot_call((value,), {}),
+        lambda value: call_at_level(2, codec.encode, value),
+    ]
+    return [outcome(function, value) for value in values for function in functions]
+
+
+def compare(seed, in_model):
+    """Return the outcomes of one seed's values on the fast path and on the general path."""
+    types = Types(seed)
+    kinds = [types.model, types.model, types.union] if in_model else [types.record, types.any]
+    annotation, make = types.random.choice(kinds)(2 if seed % 3 == 0 else 1, in_model)
+    values = [make() for _ in range(8)]
+    fast = outcomes(annotation, values)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(snapshots.Snapshotter, "take", lambda self, value: None)
+        patch.setattr(pydantic_models, "analyse", lambda *args, **kwargs: None)
+        general = outcomes(annotation, values)
+    clear_codec_cache()
+    return fast, general
+
+
+@pytest.mark.parametrize("in_model", [True, False], ids=["pydantic", "plain"])
+def test_both_paths_give_the_same_bytes_values_and_refusals(in_model):
+    for seed in SEEDS:
+        fast, general = compare(seed, in_model)
+        assert fast == general, f"seed {seed}"
+
+
+def keep_the_zone(self, moment):
+    return moment, None
+
+
+@pytest.mark.parametrize(
+    ("in_model", "target", "name", "bug"),
+    [
+        (True, model_snapshots._Datetimes, "copy_and_patch", keep_the_zone),
+        (True, model_snapshots, "_steps", lambda part, key: [f"item, _ = {part.pair}"]),
+        (False, snapshots, "IS_FLOAT", "type(item) is float"),
+        (False, source, "copy_json", lambda value, depth: value),
+    ],
+    ids=["zone", "nested patch", "NaN", "shared list"],
+)
+def test_the_comparison_finds_a_deliberate_bug(monkeypatch, in_model, target, name, bug):
+    monkeypatch.setattr(target, name, bug)
+    assert any(operator.ne(*compare(seed, in_model)) for seed in range(1000))
+
+
+class Said(pydantic.BaseModel):
+    kind: Literal["said"] = "said"
+    text: str = pydantic.Field(min_length=1)
+    at: datetime = NOON
+    cost: float = 0
+    labels: set[str] = set()
+
+    @pydantic.field_validator("text")
+    @classmethod
+    def exclaim(cls, text):
+        return text + "!"
+
+
+class Called(pydantic.BaseModel):
+    kind: Literal[State.NEW] = State.NEW
+    arguments: dict[str, Any] = pydantic.Field(default_factory=dict)
+    parts: list[Annotated["Said | Called", pydantic.Field(discriminator="kind")]] = []
+
+
+@dataclasses.dataclass(frozen=True)
+class Tree:
+    state: State
+    at: datetime | None
+    children: "list[Tree]"
+
+
+SAID = Said(text="a", at=NOON.astimezone(BERLIN), labels={"b", "a"})
+CALLED = Called(arguments={"a": [1.5]}, parts=[SAID, Called()])
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value"),
+    [
+        (Called, CALLED),
+        (list[Said | Called], [SAID, CALLED]),
+        (dict[str, Said | None], {"a": SAID, "b": None}),
+        (Tree, Tree(State.NEW, NOON, [Tree(State.PAID, None, [])])),
+        (dict, {"a": [{"b": 1.5}]}),
+    ],
+)
+def test_common_values_have_a_snapshot_that_equals_their_decoding(annotation, value):
+    codec = codec_for(annotation, where="value")
+    data, copied = codec.snapshot(value)
+    assert copied == value
+    assert shown(copied) == shown(codec.decode(data))
+
+
+def test_a_part_that_occurs_twice_without_annotation_stays_one_object():
+    part = []
+    _, (copied,), _ = step_signature(lambda value: None).snapshot_call(([part, part],), {})
+    assert copied[0] is copied[1] is not part
