@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from fusee.io.host.background import SerialExecutor
 from fusee.io.host.gil import SWITCH_INTERVAL
-from fusee.io.host.wakeup import Wakeup, wake_loop
+from fusee.io.host.wakeup import Wakeup, direct_wakeup, wake_loop
 from fusee.io.net.peers import Peers
 from fusee.io.net.rpc import RpcTransport
 from fusee.loop.host_support import new_thread_loop, threads_are_greenlets
@@ -183,6 +183,7 @@ class NodeThread:
         thread = threading.Thread(
             target=self._run, args=(host, port), name="fusee-node", daemon=True
         )
+        self._up = direct_wakeup(self._wake_engine, self._deliver_snapshot)
         thread.start()  # If this raises, `close` has no thread to stop.
         self._thread = thread
         if self._short_switches:
@@ -212,17 +213,20 @@ class NodeThread:
         """Stop the thread and release its resources. Return False if the disk hangs."""
         thread = self._thread
         if thread is None:
+            self._up.close()
             self._loop.close()
             return True
-        self._on_snapshot = (
-            _ignore_snapshot  # The engine need not hear of a stop that it asked for.
-        )
+        # The engine need not hear of a stop that it asked for.
+        self._on_snapshot = _ignore_snapshot
         if self._short_switches:
             self._short_switches = False
             SWITCH_INTERVAL.release()
         self._wake(self._is_over.set)
         thread.join(timeout_s)
-        return not (thread.is_alive() or self._hangs)
+        if thread.is_alive():
+            return False  # It may still ring, so the wakeup stays open.
+        self._up.close()
+        return not self._hangs
 
     @property
     def snapshot(self) -> NodeSnapshot:
