@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Coroutine, Sequence
 from functools import partial
+from types import MethodType
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
 from msgspec.structs import astuple, replace
@@ -115,6 +116,7 @@ class LocalDispatcher:
         self.versions_of: Callable[[str], Sequence[str]] = lambda workflow: ()
         """Returns the registered versions of a workflow; none if this engine lacks its code."""
         self._waiters: set[asyncio.Future[Any]] = set()
+        self._bound_answer = self._answer
         self._unobserved = UnobservedFailures(core, loop)
         self.waiting_for_room = 0
         """How many calls are waiting for the log's backpressure to end."""
@@ -331,21 +333,22 @@ class LocalDispatcher:
                 " create a schedule with engine.schedules.put or `fusee schedule create`"
             )
         await self._admit()
-        trace_context = request.trace_context
+        log, trace_context = self.core.log, request.trace_context
+        level = log.format_level
         if trace_context:
-            trace_context = request.at_level(self.core.log.format_level).trace_context
+            trace_context = request.at_level(level).trace_context
         started = Started(
             request.workflow,
             request.version,
             request.input,
             request.request_id,
-            self.core.log.now_us(),
+            log.now_us(),
             self._python,
             __version__,
             request.retention_s,
             request.attributes,
             trace_context,
-            self.core.log.format_level,
+            level,
         )
         following: tuple[AnyRecord, ...] = ()
         if request.options is not None:
@@ -720,7 +723,7 @@ class LocalDispatcher:
             if found.closed_status is None:
                 del found  # A waiter must not keep a run in memory (PK-5).
                 future: asyncio.Future[RunState] = self._loop.create_future()
-                take = partial(self._answer, future)
+                take = MethodType(self._bound_answer, future)  # One object; `partial` makes four.
                 table.awaited.setdefault(key, []).append(take)
                 self._waiters.add(future)
                 try:

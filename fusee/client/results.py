@@ -31,6 +31,7 @@ T = TypeVar("T")
 UNOBSERVED_S = 1.0
 """How long a caller has to ask for the result of a failed run before the failure is logged."""
 UNOBSERVED_MAX = 1_000
+_COMPLETED = Status.COMPLETED
 
 
 async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, workflow_id: str) -> T:
@@ -51,7 +52,7 @@ async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, work
 
 def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
     """Return the result of a run that has ended, or raise the error that says how it ended."""
-    if closed.status == Status.COMPLETED:
+    if closed.status == _COMPLETED:
         return codec.decode(closed.payload)
     why = f": {closed.reason}" if closed.reason else ""
     match Status(closed.status):

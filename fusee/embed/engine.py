@@ -491,56 +491,49 @@ class Engine(EngineCalls):
                 raise
             definition = workflow
         check_id(workflow_id, what="workflow ID")
-        check = definition.signature.check
-        if self._state.pending_open is not None and not self._state.pending_open.is_over:
+        signature, options, opening = definition.signature, self._options, self._state.pending_open
+        check = signature.check
+        if opening is not None and not opening.is_over:
             # Refuse at once what no format level accepts; the wait for the group may be long.
             try:
                 check(args, kwargs)
             except EncodeError:
                 call_at_level(INITIAL_LEVEL, check, args, kwargs)
-        runtime = (
-            self.runtime
-            if self._state.pending_open is None
-            else await self._state.pending_open.opened()
-        )
+        runtime = self.runtime if opening is None else await opening.opened()
         level = runtime.core.log.format_level  # Not known before the group exists.
         if level < NEWEST_CODEC_LEVEL:
             payload = call_at_level(level, check, args, kwargs)
         else:
             payload = check(args, kwargs)
-        request_id = self._options.request_id or self._environment.entropy(16).hex()
-        policy = self._options.policy
+        request_id = options.request_id or self._environment.entropy(16).hex()
+        policy = options.policy
         request = StartRequest(
             workflow_id,
             definition.name,
-            self._options.version or definition.version,
+            options.version or definition.version,
             payload,
             hash128(request_id.encode()),
             policy.on_conflict,
             policy.reuse,
-            self._options.attributes,
+            options.attributes,
             definition.retention_s,
             is_acknowledged,
-            options=self._options.sent_options,
+            {},
+            options.sent_options,
         )
         if message is not None:
             request = with_message(request, message)
-        codec = definition.signature.result_codec
+        client, codec = runtime.client, signature.result_codec
         try:
-            began = await runtime.client.call(request)
+            began = await client.call(request)
         except (AlreadyRunning, AlreadyFinished) as error:
-            error.run = Run(runtime.client, workflow_id, error.run.ordinal, codec)
+            error.run = Run(client, workflow_id, error.run.ordinal, codec)
             raise
         except OutcomeUnknown as error:
             error.request_id = request_id
             raise
         return Run(
-            runtime.client,
-            workflow_id,
-            began.ordinal,
-            codec,
-            started_by_me=began.started_by_me,
-            input_differs=began.input_differs,
+            client, workflow_id, began.ordinal, codec, began.started_by_me, began.input_differs
         )
 
     def _new_id(self) -> str:

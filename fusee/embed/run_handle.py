@@ -67,7 +67,6 @@ class Run(Generic[R]):
         workflow_id: str,
         ordinal: int | None,
         codec: Codec,
-        *,
         started_by_me: bool = False,
         input_differs: bool = False,
     ) -> None:
