@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.log.batch import Batch
     from fusee.node.storage import Storage
-    from fusee.vr.state import ReplicaState
+    from fusee.vr.local import LocalState
 
 _NO_PRESSURE = Pressure.NONE
 
@@ -36,7 +36,7 @@ class LocalNode(CommitLogBase):
 
     may_act_until_ns = FOREVER_NS
 
-    def __init__(self, state: ReplicaState, storage: Storage, clock: Clock) -> None:
+    def __init__(self, state: LocalState, storage: Storage, clock: Clock) -> None:
         super().__init__(clock, state.head_ts_us)
         self.state = state
         self.storage = storage

@@ -1,4 +1,4 @@
-"""The steps of the protocol that need no peer: all that a group of one runs.
+"""The state and the steps of the protocol that need no peer: all that a group of one runs.
 
 A group of one cannot lose committed batches to a peer. It still leads only a later view after a
 restart (R-1), and saves that view before it enters status normal, so its log never holds a batch of
@@ -10,31 +10,85 @@ A standalone engine imports this module and none of the sub-protocols.
 
 from __future__ import annotations
 
+from enum import Enum
 from typing import TYPE_CHECKING
 
-from fusee.base.ids import OpNumber, View
+import msgspec
+
+from fusee.base.ids import BatchHash, Epoch, OpNumber, View
 from fusee.log.batch import DATA, build_batch
-from fusee.vr.quorum import quorum_op
-from fusee.vr.state import ReplicaStatus
+from fusee.vr.quorum import quorum_op, quorum_size
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.log.batch import Batch
-    from fusee.vr.ready import Ready
-    from fusee.vr.state import ReplicaState
 
 
-def on_recovered(state: ReplicaState, ready: Ready) -> None:
-    """Move a standalone replica to the next view, after its log has been read to a certain end."""
+class ReplicaStatus(Enum):
+    """The protocol status of a replica; see docs/internals/replication.md."""
+
+    RECOVERING = "recovering"
+    """The log has been read, but the view to resume in is not saved yet."""
+    NORMAL = "normal"
+    VIEW_CHANGE = "view_change"
+    BARRED = "barred"
+    """The directory was rolled back.
+
+    The replica ignores all messages and is about to stop (L-5).
+    """
+
+
+class LocalState(msgspec.Struct):
+    """A replica's place in its group, its view, and the head and commit position of its log.
+
+    `durable` maps each slot to its durable op in this view.
+    """
+
+    group_id: bytes
+    slot: int
+    member_count: int
+    epoch: Epoch
+    view: View
+    log_view: View
+    status: ReplicaStatus
+    head_op: OpNumber
+    head_hash: BatchHash
+    head_ts_us: int
+    commit_op: OpNumber
+    durable: dict[int, OpNumber]
+    quorum: int = 0
+
+    def __post_init__(self) -> None:
+        """Derive the quorum once: it is read on every commit."""
+        self.quorum = quorum_size(self.member_count)
+
+    @property
+    def durable_op(self) -> OpNumber:
+        """The op up to which this replica's own disk holds everything."""
+        return self.durable[self.slot]
+
+    def check(self) -> None:
+        """Assert the invariants. A violation is a bug and must stop the replica."""
+        assert self.log_view <= self.view, "a log cannot be of a view not yet entered"
+        assert self.durable[self.slot] <= self.head_op, "durable beyond what was appended"
+        assert self.commit_op <= self.head_op, "committed beyond what was appended"
+        if self.status is ReplicaStatus.NORMAL:
+            assert self.log_view == self.view, "normal operation on a log of another view (G-4)"
+
+
+def on_recovered(state: LocalState) -> None:
+    """Move a standalone replica to the next view, after its log has been read to a certain end.
+
+    The caller must save the view in the superblock, and then call `on_view_persisted`.
+    """
     assert state.status is ReplicaStatus.RECOVERING
     assert state.member_count == 1, "a larger group changes views by quorum"
     state.view = View(state.view + 1)
     state.log_view = state.view
-    ready.persist_view = True
 
 
-def on_view_persisted(state: ReplicaState) -> None:
+def on_view_persisted(state: LocalState) -> None:
     """Enter status normal, now that the new view is in the superblock."""
     assert state.status is ReplicaStatus.RECOVERING
     assert state.log_view == state.view
@@ -43,7 +97,7 @@ def on_view_persisted(state: ReplicaState) -> None:
 
 
 def on_groups(
-    state: ReplicaState,
+    state: LocalState,
     op: OpNumber,
     sections: Sequence[tuple[int, bytes]],
     now_us: int,
@@ -75,7 +129,7 @@ def on_groups(
     return batch
 
 
-def on_written(state: ReplicaState, op: OpNumber) -> bool:
+def on_written(state: LocalState, op: OpNumber) -> bool:
     """Record that the local disk holds the log up to `op`. Return whether the commit advanced."""
     durable = state.durable
     assert op <= state.head_op, "the disk holds a batch that was never appended"

@@ -139,8 +139,6 @@ class Ready(msgspec.Struct):
     """Duties for the run store, to run in order. Their results go to `on_store`."""
     confirmed: list[int] = []
     """Tokens of the reads that may now be answered from the current state."""
-    persist_view: bool = False
-    """Save view, log view and vouch in the superblock before anything else."""
     has_new_role: bool = False
     """Whether the replica has started or stopped being a primary or a backup."""
     fault: str = ""

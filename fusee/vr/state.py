@@ -6,13 +6,12 @@ every `Replica.full_check`, and in the simulator after every input.
 
 from __future__ import annotations
 
-from enum import Enum
 from typing import Any
 
 import msgspec
 
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.base.ids import BatchHash, Epoch, OpNumber, View
+from fusee.base.ids import BatchHash, OpNumber
 from fusee.base.limits import STOP_STEPS_BYTES, WINDOW_BATCHES_MAX
 from fusee.log.batch import Batch
 from fusee.log.superblock import BatchId, Checkpoint, Member, MemberWatermark, UncertainOps
@@ -20,28 +19,15 @@ from fusee.vr.announcements import Announcement, limit_right_to_act
 from fusee.vr.backoff import Backoff
 from fusee.vr.checkpoint.quorum_checkpoints import CheckpointState
 from fusee.vr.clocks import UNBOUNDED, TimeBounds
+from fusee.vr.local import LocalState
+from fusee.vr.local import ReplicaStatus as ReplicaStatus  # noqa: PLC0414
 from fusee.vr.log_selection import ReportedState, UndecidedBatch
 from fusee.vr.messages import NOTHING, DoViewChange
-from fusee.vr.quorum import quorum_size
 from fusee.vr.reconfig.learners import PendingTable
 from fusee.vr.reconfig.members import MemberTable
 from fusee.vr.tail import LogTail
 
 MS = 1_000_000
-
-
-class ReplicaStatus(Enum):
-    """The protocol status of a replica; see docs/internals/replication.md."""
-
-    RECOVERING = "recovering"
-    """The log has been read, but the view to resume in is not saved yet."""
-    NORMAL = "normal"
-    VIEW_CHANGE = "view_change"
-    BARRED = "barred"
-    """The directory was rolled back.
-
-    The replica ignores all messages and is about to stop (L-5).
-    """
 
 
 class ProtocolTiming(msgspec.Struct, frozen=True):
@@ -107,29 +93,13 @@ class InstallJob(msgspec.Struct):
         return self.is_submitted and not self.is_installed
 
 
-class ReplicaState(msgspec.Struct):
-    """The protocol state of one replica.
+class ReplicaState(LocalState, msgspec.Struct):
+    """The protocol state of one replica. `LocalState` has the fields that a group of one needs."""
 
-    `durable` maps each slot to its durable op in this view.
-    """
-
-    group_id: bytes
-    slot: int
-    member_count: int
-    epoch: Epoch
-    view: View
-    log_view: View
-    status: ReplicaStatus
-    head_op: OpNumber
-    head_hash: BatchHash
-    head_ts_us: int
-    commit_op: OpNumber
-    durable: dict[int, OpNumber]
-    quorum: int = 0
     is_steady: bool = False
     """Whether inputs may take the short path. Clear it when you make other work pending (N-16)."""
 
-    # The remaining fields serve groups of more than one. First, the state of the superblock.
+    # The state of the superblock.
     saved_view: int = 0
     saved_log_view: int = 0
     is_saving: bool = False
@@ -292,8 +262,7 @@ class ReplicaState(msgspec.Struct):
     """The bounds that those clocks put on group time."""
 
     def __post_init__(self) -> None:
-        """Derive the quorum once: it is read on every commit."""
-        self.quorum = quorum_size(self.member_count)
+        super().__post_init__()
         self.silence_ns = self.silence_ns or self.timing.silence_ns
         limit_right_to_act(self)
 
@@ -334,11 +303,6 @@ class ReplicaState(msgspec.Struct):
         return self.slot < self.member_count
 
     @property
-    def durable_op(self) -> OpNumber:
-        """The op up to which this replica's own disk holds everything."""
-        return self.durable[self.slot]
-
-    @property
     def whole_op(self) -> int:
         """The last op that is both committed and durable here.
 
@@ -360,12 +324,8 @@ class ReplicaState(msgspec.Struct):
             self.head_ts_us = max(self.head_ts_us, last.batch.ts_us)
 
     def check(self) -> None:
-        """Assert the invariants. A violation is a bug and must stop the replica."""
-        assert self.log_view <= self.view, "a log cannot be of a view not yet entered"
-        assert self.durable[self.slot] <= self.head_op, "durable beyond what was appended"
-        assert self.commit_op <= self.head_op, "committed beyond what was appended"
-        if self.status is ReplicaStatus.NORMAL:
-            assert self.log_view == self.view, "normal operation on a log of another view (G-4)"
+        """Assert the invariants, also those of a larger group."""
+        super().check()
         if self.member_count > 1:
             self._check_group()
 

@@ -34,9 +34,7 @@ from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend, _s
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow
-from fusee.vr.local import on_recovered, on_view_persisted
-from fusee.vr.ready import Ready
-from fusee.vr.state import ReplicaState
+from fusee.vr.local import LocalState, on_recovered, on_view_persisted
 
 T = TypeVar("T")
 Log = list[list[bytes]]
@@ -81,7 +79,7 @@ class HeldLog(MemoryLog):
 class RecordingNode(LocalNode):
     """A node that keeps what was appended to it, ticket by ticket."""
 
-    def __init__(self, state: ReplicaState, storage: MemoryLog, clock: Clock, log: Log) -> None:
+    def __init__(self, state: LocalState, storage: MemoryLog, clock: Clock, log: Log) -> None:
         super().__init__(state, storage, clock)
         self.log = log
         self.append = self._keep
@@ -144,10 +142,10 @@ class World:
         self.node: RecordingNode
 
     def assemble(self, clock: Clock, wake: Wake) -> StandaloneBackend:
-        state: ReplicaState = _state(
+        state: LocalState = _state(
             bytes(16), view=0, head_op=0, head_hash=NO_HASH, ts_us=self.clock.now_us
         )
-        on_recovered(state, Ready())
+        on_recovered(state)
         on_view_persisted(state)
         table = table_of(self.log)
         self.node = RecordingNode(state, self.storage, self.clock, self.log)

@@ -43,9 +43,7 @@ from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
 from fusee.runtime.store_sync.startup import OpenedStore, open_with_store
 from fusee.store.location import FileLocation, MemoryLocation
 from fusee.store.validation import open_database
-from fusee.vr.local import on_recovered, on_view_persisted
-from fusee.vr.ready import Ready
-from fusee.vr.state import ReplicaState, ReplicaStatus
+from fusee.vr.local import LocalState, ReplicaStatus, on_recovered, on_view_persisted
 
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
@@ -243,8 +241,7 @@ def open_memory_backend(clock: Clock, wake: Wake) -> StandaloneBackend:
     """Return a backend that keeps everything in memory, and whose writes complete at once."""
     group_id = os.urandom(16)
     state = _state(group_id, view=0, head_op=0, head_hash=NO_HASH, ts_us=0)
-    ready = Ready()
-    on_recovered(state, ready)
+    on_recovered(state)
     on_view_persisted(state)
     place = MemoryLocation()
     stored = OpenedStore(open_database(place, group_id, base_op=0), place)
@@ -403,7 +400,7 @@ def _clock_reports(ts_us: int, clock: Clock) -> tuple[str, ...]:
     )
 
 
-def _lead_new_view(log: StandaloneLog, ts_us: int, format_level: int) -> ReplicaState:
+def _lead_new_view(log: StandaloneLog, ts_us: int, format_level: int) -> LocalState:
     """Persist the next view and a format level, and return the state of that view's primary."""
     superblock = log.superblock
     state = _state(
@@ -413,9 +410,7 @@ def _lead_new_view(log: StandaloneLog, ts_us: int, format_level: int) -> Replica
         head_hash=log.head_hash,
         ts_us=ts_us,
     )
-    ready = Ready()
-    on_recovered(state, ready)
-    assert ready.persist_view
+    on_recovered(state)
     vouch = BatchId(log.head_op, log.head_hash)
     log.save_superblock(
         msgspec.structs.replace(
@@ -430,10 +425,8 @@ def _lead_new_view(log: StandaloneLog, ts_us: int, format_level: int) -> Replica
     return state
 
 
-def _state(
-    group_id: bytes, *, view: int, head_op: int, head_hash: bytes, ts_us: int
-) -> ReplicaState:
-    return ReplicaState(
+def _state(group_id: bytes, *, view: int, head_op: int, head_hash: bytes, ts_us: int) -> LocalState:
+    return LocalState(
         group_id=group_id,
         slot=0,
         member_count=1,
