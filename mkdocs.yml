@@ -122,7 +122,6 @@ nav:
       - docs/cli.md
       - docs/configuration.md
       - docs/metrics.md
-      - docs/worker-protocol.md
       - docs/compatibility.md
       - CHANGELOG.md
       - docs/performance.md
@@ -150,6 +149,7 @@ nav:
       - docs/internals/node.md
       - docs/internals/server.md
       - docs/internals/worker.md
+      - docs/internals/worker-protocol.md
       - docs/internals/archive.md
       - docs/internals/operators.md
       - docs/internals/simulator.md

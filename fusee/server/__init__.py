@@ -6,7 +6,7 @@
                              └─ routing        takes each call to the owner of its shard
 
 `backend` puts these on top of a standalone or replicated backend, and `server` opens the whole. The
-rules are in docs/internals/server.md, and the protocol is in docs/worker-protocol.md.
+rules are in docs/internals/server.md, and the messages in docs/internals/worker-protocol.md.
 """
 
 from __future__ import annotations

@@ -4,7 +4,7 @@
 
 One connection is one session. After the handshake both sides send packets, which are lists of
 messages (`fusee.wire.packets`). A client is a worker that takes no shards: it sends only
-`Heartbeat`, `Call` and `Forget`. docs/worker-protocol.md is the specification.
+`Heartbeat`, `Call` and `Forget`. docs/internals/worker-protocol.md is the specification.
 
 Messages are msgpack arrays that begin with a tag. Tags are never reused, and fields are only
 appended, with a default.

@@ -1,4 +1,4 @@
-"""A worker and client written from docs/worker-protocol.md. It uses no code of Fusee.
+"""A worker and client written from docs/internals/worker-protocol.md, without code of Fusee.
 
 It runs one workflow, `doubled`, whose only step doubles the argument `n`.
 """

@@ -1,4 +1,4 @@
-"""docs/worker-protocol.md matches the code, and a worker can be written from it."""
+"""docs/internals/worker-protocol.md matches the code, and a worker can be written from it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from fusee.wire import worker_messages as m
 from tests.server.page_worker import PageWorker
 from tests.support.aio import in_loop
 
-PAGE = (Path(__file__).parents[2] / "docs" / "worker-protocol.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs" / "internals" / "worker-protocol.md").read_text()
 
 
 def rows(pattern):
