@@ -100,7 +100,9 @@ class ClusterConfig(_Table):
     )
     plain: bool = _setting(types.BOOLEAN, "Talk to other machines without TLS.", False)
     silence_timeout: Duration = _setting(
-        types.duration(), "How long backups wait for a silent primary before they replace it.", "1s"
+        types.duration(),
+        "How long the other replicas wait for a silent primary before they replace it.",
+        "1s",
     )
     max_silence_timeout: Duration | None = _setting(
         types.duration(), "The limit for back-off of silence_timeout; by default 60 s.", None
@@ -243,7 +245,7 @@ class ServerConfig(_Table):
     )
     grace: Duration = _setting(
         types.duration(),
-        "Below format level 5, how long a moving shard waits before it cuts off its steps.",
+        "Until an upgrade to 0.3.0 is finalized, how long a moving shard waits for its steps.",
         HANDOVER_GRACE_S,
     )
 
@@ -331,7 +333,7 @@ class EngineConfig(_Table):
     )
     step_processes: int | None = _setting(
         types.whole_number(1),
-        "How many worker processes run steps with process=True; by default one for each CPU.",
+        "How many step processes run steps with process=True; by default one for each CPU.",
         None,
     )
     memory_bytes: int = _setting(
