@@ -74,6 +74,9 @@ if TYPE_CHECKING:
 
 R = TypeVar("R")
 
+_NO_TRACE_CONTEXT: dict[str, str] = {}
+"""All starts share this dict. Telemetry replaces it, and nothing changes it."""
+
 
 class _OpenState:
     """The state that opening creates. All views from `options(...)` share it, even earlier ones."""
@@ -518,7 +521,7 @@ class Engine(EngineCalls):
             options.attributes,
             definition.retention_s,
             is_acknowledged,
-            {},
+            _NO_TRACE_CONTEXT,
             options.sent_options,
         )
         if message is not None:

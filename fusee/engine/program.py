@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 import msgspec
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Mapping, Sized
+    from collections.abc import Callable, Collection, Mapping, Sequence, Sized
 
     from fusee.journal.machine import Machine
     from fusee.journal.texts import CodeAction
@@ -160,11 +160,14 @@ class Program(Protocol):
     """Operations without an outcome, by position: `PendingOp` each."""
     called: list[Any]
     """Operations called since the engine last took this list: `PendingOp` each."""
-    cancelled: list[PendingOp]
-    """Operations whose cancellation the code requested since the last `take_cancelled`."""
 
     @property
-    def said(self) -> list[tuple[int, str]]:
+    def cancelled(self) -> Sequence[PendingOp]:
+        """Operations whose cancellation the code requested since the last `take_cancelled`."""
+        ...
+
+    @property
+    def said(self) -> Sequence[tuple[int, str]]:
         """Log lines since the engine last took them: level and text."""
         ...
 
@@ -208,8 +211,12 @@ class Program(Protocol):
         """Return the numbers of the signals that a wait has received and the code has not read."""
         ...
 
-    def take_cancelled(self) -> list[PendingOp]:
-        """Return `cancelled` and begin a new list."""
+    def take_cancelled(self) -> Sequence[PendingOp]:
+        """Return `cancelled` and clear it."""
+        ...
+
+    def say(self, level: int, text: str) -> None:
+        """Add a line to `said`."""
         ...
 
     def take_log_lines(self) -> list[tuple[int, str]]:

@@ -287,7 +287,8 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
     else:
         ticket = run.last_ticket
     if machine.warnings:
-        program.said.extend((WARNING, text) for text in machine.warnings)
+        for text in machine.warnings:
+            program.say(WARNING, text)
         machine.warnings = ()
     if program.said:
         core.gate.when(ticket, core.say, program.take_log_lines())
@@ -393,7 +394,7 @@ def close(core: Core, run: RunState, program: Program) -> None:
         _warn_of_abandoned(core, run, program)
     if program.leaves_tasks and (tasks := program.unfinished_tasks()):  # CT-13
         text = f"{run.key} has ended; its unfinished tasks are cut off: {tasks}"
-        program.said.append((WARNING, text))
+        program.say(WARNING, text)
     marks = program.machine.marks
     if ending.next_start is None:
         end = Closed(ending.status, core.log.recent_us, ending.payload)
@@ -427,7 +428,7 @@ def _warn_of_abandoned(core: Core, run: RunState, program: Program) -> None:
     ]
     if names:
         text = f"{run.key} ended while steps still ran; abandoned: {', '.join(names)}"
-        program.said.append((WARNING, text))
+        program.say(WARNING, text)
 
 
 def closed(

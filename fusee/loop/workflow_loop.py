@@ -89,7 +89,7 @@ class WorkflowLoop(IllegalCalls):
         self.ready: deque[CallbackHandle] = deque()
         self.tasks: list[WorkflowTask[Any]] = []
         self._tasks_prune_at = _TASKS_PRUNE_FIRST
-        self.errors: list[dict[str, Any]] = []
+        self.errors: list[dict[str, Any]] | tuple[()] = ()
         """Unhandled errors, as asyncio's exception contexts. `take_errors` empties the list."""
         self.evicted_calls_left = EVICTED_CALLS_MAX
         """How many more calls raise `Evicted` before the code counts as an endless loop."""
@@ -306,12 +306,17 @@ class WorkflowLoop(IllegalCalls):
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         """Keep an unhandled error, such as that of a dropped task, for the engine to log."""
         if not self.evicting and not self._closed and len(self.errors) < _ERRORS_MAX:
-            self.errors.append(context)
+            self.add_error(context)
+
+    def add_error(self, context: dict[str, Any]) -> None:
+        """Add an entry to `errors`, which is a list only while it has one (SP-5)."""
+        self.errors = self.errors or []
+        self.errors.append(context)
 
     def take_errors(self) -> list[dict[str, Any]]:
         """Remove and return the unhandled errors, as asyncio's exception contexts."""
-        errors, self.errors = self.errors, []
-        return errors
+        errors, self.errors = self.errors, ()
+        return list(errors)
 
     def drop_done_tasks(self) -> None:
         """Drop finished tasks, and report any exception of theirs that was never retrieved.

@@ -67,7 +67,7 @@ from fusee.sdk.step import NO_OPTIONS
 from fusee.sdk.unawaited import track_op
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator
+    from collections.abc import Callable, Collection, Iterator, Sequence
 
     from fusee.base.remote_versions import RemoteVersions
     from fusee.engine.run_state import RunState
@@ -84,6 +84,7 @@ VALUE = Outcome.VALUE
 PARKED = -1
 """The position of an operation that is not recorded, as when its run is leaving memory."""
 STEP = OpKind.STEP
+_COMPLETED = Status.COMPLETED
 _RETURNED = CodeAction("returned", "")
 _CANCELLED = RunOutcome(Status.CANCELLED, b"", CodeAction("raised", "CancelledError()"))
 
@@ -185,9 +186,8 @@ class Activation:
         self.ending: RunOutcome | None = None
         self.loop = WorkflowLoop(self)
         self.woken = self.loop.ready
-        self.said: list[tuple[int, str]] = []
-        """The log lines since the last `take_log_lines`. The engine checks this list after every
-        turn."""
+        self.said: list[tuple[int, str]] | tuple[()] = ()
+        """The log lines since the last `take_log_lines`. The engine checks it after every turn."""
         self._workflow = workflow
         self._run = run
         self._services = services
@@ -195,7 +195,7 @@ class Activation:
         self.pending: dict[int, AnyOp] = {}
         """Operations without an outcome, by position."""
         self.called: list[AnyOp] = []
-        self.cancelled: list[PendingOp] = []
+        self.cancelled: list[PendingOp] | tuple[()] = ()
         self._main: Any = None
         # Empty, because the application's context variables may differ on replay.
         self._variables = VarContext()
@@ -206,7 +206,7 @@ class Activation:
     @cached_property
     def run_log(self) -> RunLog:
         """The logger of the run."""
-        return self._keep(RunLog(self._run.key, self._is_mute, self.said))
+        return self._keep(RunLog(self._run.key, self._is_mute, self.say))
 
     @cached_property
     def search(self) -> RunAttributes:
@@ -437,7 +437,7 @@ class Activation:
         if (site := self.continued_at) is not None:
             return continue_as_new.continuation_outcome(value, site, self.unseen)
         payload = self._workflow.signature.result_codec.encode(value)
-        return RunOutcome(Status.COMPLETED, payload, _RETURNED)
+        return RunOutcome(_COMPLETED, payload, _RETURNED)
 
     def rest(self) -> CodeAction:
         """Describe the code's current state: what it waits for, or that it returned or raised."""
@@ -453,16 +453,20 @@ class Activation:
         """Describe the tasks beside the main task that have not ended; "" if there are none."""
         return describe(task for task in self.loop.tasks if not (task.done() or task is self._main))
 
-    def take_cancelled(self) -> list[PendingOp]:
+    def take_cancelled(self) -> Sequence[PendingOp]:
         """Return the cancelled operations, and clear the list."""
-        cancelled, self.cancelled = self.cancelled, []
+        cancelled, self.cancelled = self.cancelled, ()
         return cancelled
+
+    def say(self, level: int, text: str) -> None:
+        """Add a line that the engine logs once the current turn is durable."""
+        self.said = self.said or []
+        self.said.append((level, text))
 
     def take_log_lines(self) -> list[tuple[int, str]]:
         """Return the collected log lines, and clear the list."""
-        said = self.said.copy()
-        self.said.clear()
-        return said
+        said, self.said = self.said, ()
+        return list(said)
 
     def query(self, name: str, payload: bytes) -> bytes:
         """Answer a query from the code's current state."""
@@ -490,7 +494,7 @@ class Activation:
         self._main = None
         self.pending.clear()
         self.called.clear()
-        self.cancelled.clear()
+        self.cancelled = ()
         return refused
 
     # ------------------------------------------------------------ LoopHost: asyncio's timers
@@ -564,7 +568,7 @@ class Activation:
         op = op_type(self, kind, position, name, codec, due_us, default)
         self._add(op)
         if self.machine.history is None and not OP_TRAITS[kind].has_effects:
-            track_op(self.loop.errors, op)  # It is useless unless the code awaits it.
+            track_op(self.loop, op)  # It is useless unless the code awaits it.
         return op
 
     def schedule_call(self, kind: OpKind, name: str, data: bytes, due_us: int) -> int:
@@ -742,6 +746,7 @@ class Activation:
 
     def _note_cancelled(self, op: AnyOp) -> None:
         self.queries.spoiled |= self.queries.answering
+        self.cancelled = self.cancelled or []
         self.cancelled.append(op)  # pyright: ignore[reportArgumentType]
 
 

@@ -26,19 +26,19 @@ class RunLog:
     """The logger of one run. It formats a message at once, and emits it when the turn is
     durable."""
 
-    __slots__ = ("_mute", "_run_key", "lines")
+    __slots__ = ("_mute", "_run_key", "_say")
 
     def __init__(
-        self, run_key: str, mute: Callable[[], bool], lines: list[tuple[int, str]]
+        self, run_key: str, mute: Callable[[], bool], say: Callable[[int, str], None]
     ) -> None:
-        """Create a logger that appends to `lines`, from where the engine takes them."""
+        """Create a logger that passes the level and text of each line to `say`."""
         self._run_key = run_key
         self._mute = mute
-        self.lines = lines
+        self._say = say
 
     def close(self) -> None:
         """Discard all further messages, because the run has left memory."""
-        self._mute = _always
+        self._mute, self._say = _always, _discard
 
     def log_unawaited(
         self, contexts: Iterable[dict[str, Any]], *, hides_data: bool = False
@@ -63,7 +63,7 @@ class RunLog:
     def log(self, level: int, message: str, *args: Any) -> None:
         """Log `message % args` at a level of the `logging` module."""
         if LOGGER.isEnabledFor(level) and not self._mute():
-            self.lines.append((level, f"{self._run_key} {_formatted(message, args)}"))
+            self._say(level, f"{self._run_key} {_formatted(message, args)}")
 
     def debug(self, message: str, *args: Any) -> None:
         """Log `message % args` at level DEBUG."""
@@ -109,6 +109,10 @@ def _frames_of(error: BaseException) -> str:
 
 def _always() -> bool:
     return True
+
+
+def _discard(level: int, text: str) -> None:
+    pass
 
 
 def emit(lines: list[tuple[int, str]]) -> None:

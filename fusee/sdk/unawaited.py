@@ -18,6 +18,7 @@ from fusee.record.kinds import OpKind
 from fusee.sdk.source import call_place, place_text
 
 if TYPE_CHECKING:
+    from fusee.loop.workflow_loop import WorkflowLoop
     from fusee.sdk.op import Op
 
 _CALLS = {
@@ -55,14 +56,14 @@ class TrackedOp:
         )
 
 
-def track_op(errors: list[dict[str, Any]], op: Op[Any]) -> None:
+def track_op(loop: WorkflowLoop, op: Op[Any]) -> None:
     """Add an operation to the loop's list of errors, which is checked at the end of the turn.
 
     Consecutive operations share one entry, because the list has a limited length.
     """
-    latest: list[TrackedOp] | None = errors[-1].get("begun") if errors else None
+    latest: list[TrackedOp] | None = loop.errors[-1].get("begun") if loop.errors else None
     if latest is None:
-        errors.append({"begun": [TrackedOp(op)]})
+        loop.add_error({"begun": [TrackedOp(op)]})
     else:
         latest.append(TrackedOp(op))
 

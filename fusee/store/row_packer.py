@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     import sqlite3
     from collections.abc import Callable, Sequence
 
-Value = int | str | bytes
+Value = int | str | bytes | bytearray
 
 _SIZES = (8, 50, 250, ROWS_AT_ONCE_MAX)
 

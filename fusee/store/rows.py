@@ -196,7 +196,7 @@ def write_runs(
             head = b""
         values = grown if start else new
         values += _grown_of(row) if start else astuple(row)
-        values += checksum_of(change.digest), head
+        values += checksum_of(change.digest), bytearray(head)  # Binding bytes takes longer.
     _NEW.execute(connection, new, pause)
     _GROWN.execute(connection, grown, pause)
     _CHUNKS.execute(connection, chunks, pause)

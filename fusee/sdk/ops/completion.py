@@ -115,7 +115,7 @@ def call_completion(
     op.due_us = machine.recorded_due_us(position) or due_us
     activation.add_pending(op)
     if machine.history is None:
-        track_op(activation.loop.errors, op)
+        track_op(activation.loop, op)
     return op
 
 

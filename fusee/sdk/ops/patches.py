@@ -79,7 +79,7 @@ class Patches:
                 if is_first_call:
                     run = f"{machine.facts.workflow_id}/{machine.facts.ordinal}"
                     why = level_needed(f"patch {patch_id!r}", FormatLevel.RESETS)
-                    activation.said.append((WARNING, f"{run} takes the old branch: {why}"))
+                    activation.say(WARNING, f"{run} takes the old branch: {why}")
                 return self._take_old_branch(patch_id)
             machine.out.append(Patched(position, patch_id, machine.now_us))
             if patch_id in self._old_places:
@@ -104,7 +104,7 @@ class Patches:
                     " check this run. To give both places one answer, call ctx.patched once and"
                     " keep its result in a variable"
                 )
-                activation.said.append((WARNING, text))
+                activation.say(WARNING, text)
                 return
 
     def require(self, patch_id: str) -> None:

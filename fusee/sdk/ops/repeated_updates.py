@@ -52,7 +52,7 @@ class Repetitions:
                 " made by mistake. Their unfinished steps do not run. Check the effects of the"
                 " finished ones with `fusee runs show --journal`"
             )
-            activation.said.append((WARNING, text))
+            activation.say(WARNING, text)
 
 
 def withhold(op: StepOp[Any]) -> None:
