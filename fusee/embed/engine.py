@@ -176,7 +176,7 @@ class Engine(EngineCalls):
             drain: How long closing waits for running step functions. The default is 10 s.
             sync_threads: How many sync step functions run at a time. The default is 32.
             async_steps: How many async step functions run at a time. The default is 1,000.
-            step_processes: How many worker processes run steps with `process=True`. The default is
+            step_processes: How many step processes run steps with `process=True`. The default is
                 one for each CPU that this process may use.
             memory_bytes: The estimated memory that runs may use. Above it, waiting runs leave
                 memory and are replayed when they are needed. The default is 512 MiB.
