@@ -46,7 +46,6 @@ from fusee.engine.commands.with_start import start_with_message
 from fusee.engine.commit_log import Pressure
 from fusee.engine.encryption import check_readable, without_data
 from fusee.engine.finishing import RunFinishing
-from fusee.engine.journal_reader import JournalReader
 from fusee.engine.lifecycle import is_loading
 from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import CommandRefusal, not_found
@@ -63,6 +62,7 @@ if TYPE_CHECKING:
     from fusee.client.search import SearchService
     from fusee.engine.commands.delete import Deleted
     from fusee.engine.core import Core
+    from fusee.engine.journal_reader import JournalReader
     from fusee.engine.list_types import RunCount, RunPage
     from fusee.engine.page_types import JournalPage, StatusCounts
     from fusee.engine.permits import LimitInfo
@@ -123,7 +123,7 @@ class LocalDispatcher:
         self._waiting_for_runs = 0
         self._room: asyncio.Event = asyncio.Event()
         self._python = python
-        self._journals = JournalReader()
+        self._journals: JournalReader | None = None
         self._journals_expiry: asyncio.TimerHandle | None = None
         self._handlers: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
             requests.StartRequest: self._start,
@@ -232,7 +232,8 @@ class LocalDispatcher:
                 future.set_exception(error)
         self._waiters.clear()
         self._unobserved.log_all()
-        self._journals.clear()
+        if self._journals is not None:
+            self._journals.clear()
         self._room.set()
 
     def wake_if_room(self) -> None:
@@ -634,7 +635,11 @@ class LocalDispatcher:
         return await self._read_run(request.workflow_id, request.ordinal, read)
 
     async def _journal_page(self, request: requests.JournalPageRequest) -> JournalPage:
+        from fusee.engine.journal_reader import JournalReader  # A late import (LI-1).
+
         workflow_id, ordinal, first, limit, hides_data = astuple(request)
+        if self._journals is None:
+            self._journals = JournalReader()
         core, journals = self.core, self._journals
         if self._journals_expiry is not None:
             self._journals_expiry.cancel()

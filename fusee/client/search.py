@@ -17,7 +17,6 @@ from fusee.base.limits import SEARCHES_MAX
 from fusee.engine.run_state import RunState
 from fusee.io.host.background import BREAKS_MAX, END_S_MAX, run_in_background
 from fusee.store.failures import unreadable
-from fusee.store.search.executor import SearchExecutor
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -30,6 +29,7 @@ if TYPE_CHECKING:
     from fusee.io.host.wakeup import Wake
     from fusee.store.location import DatabaseLocation
     from fusee.store.reader import Reader
+    from fusee.store.search.executor import SearchExecutor
 
 T = TypeVar("T")
 
@@ -139,6 +139,8 @@ class SearchService:
             self._query_count -= 1
 
     def _connect(self) -> SearchExecutor:
+        from fusee.store.search.executor import SearchExecutor  # A late import (LI-1).
+
         stored = self._stored
         try:
             connection = stored.place.connect()

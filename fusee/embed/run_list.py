@@ -8,8 +8,6 @@ from fusee.api.requests import Caller, ListRunsRequest
 from fusee.engine.list_types import PAGE_RUNS, ListRequest
 from fusee.record.attributes import AttributeKind
 from fusee.sdk.ops.search import SearchChange
-from fusee.search.expressions import Compare, Contains, Instant, QueryField, narrowed, text_of
-from fusee.search.parser import parse
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -69,6 +67,10 @@ def matching(query: str, match: Iterable[SearchChange], cursor: str | None = Non
     The values are added to the parsed query, so they need no quoting. Their keys are declared in
     the request, so it is not an error if no run has such a key yet.
     """
+    # Late imports (LI-1).
+    from fusee.search.expressions import Compare, Contains, Instant, QueryField, narrowed, text_of
+    from fusee.search.parser import parse
+
     if not isinstance(query, str):  # pyright: ignore[reportUnnecessaryIsInstance]
         raise TypeError(f"query={query!r}: pass a text, or leave it out for all runs")
     if not isinstance(cursor, str | None):  # pyright: ignore[reportUnnecessaryIsInstance]

@@ -7,9 +7,7 @@ take turns, so that a burst of I/O from another process affects all of them alik
 from __future__ import annotations
 
 import os
-import shutil
 import sys
-import tempfile
 import threading
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
@@ -61,30 +59,39 @@ def scratch_directory(directory: Path) -> Generator[Path, None, None]:
     It is locked while in use, so an unlocked one is known to be left over from a killed process.
     The engine's directory lock cannot serve for this, because `fusee disk-check` does not take it.
     """
-    while True:
-        with tempfile.TemporaryDirectory(dir=directory, prefix=SCRATCH_PREFIX) as name:
-            lock_fd = _lock_scratch(name)
-            if lock_fd < 0:
-                continue
-            try:
-                yield Path(name)
-            finally:
-                os.close(lock_fd)
-            return
+    lock_fd = -1
+    while lock_fd < 0:
+        path = directory.absolute() / f"{SCRATCH_PREFIX}{os.urandom(6).hex()}"
+        path.mkdir(mode=0o700)
+        lock_fd = _lock_scratch(path)
+    try:
+        yield path
+    finally:
+        try:
+            _remove_scratch(path, lock_fd)
+        finally:
+            os.close(lock_fd)
 
 
-def _lock_scratch(name: str) -> int:
+def _remove_scratch(path: Path, fd: int) -> None:
+    """Remove an open scratch directory. It holds only files."""
+    for name in os.listdir(fd):
+        os.unlink(name, dir_fd=fd)
+    path.rmdir()
+
+
+def _lock_scratch(path: Path) -> int:
     """Lock a new scratch directory and return the descriptor, or -1 if the directory is gone.
 
     Until it is locked, another process may remove it as abandoned.
     """
     try:
-        fd = os.open(name, os.O_RDONLY)
+        fd = os.open(path, os.O_RDONLY)
     except FileNotFoundError:
         return -1
     with suppress(OSError):  # The file system has no locks, so no engine can open on it.
         fcntl.flock(fd, fcntl.LOCK_EX)
-    if os.path.exists(name):
+    if os.path.exists(path):
         return fd
     os.close(fd)
     return -1
@@ -101,7 +108,7 @@ def remove_abandoned(directory: Path) -> list[str]:
             fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
             try:
                 fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
-                shutil.rmtree(path)
+                _remove_scratch(path, fd)
                 removed.append(path.name)
             finally:
                 os.close(fd)

@@ -1,4 +1,4 @@
-"""Answer the requests of the `fusee` command, and listen for them at `owner.sock`."""
+"""Answer the requests of the `fusee` command."""
 
 from __future__ import annotations
 
@@ -19,7 +19,6 @@ from fusee.api.requests import (
 )
 from fusee.base.errors import UpgradeRequired
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel, level_needed
-from fusee.base.logging import logger
 from fusee.base.names import check_id
 from fusee.base.version import __version__
 from fusee.client.start_check import check_start, needs_another_worker
@@ -29,14 +28,10 @@ from fusee.runtime.backends.interface import BackendKind, Upgradable
 from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:
-    from pathlib import Path
-
-    from fusee.admin.socket.server import AdminServer
     from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.lifecycle import Runtime
 
 R = TypeVar("R")
-LOGGER = logger("fusee.admin")
 
 
 class OwnerTarget:
@@ -144,25 +139,3 @@ class OwnerTarget:
         if is_remote or not runtime.backend.kind.runs_workflows:
             return await runtime.client.call(request)
         return check_start(runtime.registry, request, self.format_level)
-
-
-def serve(runtime: Runtime, directory: Path) -> AdminServer | None:
-    """Listen at the directory's socket. A failure is logged, and the engine opens without it."""
-    # Imported here because an engine in memory has no socket.
-    from fusee.admin.socket.address import SOCKET_FILE
-    from fusee.admin.socket.server import AdminServer
-
-    server = AdminServer(directory, OwnerTarget(runtime))
-    try:
-        server.open()
-    except (OSError, NotImplementedError) as error:
-        server.shut()
-        LOGGER.warning(
-            "%s: the fusee command cannot reach this engine (%s); its workflows run all the same."
-            " Use a directory with a shorter path on a file system that supports sockets, or"
-            " remove the file of that name, and open the engine again.",
-            directory / SOCKET_FILE,
-            error,
-        )
-        return None
-    return server

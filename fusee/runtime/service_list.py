@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 
 from fusee.base.durations import seconds
 from fusee.base.errors import EngineError
-from fusee.runtime.admin_target import serve
+from fusee.base.logging import logger
+from fusee.runtime.late_imports import LateImportService, missing_modules
 from fusee.runtime.service import Service
 from fusee.runtime.watchdog import Watchdog
 from fusee.sdk.current import CURRENT
@@ -20,10 +21,13 @@ from fusee.telemetry import has_provider
 if TYPE_CHECKING:
     from pathlib import Path
 
+    from fusee.admin.handler import AdminTarget
     from fusee.admin.socket.server import AdminServer
     from fusee.executor.attempt import Attempt
     from fusee.executor.runner import StepRunner
     from fusee.runtime.lifecycle import Runtime
+
+LOGGER = logger("fusee.admin")
 
 
 def services_of(runtime: Runtime) -> list[Service]:
@@ -43,6 +47,8 @@ def services_of(runtime: Runtime) -> list[Service]:
         services.append(metrics_service(runtime))
     if config.telemetry and has_provider():
         services.append(TelemetryService(runtime))
+    if missing_modules():
+        services.append(LateImportService(runtime.loop))
     return services
 
 
@@ -97,7 +103,30 @@ class AdminSocketService(Service):
         self._server: AdminServer | None = None
 
     def start(self) -> None:
-        self._server = serve(self._runtime, self._directory)
+        """Listen at the socket. A failure is logged, and the engine opens without it."""
+        # Imported here because an engine in memory has no socket.
+        from fusee.admin.socket.address import SOCKET_FILE
+        from fusee.admin.socket.server import AdminServer
+
+        server = AdminServer(self._directory, self._make_target)
+        try:
+            server.open()
+        except (OSError, NotImplementedError) as error:
+            server.shut()
+            LOGGER.warning(
+                "%s: the fusee command cannot reach this engine (%s); its workflows run all the"
+                " same. Use a directory with a shorter path on a file system that supports sockets,"
+                " or remove the file of that name, and open the engine again.",
+                self._directory / SOCKET_FILE,
+                error,
+            )
+            return
+        self._server = server
+
+    def _make_target(self) -> AdminTarget:
+        from fusee.runtime.admin_target import OwnerTarget  # A late import (LI-1).
+
+        return OwnerTarget(self._runtime)
 
     def close(self) -> None:
         """Remove the socket before the lock is released, when the next owner may create its own."""

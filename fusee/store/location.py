@@ -16,7 +16,6 @@ The connection settings, and their reasons:
 from __future__ import annotations
 
 import os
-import shutil
 import sqlite3
 import sys
 from contextlib import ExitStack, closing, contextmanager, nullcontext, suppress
@@ -186,6 +185,8 @@ class FileLocation:
         wal, new = self._side("-wal"), self._side("-wal.new")
         if not wal.exists():
             return
+        import shutil  # Most stores have no WAL as they open, and it loads three compressors.
+
         with self._exclusive_lock():
             try:
                 new.touch(mode=0o600)

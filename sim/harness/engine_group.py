@@ -28,6 +28,7 @@ from fusee.log.batch import build_batch
 from fusee.runtime.backends.roles import Membership, RoleController
 from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend
 from fusee.runtime.config import EngineConfig
+from fusee.runtime.late_imports import import_late_modules
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
 from fusee.runtime.store_sync.startup import OpenedStore
@@ -51,6 +52,8 @@ if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
 
 T = TypeVar("T")
+
+import_late_modules()  # Or only a process's first simulation would have their timer (LI-1).
 
 
 def at_once() -> bool:

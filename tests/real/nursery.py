@@ -79,6 +79,9 @@ def main() -> None:
     # Everything that children need, also what an engine imports when it opens.
     import fusee.admin.socket.server  # noqa: F401
     import tests.real.victim  # noqa: F401
+    from fusee.runtime.late_imports import import_late_modules
+
+    import_late_modules()
 
     for line in sys.stdin:
         asked = json.loads(line)

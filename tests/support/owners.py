@@ -115,7 +115,8 @@ def strange(directory, act, check_usable=lambda: None, **options):
     thread = Loop()
 
     async def open_it():
-        server = AdminServer(directory, ScriptedTarget(act, check_usable), **options)
+        target = ScriptedTarget(act, check_usable)
+        server = AdminServer(directory, lambda: target, **options)
         server.open()
         return server
 

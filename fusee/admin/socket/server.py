@@ -16,18 +16,14 @@ import socket
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from msgspec.structs import replace
-
-from fusee.admin.handler import answer_request, encode_answer
-from fusee.admin.messages import Answer, OwnerInfo, Refusal, RefusalKind, Request, decode_request
 from fusee.admin.socket.address import SOCKET_FILE, bind_owner, unbind_owner
 from fusee.base.limits import ADMIN_CONNECTIONS_MAX
 from fusee.base.logging import logger
 from fusee.io.host import fork
 from fusee.io.net.refusal_counter import RefusalCounter
-from fusee.wire.frame import BadFrame, FrameDecoder, WireFrameFault, WireFrameKind, encode_parts
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
 
     from fusee.admin.handler import AdminTarget
@@ -38,7 +34,6 @@ IDLE_S = 30.0
 CLOSE_S = 0.5
 """How long `close` waits for answers in progress."""
 _ACCEPT_AGAIN_S = 0.5
-_READ_BYTES = 64 * 1024
 
 _servers: set[AdminServer] = set()
 
@@ -46,11 +41,13 @@ _servers: set[AdminServer] = set()
 class AdminServer:
     """Serves one engine on `owner.sock` in its directory. Use it only on the engine's loop."""
 
-    def __init__(self, directory: Path, target: AdminTarget, *, idle_s: float = IDLE_S) -> None:
+    def __init__(
+        self, directory: Path, make_target: Callable[[], AdminTarget], *, idle_s: float = IDLE_S
+    ) -> None:
         self.refused = RefusalCounter()
         """Frames refused so far, by reason."""
         self._directory = directory
-        self._target = target
+        self._make_target = make_target
         self._idle_s = idle_s
         self._loop = asyncio.get_running_loop()
         self._calls: dict[asyncio.Task[None], socket.socket] = {}
@@ -157,50 +154,16 @@ class AdminServer:
 
     async def _serve(self, connection: socket.socket) -> None:
         """Answer one connection's requests, one after the other."""
+        from fusee.admin.socket.connection import AdminConnection  # A late import (LI-1).
+
         task = asyncio.current_task()
         assert task is not None
-        decoder = FrameDecoder()
-        try:
-            while not self._closing:
-                request = await self._receive(connection, decoder)
-                if request is None:
-                    return
+        client = AdminConnection(connection, self._make_target(), self.refused, self._idle_s)
+        with suppress(OSError):  # The client has disconnected or timed out.
+            while not self._closing and (request := await client.receive()) is not None:
                 self._answering.add(task)
-                await self._send(connection, await self._answer(request))
+                await client.answer(request)
                 self._answering.discard(task)
-        except BadFrame as bad:
-            self.refused.note(SOCKET_FILE, str(bad.fault), str(bad))
-            with suppress(OSError):
-                await self._send(connection, Refusal(RefusalKind.BAD_FRAME, str(bad)))
-        except OSError:
-            # The client has disconnected or timed out.
-            return
-
-    async def _receive(self, connection: socket.socket, decoder: FrameDecoder) -> Request | None:
-        """Return the next request, None when the peer has no more."""
-        async with asyncio.timeout(self._idle_s):
-            while (frame := decoder.take()) is None:
-                data = await self._loop.sock_recv(connection, _READ_BYTES)
-                if not data:
-                    decoder.finish()
-                    return None
-                decoder.feed(data)
-        if frame.kind is not WireFrameKind.REQUEST:
-            raise BadFrame(WireFrameFault.UNEXPECTED_KIND, frame.kind.name)
-        return decode_request(frame.body)
-
-    async def _send(self, connection: socket.socket, answer: Answer) -> None:
-        for frame in encode_parts(encode_answer(answer)):
-            async with asyncio.timeout(self._idle_s):
-                await self._loop.sock_sendall(connection, frame)
-
-    # ------------------------------------------------------------ requests
-
-    async def _answer(self, request: Request) -> Answer:
-        answer = await answer_request(self._target, request)
-        if isinstance(answer, OwnerInfo):
-            return replace(answer, refused=dict(self.refused))
-        return answer
 
 
 def _close_in_child() -> None:

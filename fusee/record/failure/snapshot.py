@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, NoReturn, cast
 
@@ -146,6 +145,8 @@ class ResponseSnapshot(Snapshot):
 
     def json(self, **options: Any) -> Any:
         """Return the body parsed as JSON. The options are those of `json.loads`."""
+        import json  # Every HTTP library has imported it, and other programs need not.
+
         if not self._contents.class_name.startswith("requests."):
             return json.loads(self.content, **options)
         try:

@@ -24,6 +24,7 @@ from fusee.io.host.environment import Environment
 from fusee.node.local_node import LocalNode
 from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.runtime.config import EngineConfig
+from fusee.runtime.late_imports import import_late_modules
 from fusee.testing.checkers.permits import PermitChecker
 from fusee.testing.cold_process import make_loop, make_threads, modules_of
 from fusee.testing.world.device import PowerLost
@@ -45,6 +46,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 Answer = tuple[Any, BaseException | None]
+
+import_late_modules()  # Or only a process's first simulation would have their timer (LI-1).
 
 
 def _every(run: RunState) -> bool:
