@@ -59,11 +59,11 @@ def scratch_directory(directory: Path) -> Generator[Path, None, None]:
     It is locked while in use, so an unlocked one is known to be left over from a killed process.
     The engine's directory lock cannot serve for this, because `fusee disk-check` does not take it.
     """
-    lock_fd = -1
-    while lock_fd < 0:
+    while True:
         path = directory.absolute() / f"{SCRATCH_PREFIX}{os.urandom(6).hex()}"
         path.mkdir(mode=0o700)
-        lock_fd = _lock_scratch(path)
+        if (lock_fd := _lock_scratch(path)) >= 0:
+            break
     try:
         yield path
     finally:
