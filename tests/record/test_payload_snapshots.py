@@ -366,6 +366,7 @@ class Said(pydantic.BaseModel):
     at: datetime = NOON
     cost: float = 0
     labels: set[str] = set()
+    span: tuple[int, datetime] = (0, NOON)
 
     @pydantic.field_validator("text")
     @classmethod

@@ -23,6 +23,7 @@ MARK = b'"$fusee"'
 EXACT_MARK = b'{"$fusee":["exact",'
 """Every payload that holds an `exact` tag contains these bytes."""
 _DOLLAR = ord("$")
+_EXACT_LEVEL = int(FormatLevel.EXACT_PAYLOADS)
 
 Details = dict[str, Any]
 
@@ -34,7 +35,7 @@ def may_have_tag(payload: bytes) -> bool:
 
 def writes_exactly() -> bool:
     """Return whether the caller's format level stores details, and refuses to lose any."""
-    return write_level() >= FormatLevel.EXACT_PAYLOADS
+    return write_level() >= _EXACT_LEVEL
 
 
 def with_details(plain: Any, details: Details) -> Any:

@@ -208,8 +208,9 @@ class _Builder:
 
     def _sequence(self, node: _Node, config: _Node) -> _Part:
         cls, items = _SEQUENCES[node["type"]], node["items_schema"]
+        if cls is tuple and node.get("variadic_item_index") is None:
+            return self._fixed_tuple([self.part(item, config) for item in items])
         if cls is tuple:
-            require(node.get("variadic_item_index") == 0)
             (items,) = items
         item = self.part(items, config)
         if cls in (set, frozenset):
@@ -220,6 +221,16 @@ class _Builder:
         else:
             copy = "copies" if cls is list else "tuple(copies)"
         return self._container(cls, [], "value", item, copy)
+
+    def _fixed_tuple(self, items: list[_Part]) -> _Part:
+        name = self.source.name()
+        body = [unless(f"len(value) == {len(items)}"), "copies, patches = [*value], {}"]
+        for index, item in enumerate(items):
+            body += _steps_at(f"copies[{index}]", item, str(index))
+        self.source.define(
+            name, tuple, [*body, "return (*copies,), patches and {'items': patches}"]
+        )
+        return _Part(f"{name}(item, depth)", tuple)
 
     def _dict(self, node: _Node, config: _Node) -> _Part:
         keys = self._unwrap(node["keys_schema"])
@@ -252,7 +263,8 @@ class _Builder:
         members = [self.part(choice, config) for choice in choices]
         require(all(m.tags is not None or m.cls in _JSON_CLASSES for m in members))
         for one, other in combinations(members, 2):
-            require(one.cls is not other.cls)
+            # Older versions of pydantic write False as 0.0 in `float | bool`.
+            require(one.cls is not other.cls and {one.cls, other.cls} != {float, bool})
             if all(m.tags is not None or m.cls is dict for m in (one, other)):
                 require(have_distinct_tags(one.tags or {}, other.tags or {}))
         return self._by_class(members)
@@ -294,9 +306,7 @@ class _Builder:
         body.append(unless(f"[*fields] == {self.source.name([*fields])}"))
         for name, field in nodes.items():
             item = self._field(field, fields[name]["schema"], config)
-            body += [f"item = fields[{name!r}]", *_steps(item, repr(name))]
-            if not item.test:
-                body.append(f"fields[{name!r}] = item")
+            body += _steps_at(f"fields[{name!r}]", item, name)
         body += [
             "if patches: patches = {'fields': patches}",
             f"copy = new({self.source.name(cls)})",
@@ -363,6 +373,12 @@ def _steps(part: _Part, key: str) -> list[str]:
     if part.test:
         return [unless(part.test)]
     return [f"item, patch = {part.pair}", f"if patch: patches[{key}] = patch"]
+
+
+def _steps_at(place: str, part: _Part, key: str) -> list[str]:
+    """Return the lines that do the same for an item of a shallow copy."""
+    store = [] if part.test else [f"{place} = item"]
+    return [f"item = {place}", *_steps(part, repr(key)), *store]
 
 
 def _is_key(cls: Any) -> bool:

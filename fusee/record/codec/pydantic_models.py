@@ -145,8 +145,8 @@ class PydanticPlan(Plan):
     def lift(self, raw: Any) -> Any:
         plain, patch = split_details(raw)
         data = write(plain)
-        if patch is None and EXACT_MARK in data:  # written with another annotation
-            data = write(plain_tree(plain))
+        if patch is None and may_have_tag(data) and EXACT_MARK in data:
+            data = write(plain_tree(plain))  # It was written with another annotation.
         source = json_source.get()
         if source is JsonSource.OPERATOR:
             self._check_keys(plain)
@@ -357,7 +357,7 @@ def _stored(data: bytes, patch: Patch, form: str, reader: str) -> Any:
         patch["form"] = form
     if reader:
         patch["reader"] = reader
-    if patch or EXACT_MARK in data:  # A user's data may look like a tag.
+    if patch or (may_have_tag(data) and EXACT_MARK in data):  # A user's data may look like a tag.
         return with_details(msgspec.Raw(data), patch)
     return msgspec.Raw(data)
 

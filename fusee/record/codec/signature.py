@@ -34,7 +34,7 @@ from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
-from fusee.record.codec.plan import JsonSource, PlanError, TypeMismatch, class_of
+from fusee.record.codec.plan import NOTHING, JsonSource, PlanError, TypeMismatch, class_of
 from fusee.record.codec.scalars import write
 from fusee.record.codec.tags import ANY
 
@@ -64,6 +64,8 @@ class _Param(msgspec.Struct, frozen=True):
     codec: Codec
     index: int
     """The index among the positional parameters; -1 for other parameters."""
+    plain: frozenset[type]
+    """The types whose values are written as they are, and need no copy."""
     refusal: str = ""
     """If set, the error for any argument but None: the annotation cannot be stored or resolved."""
 
@@ -117,12 +119,7 @@ class CallSignature:
             self._returns, where=f"result of {self.where}", limit=limit
         )
         positional = [p for p in self._params if p.kind in _POSITIONAL]
-        self._names = tuple(p.key for p in positional)
         self._positional = tuple(positional)
-        self._plains = tuple(() if p.refusal else p.codec.plan.plain for p in positional)
-        self._plain_shapes: set[tuple[type, ...]] = set()
-        """The combinations of argument types that are known to be plain. Only scalar types
-        occur, which bounds the set."""
         self._by_name = {p.name: p for p in self._params}
         self._set_direct(keep_defaults=skip_first)
         if skip_first:
@@ -149,7 +146,7 @@ class CallSignature:
             if self.kind == "workflow":
                 raise
             untyped = self._typed(index, parameter, Parameter.empty)
-            return msgspec.structs.replace(untyped, refusal=str(error))
+            return msgspec.structs.replace(untyped, plain=NOTHING, refusal=str(error))
 
     def _typed(self, index: int, parameter: Parameter, annotation: Any) -> _Param:
         if isinstance(annotation, (typing.ParamSpecArgs, typing.ParamSpecKwargs)):
@@ -166,7 +163,9 @@ class CallSignature:
         annotated = codec.plan is not ANY and annotation is not Parameter.empty
         kind = parameter.kind
         place = index if kind in _POSITIONAL else -1
-        return _Param(parameter.name, key, kind, parameter.default, annotated, codec, place)
+        return _Param(
+            parameter.name, key, kind, parameter.default, annotated, codec, place, codec.plan.plain
+        )
 
     def _set_direct(self, *, keep_defaults: bool) -> None:
         """Set how many positional arguments a call may have to skip `Signature.bind`."""
@@ -191,8 +190,8 @@ class CallSignature:
 
     def check(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes:
         """Return the payload of a call, after checking that it can be decoded again."""
-        if not kwargs and self._is_plain(args):  # Plain values are their own decoding.
-            return self._write(dict(zip(self._names, args)))  # noqa: B905
+        if not kwargs and (simple := self._simple_call(args)):
+            return simple[0]
         data = self.encode_call(args, kwargs)
         try:
             self.decode_call(data)
@@ -228,14 +227,8 @@ class CallSignature:
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[bytes, tuple[Any, ...], dict[str, Any]]:
         """Return the payload of a step's call, and a copy of the arguments to run it with."""
-        if not kwargs and (tuple(map(type, args)) in self._plain_shapes or self._is_plain(args)):
-            try:
-                data = write(dict(zip(self._names, args))) if args else b""  # noqa: B905
-            except Exception:
-                pass
-            else:
-                if len(data) <= self._limit:
-                    return data, args, kwargs
+        if not kwargs and (simple := self._simple_call(args)):
+            return simple[0], simple[1], kwargs
         placed = self._place(args, kwargs)
         copies: dict[str, Any] = {}
         lowered = self._lower(placed, copies)
@@ -249,8 +242,8 @@ class CallSignature:
         self, args: tuple[Any, ...], kwargs: dict[str, Any]
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Return a copy of the arguments for one attempt, so that others do not see its changes."""
-        if not kwargs and self._is_plain(args):
-            return args, kwargs
+        if not kwargs and (simple := self._simple_call(args)):
+            return simple[1], kwargs
         placed = self._place(args, kwargs)
         return _as_given([(p, self._copy(p, value)) for p, value in placed], kwargs)
 
@@ -335,17 +328,27 @@ class CallSignature:
         """Return the parameters that a record may name, in the order of a call."""
         return self._params
 
-    def _is_plain(self, args: Sequence[Any]) -> bool:
-        """Whether the number of positional arguments fits, and none of them needs conversion."""
-        shape = tuple(map(type, args))
-        if shape in self._plain_shapes:
-            return True
+    def _simple_call(self, args: Sequence[Any]) -> tuple[bytes, tuple[Any, ...]] | None:
+        """Return the payload and the copy of positional arguments, if all fit and are simple."""
         if not self._least <= len(args) <= self._most:
-            return False
-        if any(kind not in plain for kind, plain in zip(shape, self._plains)):  # noqa: B905
-            return False
-        self._plain_shapes.add(shape)
-        return True
+            return None
+        lowered: dict[str, Any] = {}
+        copies: tuple[Any, ...] = ()
+        for value in args:
+            param = self._positional[len(copies)]
+            if type(value) in param.plain:
+                lowered[param.key] = value
+                copies += (value,)
+            elif taken := _snapshot(param, value):
+                lowered[param.key] = msgspec.Raw(taken[0])
+                copies += (taken[1],)
+            else:
+                return None
+        try:
+            data = write(lowered) if args else b""
+        except Exception:  # The general path names the fault.
+            return None
+        return (data, copies) if len(data) <= self._limit else None
 
     def _place(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> _Placed:
         if not kwargs and self._least <= len(args) <= self._most:
@@ -379,10 +382,9 @@ class CallSignature:
         for param, value in placed:
             if param.refusal and value is not None:
                 raise EncodeError(param.refusal)
-            plan = param.codec.plan
             try:
-                if type(value) in plan.plain or (taken := _snapshot(param, value)) is None:
-                    lowered[param.key] = plan.lower(value)
+                if type(value) in param.plain or (taken := _snapshot(param, value)) is None:
+                    lowered[param.key] = param.codec.plan.lower(value)
                     continue
                 lowered[param.key] = msgspec.Raw(taken[0])
                 if copies is not None:
@@ -567,7 +569,7 @@ def layers_of(fn: Any) -> list[Any]:
 
 def _snapshot(param: _Param, value: Any) -> tuple[bytes, Any] | None:
     """Return the JSON and the copy of a simple argument, and None for any other."""
-    taken = param.codec.snapshot(value)
+    taken = None if param.refusal else param.codec.snapshot(value)
     if taken is None or param.annotated:
         return taken
     # Without annotation, a part that occurs twice stays one object, as with `deepcopy`.
