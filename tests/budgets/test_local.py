@@ -72,10 +72,10 @@ def test_a_run_of_one_step_keeps_its_budget(tmp_path: Path) -> None:
 BUDGETS = {  # The most calls for a step of the benchmark: in Fusee, and in all.
     "suspends": (85, 132),
     "thread": (91, 132),
-    "dict": (212, 216),
-    "dataclass": (103, 110),
-    "pydantic": (1580, 2190),
-    "shipment": (2340, 3390),
+    "dict": (105, 117),
+    "dataclass": (71, 106),
+    "pydantic": (83, 120),
+    "shipment": (92, 166),
 }
 
 
