@@ -166,7 +166,7 @@ class Patcher:
             return ANY.lift(patch["value"])
         if "items" in patch:
             return self._apply_items(copy, patch["items"])
-        cls: type[Any] = type(copy)  # pyright: ignore[reportUnknownVariableType]
+        cls: Any = type(copy)  # pyright: ignore[reportUnknownVariableType]
         is_model, names = field_names(cls)
         if "fields" in patch:
             for name, inner in patch["fields"].items():
