@@ -165,7 +165,8 @@ def test_four_uvicorn_workers_share_a_server_and_survive_the_loss_of_one(tmp_pat
     ):
         stack.callback(server.kill)
         # On a busy machine, uvicorn would take a worker that is still importing for a hung one.
-        options = "--workers=4", "--timeout-worker-healthcheck=120"
+        # If it pings the killed worker as that dies, it waits this long before it replaces it.
+        options = "--workers=4", "--timeout-worker-healthcheck=40"
         shop = stack.enter_context(running_shop(url, *options, SHOP_PAYMENTS_URL=payments[0]))
         lost = next(iter(balanced(data, 4).values()))
         for order in orders:
