@@ -83,8 +83,8 @@ if TYPE_CHECKING:
     from fusee.embed.schedules import Schedules, SyncSchedules
     from fusee.embed.sync import SyncEngine, SyncRun, SyncUpdateHandle
     from fusee.embed.update_handle import UpdateHandle
-    from fusee.engine.describe import JournalEntry, RunInfo, RunStatus
     from fusee.engine.permits import LimitInfo
+    from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus
     from fusee.record.codec.payload import register_type
     from fusee.record.failure.encode import is_error
     from fusee.record.failure.snapshot import Snapshot
@@ -233,7 +233,7 @@ _HOMES = {
     "fusee.embed.run_handle": ("Run", "SignalDropped"),
     "fusee.embed.sync": ("SyncEngine", "SyncRun", "SyncUpdateHandle"),
     "fusee.embed.update_handle": ("UpdateHandle",),
-    "fusee.engine.describe": ("JournalEntry", "RunInfo", "RunStatus"),
+    "fusee.engine.reports.describe": ("JournalEntry", "RunInfo", "RunStatus"),
     "fusee.record.failure.encode": ("is_error",),
     "fusee.record.codec.payload": ("register_type",),
     "fusee.record.failure.snapshot": ("Snapshot",),

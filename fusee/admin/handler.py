@@ -19,7 +19,7 @@ from fusee.base.errors import FuseeError, KeyMissing
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
 from fusee.base.logging import logger
 from fusee.base.names import check_id, check_name
-from fusee.engine.describe import RunStatus
+from fusee.engine.reports.describe import RunStatus
 from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:

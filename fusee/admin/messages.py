@@ -12,9 +12,9 @@ import msgspec
 from fusee.api.requests import ClientRequest
 from fusee.base.worker_report import WorkerReport
 from fusee.engine.commands.delete import Deleted
-from fusee.engine.describe import JournalEntry, RunInfo, RunListRow
-from fusee.engine.list_types import ListRequest, RunCount
-from fusee.engine.tree import RunTree
+from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
+from fusee.engine.reports.list_types import ListRequest, RunCount
+from fusee.engine.reports.tree import RunTree
 from fusee.wire.body import Body, body_decoder
 from fusee.wire.calls import CallReply as CallAnswer
 from fusee.wire.calls import Ordinal

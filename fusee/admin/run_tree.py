@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING
 
 from fusee.api.requests import ShowRequest
 from fusee.base.errors import RunNotFound
-from fusee.engine.tree import grow
+from fusee.engine.reports.tree import grow
 
 if TYPE_CHECKING:
     from fusee.api.requests import Caller
-    from fusee.engine.describe import RunInfo
-    from fusee.engine.tree import RunTree
+    from fusee.engine.reports.describe import RunInfo
+    from fusee.engine.reports.tree import RunTree
 
 
 async def tree_of(client: Caller, workflow_id: str, ordinal: int | None) -> RunTree:

@@ -44,11 +44,11 @@ from fusee.base.limits import (
 from fusee.engine.commands.control import ControlResult
 from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
-from fusee.engine.describe import JournalEntry, RunInfo
-from fusee.engine.list_types import PAGE_RUNS, RunCount, RunPage
 from fusee.engine.outbox.messages import AnyMessage, Receipt
-from fusee.engine.page_types import JournalPage, StatusCounts
 from fusee.engine.permits import LimitInfo
+from fusee.engine.reports.describe import JournalEntry, RunInfo
+from fusee.engine.reports.list_types import PAGE_RUNS, RunCount, RunPage
+from fusee.engine.reports.page_types import JournalPage, StatusCounts
 from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes

@@ -33,7 +33,6 @@ from fusee.base.names import check_id
 from fusee.base.version import __version__
 from fusee.client.results import UnobservedFailures, within
 from fusee.client.waiters import fail_in_batches
-from fusee.engine import describe
 from fusee.engine.commands import complete, delete, restore_pause, start
 from fusee.engine.commands import query as query_command
 from fusee.engine.commands import reset as reset_command
@@ -47,8 +46,9 @@ from fusee.engine.commit_log import Pressure
 from fusee.engine.encryption import check_readable, without_data
 from fusee.engine.finishing import RunFinishing
 from fusee.engine.lifecycle import is_loading
-from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import CommandRefusal, not_found
+from fusee.engine.reports import describe
+from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reset_types import ResetResult
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, RunState
@@ -62,10 +62,10 @@ if TYPE_CHECKING:
     from fusee.client.search import SearchService
     from fusee.engine.commands.delete import Deleted
     from fusee.engine.core import Core
-    from fusee.engine.journal_reader import JournalReader
-    from fusee.engine.list_types import RunCount, RunPage
-    from fusee.engine.page_types import JournalPage, StatusCounts
     from fusee.engine.permits import LimitInfo
+    from fusee.engine.reports.journal_reader import JournalReader
+    from fusee.engine.reports.list_types import RunCount, RunPage
+    from fusee.engine.reports.page_types import JournalPage, StatusCounts
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -635,7 +635,7 @@ class LocalDispatcher:
         return await self._read_run(request.workflow_id, request.ordinal, read)
 
     async def _journal_page(self, request: requests.JournalPageRequest) -> JournalPage:
-        from fusee.engine.journal_reader import JournalReader  # A late import (LI-1).
+        from fusee.engine.reports.journal_reader import JournalReader  # A late import (LI-1).
 
         workflow_id, ordinal, first, limit, hides_data = astuple(request)
         if self._journals is None:

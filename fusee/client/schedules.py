@@ -55,7 +55,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from fusee.api.requests import Caller
-    from fusee.engine.describe import RunListRow
+    from fusee.engine.reports.describe import RunListRow
     from fusee.sdk.messages import Query, Update
 
 I = TypeVar("I")  # noqa: E741 - input, as in the documentation

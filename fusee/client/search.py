@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
     from fusee.engine.core import Core
-    from fusee.engine.list_types import HoldReasons, ListRequest, RunCount, RunPage
-    from fusee.engine.page_types import StatusCounts
+    from fusee.engine.reports.list_types import HoldReasons, ListRequest, RunCount, RunPage
+    from fusee.engine.reports.page_types import StatusCounts
     from fusee.engine.run_state import FinishedRun
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake

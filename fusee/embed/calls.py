@@ -22,8 +22,8 @@ if TYPE_CHECKING:
     from fusee.embed.options import StartOptions
     from fusee.embed.schedules import Schedules
     from fusee.engine.commands.start import OnConflict, Reuse
-    from fusee.engine.list_types import RunCount
-    from fusee.engine.tree import RunTree
+    from fusee.engine.reports.list_types import RunCount
+    from fusee.engine.reports.tree import RunTree
     from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.retry import Duration
     from fusee.sdk.workflow import Workflow

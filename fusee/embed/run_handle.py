@@ -34,7 +34,7 @@ from fusee.sdk.messages import (
 )
 
 if TYPE_CHECKING:
-    from fusee.engine.describe import JournalEntry, RunInfo
+    from fusee.engine.reports.describe import JournalEntry, RunInfo
     from fusee.engine.reset_types import Reapply
     from fusee.record.codec.payload import Codec
     from fusee.sdk.retry import Duration

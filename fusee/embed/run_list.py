@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Self
 
 from fusee.api.requests import Caller, ListRunsRequest
-from fusee.engine.list_types import PAGE_RUNS, ListRequest
+from fusee.engine.reports.list_types import PAGE_RUNS, ListRequest
 from fusee.record.attributes import AttributeKind
 from fusee.sdk.ops.search import SearchChange
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-    from fusee.engine.describe import RunListRow
+    from fusee.engine.reports.describe import RunListRow
     from fusee.search.expressions import Condition
 
 

@@ -23,10 +23,10 @@ if TYPE_CHECKING:
     from fusee.embed.schedules import SyncSchedules
     from fusee.embed.update_handle import UpdateHandle
     from fusee.engine.commands.start import OnConflict, Reuse
-    from fusee.engine.describe import JournalEntry, RunInfo, RunListRow
-    from fusee.engine.list_types import RunCount
+    from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
+    from fusee.engine.reports.list_types import RunCount
+    from fusee.engine.reports.tree import RunTree
     from fusee.engine.reset_types import Reapply
-    from fusee.engine.tree import RunTree
     from fusee.sdk.messages import QueryCaller, SignalSender, UpdateSender
     from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.retry import Duration

@@ -12,6 +12,7 @@ down, and without import cycles:
     retry, lifecycle, inbox   retry decisions; unload and hold a run; undelivered outcomes
     core                      the shared state, with `gate`, `timers` and `run_table`
     projection/               apply committed batches to the run table and the run store
+    reports/                  descriptions, journals, trees and list rows, as users see them
 
 The engine's interfaces are `commit_log` (the log), `program` (workflow code), `step_task` (step
 functions) and `run_index` (the run store).

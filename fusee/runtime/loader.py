@@ -9,8 +9,8 @@ from fusee.base.errors import PayloadMismatch, UnknownWorkflow
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL
 from fusee.base.remote_versions import RemoteVersions
 from fusee.base.version import __version__
-from fusee.engine.list_types import NO_CODE
 from fusee.engine.ops.message import stage
+from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.run_state import Hold
 from fusee.record.kinds import Started
 from fusee.sdk.activation import Activation, LegacyActivation

@@ -20,8 +20,8 @@ from fusee.base.errors import FuseeError
 from fusee.base.measurements import LIMIT_LABELS_MAX, DiskUsage, LimitUsage, Measurements
 from fusee.engine.commands.limits import permits_of
 from fusee.engine.encryption import has_marker
-from fusee.engine.list_types import NO_CODE, ListRequest
 from fusee.engine.meter import Meter
+from fusee.engine.reports.list_types import NO_CODE, ListRequest
 from fusee.io.host.background import StillWorking
 from fusee.log.batch import BatchKind, sections
 from fusee.log.segment import segment_number, spare_number

@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
-from fusee.engine.list_types import NO_CODE
+from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.run_state import Hold, RunState
 
 if TYPE_CHECKING:

@@ -5,13 +5,13 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from fusee.engine import describe
+from fusee.engine.reports import describe
 from fusee.engine.run_state import RunState
 from fusee.testing.world.outcome import Endless
 from fusee.testing.world.scheduler import START_US
 
 if TYPE_CHECKING:
-    from fusee.engine.describe import PendingOperation
+    from fusee.engine.reports.describe import PendingOperation
     from fusee.testing.world.outcome import Stuck
     from fusee.testing.world.process import Process
     from fusee.testing.world.world import World

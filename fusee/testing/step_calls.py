@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 from fusee.base.errors import PayloadError
 from fusee.base.exceptions import add_note
-from fusee.engine.describe import text_of
+from fusee.engine.reports.describe import text_of
 from fusee.sdk.current import current_step
 from fusee.sdk.step import spec_of
 from fusee.testing.cold_process import ColdRegistry, as_current_class

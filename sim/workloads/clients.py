@@ -20,7 +20,7 @@ from fusee.base.errors import (
     WorkflowFinished,
     WorkflowTerminated,
 )
-from fusee.engine.describe import RunInfo, RunListRow, RunStatus
+from fusee.engine.reports.describe import RunInfo, RunListRow, RunStatus
 from fusee.testing.checkers.chains import first_of, signal_of
 from fusee.testing.checkers.history import StateAtCall
 from fusee.testing.checkers.list_results import mislisted

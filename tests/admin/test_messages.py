@@ -35,9 +35,15 @@ from fusee.admin.messages import (
 )
 from fusee.base import errors
 from fusee.engine.commands.delete import Deleted
-from fusee.engine.describe import JournalEntry, PendingOperation, RunInfo, RunListRow, RunStatus
-from fusee.engine.list_types import ListRequest, RunCount
-from fusee.engine.tree import Branch, RunTree
+from fusee.engine.reports.describe import (
+    JournalEntry,
+    PendingOperation,
+    RunInfo,
+    RunListRow,
+    RunStatus,
+)
+from fusee.engine.reports.list_types import ListRequest, RunCount
+from fusee.engine.reports.tree import Branch, RunTree
 from fusee.record.attributes import Attribute, AttributeKind
 from fusee.wire.frame import BadFrame, WireFrameFault
 

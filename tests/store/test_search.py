@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from fusee.base.errors import BadQuery, EngineError
-from fusee.engine.list_types import ListRequest
+from fusee.engine.reports.list_types import ListRequest
 from fusee.record.attributes import Attribute, AttributeKind, Attributes
 from fusee.record.group import DESCRIBES, STARTS
 from fusee.record.kinds import Described, Started, Status

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from fusee.base.errors import BadQuery, EngineError
 from fusee.base.limits import QUERY_DEPTH_MAX
-from fusee.engine.list_types import ListRequest
+from fusee.engine.reports.list_types import ListRequest
 from fusee.record.kinds import Status
 from fusee.search.cursor import cursor_text, read_cursor
 from fusee.search.parser import parse

@@ -8,7 +8,7 @@ from contextlib import closing
 import pytest
 
 from fusee.base.errors import DirectoryRefused
-from fusee.engine.list_types import ListRequest
+from fusee.engine.reports.list_types import ListRequest
 from fusee.record.attributes import Attribute, AttributeKind
 from fusee.store.location import FILE, FileLocation, MemoryLocation
 from fusee.store.search.executor import SearchExecutor

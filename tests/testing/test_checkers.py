@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from fusee.engine.describe import RunListRow, RunStatus
+from fusee.engine.reports.describe import RunListRow, RunStatus
 from fusee.record.kinds import (
     AnyRecord,
     AttemptFailed,

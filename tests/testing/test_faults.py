@@ -10,7 +10,7 @@ from decimal import Decimal
 import pytest
 
 from fusee import Context, workflow
-from fusee.engine.describe import RunStatus
+from fusee.engine.reports.describe import RunStatus
 from fusee.testing import Faults, Simulator, Stub
 from tests.testing import shop
 from tests.testing.shop import Order, Quote, Receipt, checkout, remembers, review, subscription

@@ -13,7 +13,7 @@ import msgspec
 
 from fusee.admin.metrics.replica import Metric, Samples
 from fusee.base.measurements import OTHER_WORKFLOW
-from fusee.engine.list_types import NO_CODE
+from fusee.engine.reports.list_types import NO_CODE
 from fusee.record.schedules import START_FAILED, STARTED, MissReason
 from fusee.vr.messages import AnyMessage
 

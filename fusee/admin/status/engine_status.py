@@ -24,7 +24,7 @@ from fusee.admin.status.group_view import ReplicaRole, RunCounts, State
 from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask
 from fusee.admin.status.problems import BACKUP_FAILING_S, EngineFacts, problems_of
 from fusee.admin.status.replies import PollFailure
-from fusee.engine.list_types import NO_CODE
+from fusee.engine.reports.list_types import NO_CODE
 from fusee.wire.admin_messages import RunsAnswer, RunsRequest
 from fusee.wire.frame import BadFrame
 
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
     from fusee.admin.messages import Answer, Request
     from fusee.admin.status.group_view import GroupView, Reason, ReplicaView
-    from fusee.engine.list_types import RunCount
+    from fusee.engine.reports.list_types import RunCount
     from fusee.io.net.tls import Tls
 
     Count = Callable[[str], Awaitable[RunCount | None]]

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.admin.status.engine_status import EngineStatus
-    from fusee.engine.list_types import RunCount
+    from fusee.engine.reports.list_types import RunCount
 
 
 def or_standalone(command: Callable[..., None]) -> Callable[..., None]:

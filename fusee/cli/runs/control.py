@@ -18,7 +18,7 @@ from fusee.cli.runs.list import combined
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import target_options
 from fusee.cli.runs.temporary_engine import call_files
-from fusee.engine.list_types import NO_CODE
+from fusee.engine.reports.list_types import NO_CODE
 from fusee.wire.worker_messages import NO_WORKER
 
 if TYPE_CHECKING:

@@ -30,8 +30,8 @@ from fusee.cli.output import (
 from fusee.cli.output import timestamp as shown_time
 from fusee.cli.runs.offline_target import OfflineSearch
 from fusee.cli.runs.target import Target, target_options
-from fusee.engine.describe import RunListRow, RunStatus
-from fusee.engine.list_types import ListRequest
+from fusee.engine.reports.describe import RunListRow, RunStatus
+from fusee.engine.reports.list_types import ListRequest
 from fusee.search.expressions import (
     Compare,
     Condition,

@@ -14,11 +14,11 @@ from fusee.admin.messages import (
     TreeReply,
 )
 from fusee.cli.key_option import command_cipher
-from fusee.engine.describe import RunStatus, describe, journal
-from fusee.engine.list_types import ListRequest, RunCount, RunPage
 from fusee.engine.lookup import not_found
+from fusee.engine.reports.describe import RunStatus, describe, journal
+from fusee.engine.reports.list_types import ListRequest, RunCount, RunPage
+from fusee.engine.reports.tree import grow
 from fusee.engine.run_state import records_of
-from fusee.engine.tree import grow
 from fusee.journal.history import build_history
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.store.search.executor import SearchExecutor

@@ -20,7 +20,7 @@ from fusee.cli.runs.list import parsed
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import Target, target_options
 from fusee.cli.runs.temporary_engine import call_files
-from fusee.engine.list_types import NO_CODE
+from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.search.expressions import narrowed, text_of
 

@@ -29,12 +29,12 @@ from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.offline_target import show_files
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.target import Target, target_options
-from fusee.engine.describe import text_of
+from fusee.engine.reports.describe import text_of
 
 if TYPE_CHECKING:
     from datetime import date
 
-    from fusee.engine.describe import JournalEntry, RunInfo
+    from fusee.engine.reports.describe import JournalEntry, RunInfo
 
 JOURNAL_HEADER = ("POS", "KIND", "NAME", "INPUT", "OUTCOME", "AT", "TOOK", "ATTEMPTS")
 PENDING_HEADER = ("POS", "KIND", "NAME", "ATTEMPT", "NEXT", "LAST ERROR")

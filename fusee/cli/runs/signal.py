@@ -38,7 +38,7 @@ from fusee.cli.runs.list import combined
 from fusee.cli.runs.target import Target, target_options
 from fusee.cli.runs.temporary_engine import signal_files
 from fusee.cli.values import payload_of
-from fusee.engine.describe import RunInfo
+from fusee.engine.reports.describe import RunInfo
 
 
 @click.command("signal")

@@ -21,7 +21,7 @@ from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.key_option import command_cipher
 from fusee.embed.engine import Engine
-from fusee.engine.describe import RunInfo
+from fusee.engine.reports.describe import RunInfo
 from fusee.offline.directory import read_superblock
 from fusee.runtime.backends.standalone import open_directory_backend
 from fusee.runtime.config import EngineConfig

@@ -22,7 +22,7 @@ from fusee.cli.runs.watch import state_of
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.engine.tree import Branch
+    from fusee.engine.reports.tree import Branch
 
 HEADER = ("DEPTH", "LINK", "ID", "RUN", "WORKFLOW", "STATUS", "WAITS FOR")
 

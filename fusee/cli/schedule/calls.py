@@ -15,7 +15,7 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.runs.offline_target import OfflineSearch
 from fusee.client.schedules import ScheduleClient
-from fusee.engine.list_types import ListRequest
+from fusee.engine.reports.list_types import ListRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine

@@ -9,9 +9,9 @@ from msgspec.structs import astuple
 
 from fusee.api.requests import JournalPageRequest, ListRunsRequest, StatusCountsRequest
 from fusee.base.errors import EngineStopped
-from fusee.engine.journal_reader import JournalReader
-from fusee.engine.list_types import ListRequest
 from fusee.engine.lookup import not_found
+from fusee.engine.reports.journal_reader import JournalReader
+from fusee.engine.reports.list_types import ListRequest
 from fusee.offline.directory import read_superblock
 from fusee.offline.runs import OfflineDirectory
 from fusee.store.search.executor import SearchExecutor
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from pathlib import Path
 
     from fusee.api.requests import Request
-    from fusee.engine.page_types import JournalPage
+    from fusee.engine.reports.page_types import JournalPage
     from fusee.offline.runs import OfflineRuns
     from fusee.record.encryption.cipher import Cipher
 

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import CodeError, PendingAtContinue
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.list_types import NO_CODE
 from fusee.engine.program import RunOutcome
+from fusee.engine.reports.list_types import NO_CODE
 from fusee.journal.texts import CodeAction
 from fusee.loop.asyncgens import CLOSING
 from fusee.record.failure.recorded import repr_of

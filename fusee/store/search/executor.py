@@ -21,10 +21,10 @@ import msgspec
 from fusee.base.durations import instant
 from fusee.base.errors import BadQuery, RunStoreDamaged
 from fusee.base.limits import PAGE_RUNS_MAX
-from fusee.engine.describe import RunListRow, RunStatus
-from fusee.engine.list_types import NO_CODE, RunCount, RunPage
-from fusee.engine.page_types import StatusCounts
 from fusee.engine.projection.fold import RunRow as StoredRow
+from fusee.engine.reports.describe import RunListRow, RunStatus
+from fusee.engine.reports.list_types import NO_CODE, RunCount, RunPage
+from fusee.engine.reports.page_types import StatusCounts
 from fusee.engine.run_table import HIDDEN_IDS
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
@@ -53,7 +53,7 @@ from fusee.store.sqlite_version import MATERIALIZED
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
-    from fusee.engine.list_types import HoldReasons, ListRequest
+    from fusee.engine.reports.list_types import HoldReasons, ListRequest
     from fusee.search.expressions import Condition, Order, Search
 
 RARE_RUNS = 1_000

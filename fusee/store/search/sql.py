@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal, NamedTuple, cast
 
-from fusee.engine.list_types import NO_CODE
+from fusee.engine.reports.list_types import NO_CODE
 from fusee.record.attributes import AttributeKind
 from fusee.record.kinds import Status
 from fusee.search.expressions import (

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.engine.describe import RunStatus
+from fusee.engine.reports.describe import RunStatus
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
-    from fusee.engine.describe import RunListRow
+    from fusee.engine.reports.describe import RunListRow
     from fusee.testing.checkers.facts import Facts
     from fusee.testing.checkers.history import StateAtCall
 

@@ -20,7 +20,7 @@ from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
 from fusee.engine.encryption import KEY_MISSING
 from fusee.engine.lifecycle import unload
-from fusee.engine.list_types import NO_CODE
+from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.scheduler import RunScheduler
 from fusee.io.encryption.keys import cipher_of

@@ -17,7 +17,7 @@ from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import WEB_WAIT_S_MAX
 from fusee.base.names import check_id, check_name, check_reason
 from fusee.client.updates import result_of, send_update
-from fusee.engine.describe import RunInfo, RunStatus, status_word
+from fusee.engine.reports.describe import RunInfo, RunStatus, status_word
 from fusee.record.codec.exact import plain_payload
 from fusee.record.completion_token import Token, parse_token
 from fusee.record.failure.encode import describe_failure

@@ -10,8 +10,8 @@ from msgspec import Meta
 
 from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX
 from fusee.engine.commands.start import OnConflict, Reuse
-from fusee.engine.describe import RunStatus
-from fusee.engine.list_types import PAGE_RUNS
+from fusee.engine.reports.describe import RunStatus
+from fusee.engine.reports.list_types import PAGE_RUNS
 
 Duration = Annotated[str | float, Meta(description='Seconds, or a text such as "10m".')]
 Ordinal = Annotated[

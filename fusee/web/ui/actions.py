@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple, get_args
 from fusee.api import requests
 from fusee.base.checksum import hash128
 from fusee.base.names import check_id, check_name, check_reason
-from fusee.engine.describe import RunStatus
+from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reset_types import Reapply
 from fusee.record.failure.recorded import text_of
 from fusee.web.access import AccessDenied
@@ -23,7 +23,7 @@ from fusee.web.values import parse_json, payload_of
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
-    from fusee.engine.describe import RunInfo
+    from fusee.engine.reports.describe import RunInfo
     from fusee.engine.reset_types import ResetResult
 
 

@@ -20,7 +20,7 @@ from fusee.wire.admin_messages import GetViewHistory, ViewHistoryReply
 
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import ReplicaView
-    from fusee.engine.list_types import RunCount
+    from fusee.engine.reports.list_types import RunCount
     from fusee.io.net.tls import Tls
     from fusee.web.ui.page import PageCall
     from fusee.wire.admin_messages import ViewBegun

@@ -14,7 +14,7 @@ from fusee.api.requests import (
 )
 from fusee.base.errors import BadQuery, UpgradeRequired
 from fusee.base.limits import COUNTED_RUNS
-from fusee.engine.describe import RunStatus
+from fusee.engine.reports.describe import RunStatus
 from fusee.search.parser import parse
 from fusee.web.ui.actions import ACTIONS, actions_for
 from fusee.web.ui.formats import equals
@@ -22,8 +22,8 @@ from fusee.web.ui.page import Page
 from fusee.web.ui.timeline import timeline_of
 
 if TYPE_CHECKING:
-    from fusee.engine.describe import RunInfo
-    from fusee.engine.page_types import StatusCounts
+    from fusee.engine.reports.describe import RunInfo
+    from fusee.engine.reports.page_types import StatusCounts
     from fusee.web.ui.page import PageCall
 
 LISTED_RUNS = 50

@@ -7,8 +7,8 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, NamedTuple
 
 if TYPE_CHECKING:
-    from fusee.engine.describe import PendingOperation
-    from fusee.engine.page_types import JournalPage, PageOperation
+    from fusee.engine.reports.describe import PendingOperation
+    from fusee.engine.reports.page_types import JournalPage, PageOperation
 
 WIDTH_MIN = 0.5
 """The width of the shortest bar, in percent, so that an operation that took no time is visible."""

@@ -36,7 +36,7 @@ from fusee.admin.socket.address import owner_address
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
 from fusee.base.errors import EngineStopped
 from fusee.base.limits import ADMIN_CONNECTIONS_MAX
-from fusee.engine.list_types import ListRequest, RunCount
+from fusee.engine.reports.list_types import ListRequest, RunCount
 from fusee.wire.frame import WireFrameKind, encode_frame
 from tests.support import dev_shop as shop
 from tests.support.owners import live, strange

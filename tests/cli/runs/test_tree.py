@@ -9,8 +9,8 @@ import pytest
 from fusee import Context, RunNotFound, Signal, workflow
 from fusee.base.durations import instant
 from fusee.cli.runs.tree import drawn
-from fusee.engine.describe import RunInfo, RunStatus
-from fusee.engine.tree import RunTree, grow
+from fusee.engine.reports.describe import RunInfo, RunStatus
+from fusee.engine.reports.tree import RunTree, grow
 from tests.embed.children.flows import awaiter, waiter
 from tests.support.owners import live
 

@@ -21,8 +21,8 @@ from fusee.base.errors import (
 from fusee.base.limits import MIB, UNREAD_SIGNALS_BYTES_MAX
 from fusee.embed.engine import Engine
 from fusee.engine.commands import signal as signal_command
-from fusee.engine.describe import RunStatus
 from fusee.engine.ops.wait import signals_of
+from fusee.engine.reports.describe import RunStatus
 from fusee.engine.run_state import FinishedRun
 from fusee.record.kinds import Closed, Continues, SignalReceived, Started
 from tests.support.aio import in_loop

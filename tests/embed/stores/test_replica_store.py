@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from fusee.base.errors import DirectoryRefused, EngineError, RunStoreDamaged
 from fusee.client.search import SearchService
-from fusee.engine.list_types import ListRequest
+from fusee.engine.reports.list_types import ListRequest
 from fusee.io.host.environment import run_inline
 from fusee.log.superblock import Checkpoint, LogBase, Member, Superblock
 from fusee.runtime.backends.replica_store import ReplicaStore

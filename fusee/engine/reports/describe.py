@@ -12,9 +12,9 @@ import msgspec
 
 from fusee.base.durations import instant
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
-from fusee.engine.control_info import ControlEvent, control_fields
-from fusee.engine.link_info import ChildInfo, link_fields
 from fusee.engine.program import Wait
+from fusee.engine.reports.control_info import ControlEvent, control_fields
+from fusee.engine.reports.link_info import ChildInfo, link_fields
 from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.journal.history import History, build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of

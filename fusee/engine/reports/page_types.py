@@ -6,7 +6,7 @@ from datetime import datetime
 
 import msgspec
 
-from fusee.engine.describe import JournalEntry, RunInfo
+from fusee.engine.reports.describe import JournalEntry, RunInfo
 from fusee.record.attributes import Attributes
 
 

@@ -16,7 +16,7 @@ from collections.abc import Generator
 import msgspec
 
 from fusee.base.limits import TREE_RUNS_MAX
-from fusee.engine.describe import RunInfo
+from fusee.engine.reports.describe import RunInfo
 
 CONTINUES, CONTINUED_BY, SIGNALLED = "continues", "continued by", "signalled"
 PARENT, CHILD = "parent", "child"

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from fusee.engine.describe import RunListRow
+from fusee.engine.reports.describe import RunListRow
 
 T = TypeVar("T")
 

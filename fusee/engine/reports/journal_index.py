@@ -23,16 +23,16 @@ from fusee.base.limits import (
     PAGE_RUN_VALUE_CHARS_MAX,
     TREE_RUNS_MAX,
 )
-from fusee.engine.control_info import EVENTS_MAX
-from fusee.engine.describe import (
+from fusee.engine.reports.control_info import EVENTS_MAX
+from fusee.engine.reports.describe import (
     describe_history,
     entries_of,
     failure_text,
     signalled_by,
     text_of,
 )
-from fusee.engine.link_info import ChildInfo, children_in
-from fusee.engine.page_types import FailedAttempt, JournalPage, PageOperation
+from fusee.engine.reports.link_info import ChildInfo, children_in
+from fusee.engine.reports.page_types import FailedAttempt, JournalPage, PageOperation
 from fusee.journal.history import add_record, build_history
 from fusee.journal.links import Links
 from fusee.record.attributes import values_of
@@ -57,7 +57,7 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from fusee.engine.describe import RunInfo
+    from fusee.engine.reports.describe import RunInfo
     from fusee.engine.run_state import RunState
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits
