@@ -1,7 +1,8 @@
-"""`fusee cluster`: the command group, and `fusee cluster certs`."""
+"""`fusee cluster`: the command group, and `certs` and `new-id`, which contact no replica."""
 
 from __future__ import annotations
 
+import time
 from pathlib import Path
 
 import click
@@ -12,7 +13,6 @@ from fusee.cli.cluster.decide import decide
 from fusee.cli.cluster.failover import failover
 from fusee.cli.cluster.grow import grow
 from fusee.cli.cluster.init import init
-from fusee.cli.cluster.new_id import new_id
 from fusee.cli.cluster.recover import recover
 from fusee.cli.cluster.replace import replace
 from fusee.cli.cluster.status import check, history, members, status
@@ -20,7 +20,12 @@ from fusee.cli.cluster.upgrade import upgrade
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv
+from fusee.io.disk.new_directory import check_new
 from fusee.io.net.dev_certificates import Authority, BadAuthority
+from fusee.io.wal.read_only import read_whole
+from fusee.log.superblock import Origin
+from fusee.offline.clone import copy_directory
+from fusee.offline.directory import closed_directory
 from fusee.wire.certificate_roles import worker_certificate_name
 from fusee.wire.hello import certificate_name
 
@@ -31,7 +36,7 @@ def cluster() -> None:
 
 
 _READ_COMMANDS = (status, history, members, check)
-_WRITE_COMMANDS = (init, failover, grow, replace, upgrade, decide, recover, new_id)
+_WRITE_COMMANDS = (init, failover, grow, replace, upgrade, decide, recover)
 for _command in (*_READ_COMMANDS, *_WRITE_COMMANDS):
     cluster.add_command(_command)
 
@@ -130,3 +135,36 @@ def _check_names(name: str, replicas: tuple[str, ...], workers: tuple[str, ...])
         raise click.BadParameter("a replica or a worker is named twice")
     if len(replicas) > MEMBERS_MAX:
         raise click.BadParameter(f"a group has at most {MEMBERS_MAX} members")
+
+
+@cluster.command("new-id")
+@click.argument("directory", metavar="DIR", type=click.Path(path_type=Path))
+@click.option(
+    "--to",
+    required=True,
+    metavar="NEWDIR",
+    type=click.Path(path_type=Path),
+    help="The directory to create. It must not contain anything yet.",
+)
+@output_option
+def new_id(directory: Path, to: Path, output: str) -> None:
+    """Copy the runs of DIR, a clone or a restored backup, to NEWDIR under a new identity.
+
+    NEWDIR belongs to a standalone engine, and a new group can be created from it. DIR is not
+    changed. Never start a clone of a replica's directory itself: it would vote as the original
+    replica.
+    """
+    check_new(to)
+    with closed_directory(directory) as device:
+        log = read_whole(device)
+        origin = Origin("copied", time.time_ns() // 1000, log.superblock.group_id)
+        copied = copy_directory(to, directory, log, origin)
+    if output == JSON:
+        print_json({"directory": str(to), "id": copied.group_id.hex()})
+        return
+    click.echo(f"{to} has the new group ID {copied.group_id.hex()}")
+    click.echo(
+        "note: open runs resume when the copy is opened, and call their steps with the same keys"
+        " as in the original",
+        err=True,
+    )

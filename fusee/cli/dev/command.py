@@ -16,15 +16,15 @@ import msgspec
 
 import fusee
 from fusee.base.addresses import WEB_PORT
+from fusee.base.errors import ConfigError
 from fusee.cli.app_loader import load_workflows
 from fusee.cli.dev.reload import run_reloading
-from fusee.cli.dev.web_ui import serve_ui
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
 from fusee.cli.host_config import config_defaults
 from fusee.cli.key_option import key_file, key_option
 from fusee.cli.options import Seconds, output_option, own_dir_option
-from fusee.cli.output import JSON, TABLE, print_json, print_tsv
+from fusee.cli.output import JSON, TABLE, print_json, print_tsv, print_warning
 from fusee.embed.engine import Engine
 from fusee.sdk.workflow import Workflow
 
@@ -36,6 +36,7 @@ SLOW_FLUSH_US = 1_000
 REPLAY_S_MAX = 2.0
 """How long the startup banner waits for replay, which reveals the runs that are held."""
 _POLL_S = 0.005
+_UI_HOST = "127.0.0.1"
 
 
 class StartupBanner(msgspec.Struct, frozen=True):
@@ -126,12 +127,29 @@ def dev(
         raise click.UsageError(str(error)) from None
 
     async def report_open(asked: asyncio.Event) -> None:
-        ui = None if no_ui else serve_ui(engine, ui_port)
+        ui = None if no_ui else _serve_ui(engine, ui_port)
         await _wait_for_replay(engine.runtime, asked)
         _print_banner(_startup_banner(engine.runtime, directory, workflows, ui), output)
 
     if asyncio.run(run_until_stopped(engine, report_open, stop_fd)):
         ctx.exit(ExitCode.INTERRUPTED)
+
+
+def _serve_ui(engine: Engine, port: int) -> str | None:
+    """Serve the UI at a port, or at a free one if that is taken. Return its URL, if it runs.
+
+    The engine runs even if the UI cannot.
+    """
+    logging.getLogger("uvicorn").setLevel(logging.WARNING)  # The banner reports the address.
+    try:
+        try:
+            return engine.frontend.serve_ui((_UI_HOST, port))
+        except OSError as error:
+            print_warning(f"{error.strerror}; the web UI uses another port")
+            return engine.frontend.serve_ui((_UI_HOST, 0))
+    except (ConfigError, OSError) as error:
+        print_warning(f"running without the web UI: {error}")
+        return None
 
 
 async def _wait_for_replay(runtime: Runtime, asked: asyncio.Event) -> None:
