@@ -6,7 +6,6 @@ origin gets `Retry`, because only the origin knows how to make the second attemp
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -23,7 +22,7 @@ from fusee.base.limits import (
 )
 from fusee.record.failure.encode import encode_failure
 from fusee.server.lookups import size_of, state_for_call
-from fusee.server.session import SessionError
+from fusee.server.session import PendingCall, SessionError
 from fusee.wire.calls import ErrorReply
 from fusee.wire.worker_messages import (
     NO_WORKER,
@@ -36,8 +35,6 @@ from fusee.wire.worker_messages import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from fusee.base.clock import Clock
     from fusee.engine.run_table import RunTable
     from fusee.server.leases import LeaseTable
@@ -51,27 +48,6 @@ SMALL_ANSWER_BYTES = 1 * KIB
 """A larger answer is not queued for a congested origin, which asks again instead (SV-12)."""
 _NO_OWNER = "the shard of this ID has no owner that takes calls; see `fusee cluster status`"
 _encode = msgspec.msgpack.Encoder().encode
-
-
-@dataclass(slots=True, eq=False)
-class PendingCall:
-    """A call that has no answer yet."""
-
-    origin: Session | Callable[[Answer | Retry], object]
-    """A session, or the function that takes the answer to an operator's call."""
-    number: int
-    """The origin's number for the call."""
-    workflow_id: str | None
-    """None if the server executes the call, or if it is an `AdminCall`."""
-    request: bytes
-    code: Code | None = None
-    size_bytes: int = 0
-    shard: int = 0
-    queued_ns: int = 0
-    owner: Session | None = None
-    owner_number: int = 0
-    cancel: Callable[[], object] | None = None
-    """Set while the server itself executes the call."""
 
 
 def no_worker_has(code: Code, which: str = "") -> UnknownWorkflow:

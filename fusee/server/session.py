@@ -13,8 +13,16 @@ from fusee.wire.packets import encode_packets, server_decoder
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.server.routing import PendingCall
-    from fusee.wire.worker_messages import Blocked, Code, EndReason, SessionEnd, ToServer, ToWorker
+    from fusee.wire.worker_messages import (
+        Answer,
+        Blocked,
+        Code,
+        EndReason,
+        Retry,
+        SessionEnd,
+        ToServer,
+        ToWorker,
+    )
 
 
 class Transport(Protocol):
@@ -61,6 +69,27 @@ class SessionError(Exception):
     def __init__(self, reason: EndReason, text: str) -> None:
         super().__init__(text)
         self.reason = reason
+
+
+@dataclass(slots=True, eq=False)
+class PendingCall:
+    """A call that has no answer yet."""
+
+    origin: Session | Callable[[Answer | Retry], object]
+    """A session, or the function that takes the answer to an operator's call."""
+    number: int
+    """The origin's number for the call."""
+    workflow_id: str | None
+    """None if the server executes the call, or if it is an `AdminCall`."""
+    request: bytes
+    code: Code | None = None
+    size_bytes: int = 0
+    shard: int = 0
+    queued_ns: int = 0
+    owner: Session | None = None
+    owner_number: int = 0
+    cancel: Callable[[], object] | None = None
+    """Set while the server itself executes the call."""
 
 
 class Session:
