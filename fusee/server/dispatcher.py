@@ -28,8 +28,8 @@ from fusee.record.encryption.turns import unreadable_in
 from fusee.record.kinds import Status
 from fusee.runtime.lifecycle import LOGGER
 from fusee.server.control import ControlRecorder
+from fusee.server.reign import can_read
 from fusee.server.routing import no_worker_has
-from fusee.server.server_calls import can_read
 from fusee.server.session import PendingCall
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import CallReply

@@ -1,4 +1,8 @@
-"""What a server does with its workers' messages while it is the primary."""
+"""What a server does with its workers' messages while it is the primary.
+
+It routes their calls, except those that it answers itself: the calls for the server, such as lists,
+and some calls for a vacant shard (SV-17).
+"""
 
 from __future__ import annotations
 
@@ -6,14 +10,19 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+import msgspec
+
+from fusee.api import requests
 from fusee.base.checksum import shard_of
-from fusee.base.errors import Overloaded, RunStoreDamaged
+from fusee.base.errors import EngineError, EngineStopped, NotPrimary, Overloaded, RunStoreDamaged
 from fusee.base.logging import logger
+from fusee.base.version import __version__
 from fusee.base.version_order import newest_versions, unordered_text
 from fusee.base.worker_report import MissingCode
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.encryption import has_marker, marker_groups
 from fusee.engine.run_table import ENCRYPTION_MARKER
+from fusee.record.failure.encode import encode_failure
 from fusee.server import lookups
 from fusee.server.census import CodeCensus
 from fusee.server.hangs import RecentHangs
@@ -24,19 +33,31 @@ from fusee.server.outages import Outages
 from fusee.server.permits import PermitService
 from fusee.server.remote_code import announce_code
 from fusee.server.routing import CallRouter
-from fusee.server.server_calls import execute_call, request_without_worker
 from fusee.server.session import SessionError
 from fusee.server.shared_log import SharedLog
 from fusee.wire import worker_messages as messages
-from fusee.wire.worker_messages import EndReason, HeartbeatAck, LookUpFailed, ServerState
+from fusee.wire.body import body_decoder
+from fusee.wire.calls import ErrorReply
+from fusee.wire.frame import BadFrame
+from fusee.wire.worker_messages import (
+    Answer,
+    EndReason,
+    HeartbeatAck,
+    LookUpFailed,
+    Retry,
+    ServerState,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.projection.recovery import Recovery
+    from fusee.engine.run_table import RunTable
     from fusee.runtime.lifecycle import Runtime
     from fusee.server.leases import LeaseTiming
     from fusee.server.session import Session
+    from fusee.wire.calls import CallReply
 
     Confirm = Callable[[Callable[[bool], object]], None]
     Handlers = dict[type, Callable[[Session, Any], None]]
@@ -44,6 +65,20 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee.server")
 _LISTED_RUN_BYTES = 50
 """The estimated size of one run in a list of active or due runs."""
+_ServerRequest = (
+    requests.ListRunsRequest
+    | requests.CountRunsRequest
+    | requests.StatusCountsRequest
+    | requests.ListLimitsRequest
+    | requests.ChangeLimitRequest
+    | requests.BackupRequest
+    | requests.EndRestorePauseRequest
+    | requests.CheckStartRequest
+)
+_Description = requests.ShowRequest | requests.JournalPageRequest | requests.NewestRequest
+_decode = body_decoder(_ServerRequest)
+_decode_for_run = body_decoder(requests.ControlRequest | requests.ResultRequest | _Description)
+_encode = msgspec.msgpack.Encoder().encode
 
 
 class Reign:
@@ -304,3 +339,50 @@ class Reign:
     def _on_forget(self, session: Session, message: messages.Forget) -> None:
         with suppress(KeyError):  # The answer may be on its way.
             self.router.forget(session.calls[message.number])
+
+
+# ---------------------------------------------------------------- calls that the server answers
+
+
+def can_read(table: RunTable, request: requests.Request[Any]) -> bool:
+    """Return whether the committed records answer a request, without the run's code."""
+    if isinstance(request, requests.ResultRequest):
+        find = table.find if request.is_exact else table.follow
+        run = find(request.workflow_id, request.ordinal)
+        return run is None or run.closed_status is not None
+    return isinstance(request, _Description)
+
+
+def request_without_worker(table: RunTable, encoded: bytes) -> requests.Request[Any] | None:
+    """Return the request of a call for a vacant shard, if the server can answer it now."""
+    try:
+        request: requests.Request[Any] = _decode_for_run(encoded)
+        if isinstance(request, requests.ControlRequest) or can_read(table, request):
+            return request
+    except (BadFrame, RunStoreDamaged):
+        pass  # The call waits for a worker.
+    return None
+
+
+async def execute_call(
+    local: LocalDispatcher, sent: bytes | requests.Request[Any]
+) -> Answer | Retry:
+    """Execute a request, and return its end. The router gives that the call's number."""
+    reply: CallReply
+    try:
+        request = _request_of(sent) if isinstance(sent, bytes) else sent
+        reply = request.answer_of(await local.call(request))
+    except (NotPrimary, EngineStopped):
+        return Retry(1, True, "the server is no longer the primary")
+    except Exception as error:
+        reply = ErrorReply(encode_failure(error.with_traceback(None)))
+    return Answer(1, _encode(reply))
+
+
+def _request_of(encoded: bytes) -> requests.Request[Any]:
+    try:
+        request: requests.Request[Any] = _decode(encoded)
+    except BadFrame as error:
+        text = f"the server, release {__version__}, does not execute this call itself: {error}"
+        raise EngineError(text) from None
+    return request
