@@ -17,7 +17,7 @@ from fusee.log import superblock as sb
 from fusee.log.batch import DATA
 from fusee.log.lookup import BatchReader
 from fusee.log.recovery.replica_scan import ReplicaScan
-from fusee.testing.checkers.facts import Facts
+from sim.checkers.facts import Facts
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Mapping, Sequence

@@ -6,8 +6,7 @@
 - `across_seeds` repeats a test with many seeds.
 - `Replayer` checks that changed workflow code can still replay recorded journals.
 
-The sub-packages are internal: `world` is the simulated machine, `checkers` holds the invariant
-checks, and `replay` implements `Replayer`.
+The sub-packages are internal: `world` is the simulated machine, and `replay` implements `Replayer`.
 """
 
 from __future__ import annotations

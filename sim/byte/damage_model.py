@@ -14,19 +14,19 @@ from typing import TYPE_CHECKING
 from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
 from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, segment_number, spare_name
-from fusee.testing.checkers.recovery_oracle import forecast
 from fusee.testing.world.device import InFlight
 from fusee.testing.world.seeds import stream
 from sim.byte.foreign_segment import foreign_segment
 from sim.byte.forged_frames import forge
+from sim.checkers.recovery_oracle import forecast
 
 if TYPE_CHECKING:
     from collections.abc import Callable
     from random import Random
 
-    from fusee.testing.checkers.written_frames import WriteHistory, WrittenFrame
     from fusee.testing.world.disk import Disk
     from sim.byte.plan import Plan
+    from sim.checkers.written_frames import WriteHistory, WrittenFrame
 
 
 def rot(disk: Disk, name: str, offset: int, bit: int) -> None:

@@ -32,8 +32,8 @@ if TYPE_CHECKING:
     from random import Random
 
     from fusee.log.superblock import SuperblockVersion
-    from fusee.testing.checkers.written_frames import WriteHistory
     from fusee.testing.world.disk import Disk
+    from sim.checkers.written_frames import WriteHistory
 
 STRUCTURES: Final = (
     *("segment-gone",) * 3,

@@ -14,8 +14,8 @@ from sim.byte.foreign_segment import OUR_GROUP
 
 if TYPE_CHECKING:
     from fusee.log.superblock import SuperblockVersion
-    from fusee.testing.checkers.written_frames import WriteHistory
     from fusee.testing.world.disk import Disk
+    from sim.checkers.written_frames import WriteHistory
 
 
 def forge(

@@ -31,9 +31,9 @@ if TYPE_CHECKING:
     from fusee.io.wal.standalone import StandaloneLog
     from fusee.log.batch import Batch
     from fusee.log.segment_writer import SegmentPlan
-    from fusee.testing.checkers.written_frames import WrittenFrame
     from sim.byte.plan import Plan
     from sim.byte.world import World
+    from sim.checkers.written_frames import WrittenFrame
 
 _SIZES: Final = (
     (HEADER_SIZE + 20, "size:empty"),

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import DirectoryRefused
 from fusee.io.wal.files import load_superblock
 from fusee.log import superblock as sb
-from fusee.testing.checkers.recovery_oracle import copies_held
 from fusee.testing.world.device import PowerLost, SimDevice
 from sim.byte.world import Violation
+from sim.checkers.recovery_oracle import copies_held
 
 if TYPE_CHECKING:
     from random import Random

@@ -9,10 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
-from fusee.testing.checkers.recovery_oracle import forecast
 from fusee.testing.world.device import SimDevice
 from sim.byte.submitter import HeldSubmitter
 from sim.byte.world import Violation
+from sim.checkers.recovery_oracle import forecast
 
 if TYPE_CHECKING:
     from sim.byte.world import World

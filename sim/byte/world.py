@@ -18,9 +18,6 @@ from fusee.io.wal.files import NewGroup
 from fusee.io.wal.standalone import RecoveryReport, StandaloneLog
 from fusee.log import superblock as sb
 from fusee.log.segment import DATA_START, segment_number
-from fusee.testing.checkers.recovery_oracle import Forecast, copies_held, forecast
-from fusee.testing.checkers.reopen_result import check_opened, check_refused
-from fusee.testing.checkers.written_frames import WriteHistory, WrittenFrame
 from fusee.testing.world.coverage import Marks
 from fusee.testing.world.device import PowerLost, SimDevice
 from fusee.testing.world.disk import Damage, Disk, Landing, land_part, units_of
@@ -30,6 +27,9 @@ from sim.byte.foreign_segment import OUR_GROUP, OUR_INCARNATION
 from sim.byte.plan import Plan
 from sim.byte.refusals import refusal_mark
 from sim.byte.submitter import HeldSubmitter
+from sim.checkers.recovery_oracle import Forecast, copies_held, forecast
+from sim.checkers.reopen_result import check_opened, check_refused
+from sim.checkers.written_frames import WriteHistory, WrittenFrame
 from sim.misread import MisreadDevice
 
 if TYPE_CHECKING:

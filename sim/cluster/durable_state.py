@@ -15,8 +15,8 @@ from fusee.log import superblock as sb
 from fusee.log.frame import FrameKind, decode_envelope, frame_bytes
 from fusee.log.segment import DATA_START, segment_number
 from fusee.log.superblock import BatchId
-from fusee.testing.checkers.facts import batch_of
 from fusee.testing.world.device import SimDevice
+from sim.checkers.facts import batch_of
 
 if TYPE_CHECKING:
     from fusee.testing.world.device import InFlight

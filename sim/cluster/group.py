@@ -6,10 +6,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from fusee.sdk.registry import Registry
-from fusee.testing.checkers.messages import torn_messages
-from fusee.testing.checkers.timers import early_timers
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.world import EVENTS_MAX, Settings
+from sim.checkers.messages import torn_messages
+from sim.checkers.timers import early_timers
 from sim.cluster.machine import Machine, founders
 from sim.cluster.observer import ClusterObserver
 from sim.cluster.operator import Operator
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
+    from sim.checkers.ledger import Ledger
     from sim.cluster.process import ReplicaProcess
     from sim.protocol.convergence import StableViewChecker
     from sim.workloads.interpreter import Service

@@ -11,11 +11,11 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from fusee.io.wal.files import NewGroup, format_directory, read_superblock
-from fusee.testing.checkers.facts import batch_of
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.scheduler import START_US
 from fusee.testing.world.world import WorldWatcher
 from fusee.vr.reconfig.members import FIRST_EPOCH
+from sim.checkers.facts import batch_of
 from sim.protocol.disk import GROUP
 
 if TYPE_CHECKING:

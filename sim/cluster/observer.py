@@ -8,12 +8,12 @@ from fusee.base.errors import DirectoryRefused
 from fusee.engine.commit_log import BackupRole
 from fusee.log.batch import BatchKind
 from fusee.log.segment import DATA_START, damaged_name, segment_number
-from fusee.testing.checkers.follower_state import compare_with_rebuilt
-from fusee.testing.checkers.rebuilt_state import compare, table_of
-from fusee.testing.checkers.stale_timers import leftover_timers
-from fusee.testing.checkers.wakeups import lost_wakeups
 from fusee.testing.world.world import WorldWatcher
 from fusee.vr.reconfig.members import is_replaced
+from sim.checkers.follower_state import compare_with_rebuilt
+from sim.checkers.rebuilt_state import compare, table_of
+from sim.checkers.stale_timers import leftover_timers
+from sim.checkers.wakeups import lost_wakeups
 from sim.cluster.clocks import SOUND_US, ahead_of_time
 from sim.cluster.foreign_directories import reason_to_refuse
 from sim.cluster.promise_checker import PromiseChecker
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from fusee.log.batch import Batch
     from fusee.log.superblock import Checkpoint, Member
     from fusee.node.channel import NodeSnapshot
-    from fusee.testing.checkers.comparison import Comparison
     from fusee.testing.world.process import Process
+    from sim.checkers.comparison import Comparison
     from sim.cluster.machine import Machine
     from sim.cluster.process import ReplicaProcess
     from sim.cluster.service import GroupLedger

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     import sqlite3
     from collections.abc import Iterator, Set
 
-    from fusee.testing.checkers.facts import Facts
+    from sim.checkers.facts import Facts
 
 
 def over_at(facts: Facts, mark_us: int) -> Iterator[str]:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any
 
 from fusee.sdk.current import current_step
-from fusee.testing.checkers.ledger import Ledger
 from fusee.testing.world.device import PowerLost
+from sim.checkers.ledger import Ledger
 from sim.cluster.primary_checker import PrimaryChecker
 from sim.cluster.retention import over_at
 from sim.full.service import LoggingService

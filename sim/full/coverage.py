@@ -9,7 +9,7 @@ from fusee.record.kinds import OpKind, Outcome
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from fusee.testing.checkers.ledger import Ledger
+    from sim.checkers.ledger import Ledger
 
 _ENDINGS: Final = {
     (OpKind.MESSAGE, Outcome.VALUE): "message:received",

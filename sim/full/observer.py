@@ -8,19 +8,19 @@ from typing import TYPE_CHECKING, Final
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.log.segment import segment_number
-from fusee.testing.checkers.facts import Facts, batch_of, facts_of
-from fusee.testing.checkers.messages import torn_messages
-from fusee.testing.checkers.orderly_close import unrecorded
-from fusee.testing.checkers.rebuilt_state import compare, compare_runs, table_of
-from fusee.testing.checkers.recovery_oracle import forecast
-from fusee.testing.checkers.reopen_result import check_refused
-from fusee.testing.checkers.stale_timers import leftover_timers
-from fusee.testing.checkers.unread_signals import misread_signals
-from fusee.testing.checkers.views import ViewChecker
-from fusee.testing.checkers.wakeups import lost_wakeups
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.fault_plan import RandomPlan
 from fusee.testing.world.world import World, WorldWatcher
+from sim.checkers.facts import Facts, batch_of, facts_of
+from sim.checkers.messages import torn_messages
+from sim.checkers.orderly_close import unrecorded
+from sim.checkers.rebuilt_state import compare, compare_runs, table_of
+from sim.checkers.recovery_oracle import forecast
+from sim.checkers.reopen_result import check_refused
+from sim.checkers.stale_timers import leftover_timers
+from sim.checkers.unread_signals import misread_signals
+from sim.checkers.views import ViewChecker
+from sim.checkers.wakeups import lost_wakeups
 from sim.clocks import set_clock
 from sim.full.submitted_writes import SubmittedWrites
 
@@ -29,9 +29,9 @@ if TYPE_CHECKING:
 
     from fusee.engine.run_table import RunTable
     from fusee.log.batch import Batch
-    from fusee.testing.checkers.comparison import Comparison
-    from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.process import Process
+    from sim.checkers.comparison import Comparison
+    from sim.checkers.ledger import Ledger
     from sim.full.fault_plan import EngineFaults
     from sim.full.service import LoggingService
     from sim.full.stores import StoreFaultInjector

@@ -6,16 +6,16 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.executor.attempt import Attempt
 from fusee.sdk.current import current_step
-from fusee.testing.checkers.replay_inputs import changed_inputs
 from fusee.testing.world.device import PowerLost
+from sim.checkers.replay_inputs import changed_inputs
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.sdk.current import StepContext
-    from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.process import Process
     from fusee.testing.world.world import World
+    from sim.checkers.ledger import Ledger
 
 
 def operation_of(step: StepContext) -> str:

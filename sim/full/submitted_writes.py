@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from fusee.log.frame import decode_envelope
 from fusee.log.segment import DATA_START, segment_number
 from fusee.log.tags import UNIT_CONTENT
-from fusee.testing.checkers.written_frames import WriteHistory
+from sim.checkers.written_frames import WriteHistory
 
 if TYPE_CHECKING:
     from fusee.testing.world.device import InFlight

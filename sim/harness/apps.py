@@ -18,14 +18,14 @@ from fusee.base.errors import (
     WorkflowTerminated,
 )
 from fusee.sdk.current import current_step
-from fusee.testing.checkers.replay_inputs import changed_inputs
 from fusee.testing.world.device import PowerLost
+from sim.checkers.replay_inputs import changed_inputs
 
 if TYPE_CHECKING:
     from fusee import Query, Signal
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
+    from sim.checkers.ledger import Ledger
     from sim.harness.engine import EngineHarness
 
 

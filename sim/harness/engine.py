@@ -20,15 +20,15 @@ from fusee.base.limits import MEMORY_BYTES
 from fusee.engine.run_state import RunState
 from fusee.log.segment import SegmentSizes
 from fusee.sdk.registry import Registry
-from fusee.testing.checkers.facts import Facts, batch_of, facts_of
-from fusee.testing.checkers.ledger import Ledger
-from fusee.testing.checkers.stale_timers import leftover_timers
-from fusee.testing.checkers.unread_signals import misread_signals
-from fusee.testing.checkers.views import ViewChecker
-from fusee.testing.checkers.wakeups import lost_wakeups
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.world import SMALL, Settings, World, WorldWatcher
+from sim.checkers.facts import Facts, batch_of, facts_of
+from sim.checkers.ledger import Ledger
+from sim.checkers.stale_timers import leftover_timers
+from sim.checkers.unread_signals import misread_signals
+from sim.checkers.views import ViewChecker
+from sim.checkers.wakeups import lost_wakeups
 from sim.harness.apps import Client, Service
 from sim.harness.script import Moment
 from sim.harness.script_device import ScriptDevice

@@ -17,8 +17,8 @@ from itertools import count
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from fusee.testing.checkers.follower_state import compare_with_rebuilt
-from fusee.testing.checkers.ledger import Ledger
+from sim.checkers.follower_state import compare_with_rebuilt
+from sim.checkers.ledger import Ledger
 from sim.harness.apps import Client, Service
 from sim.harness.engine_group import Group, at_once
 from sim.scenarios import ScenarioFailed

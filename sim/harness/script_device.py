@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING
 
 from fusee.log.batch import sections
 from fusee.record.group import decode_records, decode_section
-from fusee.testing.checkers.facts import batch_of
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.process_device import ProcessDevice
+from sim.checkers.facts import batch_of
 from sim.harness.script import Moment, WrittenRecord
 
 if TYPE_CHECKING:

@@ -29,7 +29,7 @@ from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
+    from sim.checkers.ledger import Ledger
     from sim.server.workers import WorkerMachine
     from sim.workloads.interpreter import Service
     from sim.workloads.programs import Program

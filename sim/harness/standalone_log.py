@@ -25,11 +25,11 @@ from fusee.log import superblock as sb
 from fusee.log.batch import build_batch
 from fusee.log.segment import SegmentSizes
 from fusee.log.superblock import BatchId, Checkpoint
-from fusee.testing.checkers.recovery_oracle import forecast
-from fusee.testing.checkers.reopen_result import check_opened, check_refused
-from fusee.testing.checkers.written_frames import WriteHistory
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.disk import Disk
+from sim.checkers.recovery_oracle import forecast
+from sim.checkers.reopen_result import check_opened, check_refused
+from sim.checkers.written_frames import WriteHistory
 from sim.misread import MisreadDevice
 from sim.scenarios import ScenarioFailed
 

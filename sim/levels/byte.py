@@ -13,7 +13,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from fusee.base.errors import EngineStopped, StorageFull
-from fusee.testing.checkers.recovery_oracle import forecast
 from fusee.testing.world.device import PowerLost
 from fusee.testing.world.outcome import SeedOutcome, SeedVerdict, Stuck
 from fusee.testing.world.seeds import stream
@@ -25,12 +24,13 @@ from sim.byte.process import Worker
 from sim.byte.repairs import cut_repair
 from sim.byte.resurrected_frame import bring_back
 from sim.byte.world import Violation, World
+from sim.checkers.recovery_oracle import forecast
 from sim.verdicts import judge
 
 if TYPE_CHECKING:
     from fusee.log.batch import Batch
-    from fusee.testing.checkers.written_frames import WriteHistory
     from fusee.testing.world.disk import Disk
+    from sim.checkers.written_frames import WriteHistory
 
 __all__ = ["FAMILIES", "MARKS", "NAME", "WORK", "Options", "Run", "run_seed"]
 

@@ -44,8 +44,8 @@ if TYPE_CHECKING:
 
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.process import Answer, Process
+    from sim.checkers.ledger import Ledger
     from sim.cluster.machine import Machine
     from sim.cluster.service import GroupLedger
     from sim.workloads.interpreter import Service

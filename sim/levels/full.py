@@ -13,12 +13,12 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.sdk.registry import Registry
-from fusee.testing.checkers.ledger import Ledger
-from fusee.testing.checkers.messages import torn_messages
-from fusee.testing.checkers.timers import early_timers
 from fusee.testing.world.fault_plan import POINTS, NoFaults, RandomPlan
 from fusee.testing.world.outcome import SeedOutcome, SeedVerdict, Stuck
 from fusee.testing.world.seeds import stream
+from sim.checkers.ledger import Ledger
+from sim.checkers.messages import torn_messages
+from sim.checkers.timers import early_timers
 from sim.files.stores import file_chances
 from sim.full.coverage import HAPPENINGS, happened
 from sim.full.crash_schedule import SpreadPlan

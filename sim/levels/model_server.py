@@ -13,8 +13,8 @@ from sim.model.upgrade import Upgrade
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.outcome import SeedOutcome
+    from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
 NAME: Final = "model_server"

@@ -12,8 +12,8 @@ from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.outcome import SeedOutcome
+    from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
 NAME: Final = "schedules_cluster"

@@ -13,10 +13,10 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.format_levels import NEWEST_LEVEL
-from fusee.testing.checkers.facts import TEST_KEY
 from fusee.testing.world.fault_plan import RandomPlan
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.seeds import stream
+from sim.checkers.facts import TEST_KEY
 from sim.cluster.fault_plan import FAULTS_S, draw_timing, draw_weather
 from sim.cluster.growth import GROWTH
 from sim.cluster.operator_errors import MISHAPS

@@ -13,7 +13,7 @@ from sim.model.semantics.events import StepCall
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
+    from sim.checkers.ledger import Ledger
     from sim.full.service import LoggingService
 
 

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
     from fusee.embed.engine import Engine
     from fusee.embed.run_handle import Run
-    from fusee.testing.checkers.ledger import Ledger
+    from sim.checkers.ledger import Ledger
     from sim.model.application import Application
     from sim.model.programs import Program
 

@@ -14,7 +14,7 @@ from sim.model.semantics.events import Result
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from fusee.testing.checkers.facts import Facts
+    from sim.checkers.facts import Facts
 
 Head = tuple[str, int, range, int, bool]
 """The fields that all events have."""

@@ -19,7 +19,7 @@ from fusee.record.kinds import ChildScheduled, Configured
 from fusee.record.schedules import SCHEDULE
 from fusee.sdk.schedules.scheduled_start import ScheduleMemo
 from fusee.sdk.schedules.state import Overlap
-from fusee.testing.checkers.schedules import wrong_starts
+from sim.checkers.schedules import wrong_starts
 from sim.model.caller import Call, Caller, address
 from sim.model.semantics.events import Request
 from sim.model.semantics.old_runs import REFUSAL
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
     from fusee.embed.engine import Engine
     from fusee.embed.schedules import Schedules
-    from fusee.testing.checkers.facts import Facts
+    from sim.checkers.facts import Facts
     from sim.model.clients import Clients
     from sim.model.programs import Program, ProgramGenerator
     from sim.model.semantics.events import Result

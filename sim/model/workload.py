@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, FormatLevel
-from fusee.testing.checkers.facts import TEST_KEY
 from fusee.testing.world.seeds import stream
+from sim.checkers.facts import TEST_KEY
 from sim.model import coverage, schedules, upgrade
 from sim.model.application import Application
 from sim.model.caller import Caller
@@ -27,8 +27,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.outcome import SeedOutcome
+    from sim.checkers.ledger import Ledger
 
 ENCRYPTION: Final = "encryption"
 """Every fourth seed encrypts its payloads."""

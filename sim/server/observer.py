@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.log.batch import BatchKind
 from fusee.record.kinds import LimitsChanged
-from fusee.testing.checkers.facts import batch_of, batches_of
-from fusee.testing.checkers.rebuilt_state import compare, table_of
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.world import WorldWatcher
+from sim.checkers.facts import batch_of, batches_of
+from sim.checkers.rebuilt_state import compare, table_of
 from sim.cluster.observer import ClusterObserver
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from fusee.testing.checkers.ledger import Ledger
+from sim.checkers.ledger import Ledger
 from sim.cluster.service import GroupLedger
 from sim.server.permit_checker import SharedPermitChecker
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
-from fusee.testing.checkers.rebuilt_state import compare_in_memory, table_of
-from fusee.testing.checkers.wakeups import lost_wakeups
 from fusee.testing.world.world import WorldWatcher
+from sim.checkers.rebuilt_state import compare_in_memory, table_of
+from sim.checkers.wakeups import lost_wakeups
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -21,9 +21,9 @@ from fusee.base.errors import (
     WorkflowTerminated,
 )
 from fusee.engine.reports.describe import RunInfo, RunListRow, RunStatus
-from fusee.testing.checkers.chains import first_of, signal_of
-from fusee.testing.checkers.history import StateAtCall
-from fusee.testing.checkers.list_results import mislisted
+from sim.checkers.chains import first_of, signal_of
+from sim.checkers.history import StateAtCall
+from sim.checkers.list_results import mislisted
 from sim.workloads.interpreter import SEEN
 from sim.workloads.programs import SIGNALS
 
@@ -34,9 +34,9 @@ if TYPE_CHECKING:
     from fusee.embed.engine import Engine
     from fusee.embed.run_handle import Run
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
     from fusee.testing.world.process import Process
     from fusee.testing.world.world import World
+    from sim.checkers.ledger import Ledger
     from sim.workloads.programs import ProgramGenerator
 
 T = TypeVar("T")

@@ -18,17 +18,17 @@ from fusee.base.errors import FuseeError, ResetRefused, RunNotFound, ScheduleNot
 from fusee.record.kinds import RETENTION_S
 from fusee.record.schedules import SCHEDULE
 from fusee.sdk.schedules.state import Overlap
-from fusee.testing.checkers.facts import TEST_KEY
-from fusee.testing.checkers.schedules import wrong_starts
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.seeds import stream
+from sim.checkers.facts import TEST_KEY
+from sim.checkers.schedules import wrong_starts
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.embed.engine import Engine
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
+    from sim.checkers.ledger import Ledger
 
 FAMILIES: Final = ("backfill", "edit", "expire", "pause-schedule", "reset-run", "trigger")
 """The client actions that `--without` can turn off."""

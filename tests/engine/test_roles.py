@@ -35,8 +35,8 @@ from fusee.record.kinds import Closed, Scheduled, Started, Status
 from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.store.location import MemoryLocation
 from fusee.store.validation import open_database
-from fusee.testing.checkers.rebuilt_state import compare
 from fusee.testing.replay.worker import NoSteps
+from sim.checkers.rebuilt_state import compare
 from sim.harness.engine_group import Group, InMemoryReplica
 from sim.harness.roles import RoleHarness
 from sim.scenarios.engine.a_deposed_engine_is_as_rebuilt import Orders

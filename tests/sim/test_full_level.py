@@ -10,14 +10,14 @@ from fusee.base.errors import DirectoryRefused
 from fusee.io.disk.submit_mode import SubmitMode
 from fusee.log.segment import DATA_START, segment_number
 from fusee.sdk.registry import Registry
-from fusee.testing.checkers.facts import batches_of
-from fusee.testing.checkers.ledger import Ledger
-from fusee.testing.checkers.rebuilt_state import compare, table_of
-from fusee.testing.checkers.unread_signals import misread_signals
 from fusee.testing.client import SimEngine
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.outcome import SeedVerdict
 from fusee.testing.world.world import World, WorldWatcher
+from sim.checkers.facts import batches_of
+from sim.checkers.ledger import Ledger
+from sim.checkers.rebuilt_state import compare, table_of
+from sim.checkers.unread_signals import misread_signals
 from sim.full.coverage import HAPPENINGS, happened
 from sim.levels import cluster, full
 from sim.levels.full import Options

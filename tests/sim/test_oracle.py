@@ -10,11 +10,11 @@ from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.io.wal.standalone import StandaloneLog
 from fusee.log import superblock as sb
 from fusee.log.segment import segment_name
-from fusee.testing.checkers.recovery_oracle import Forecast, forecast
-from fusee.testing.checkers.reopen_result import check_opened, check_refused
-from fusee.testing.checkers.written_frames import WriteHistory
 from fusee.testing.world.device import SimDevice
 from fusee.testing.world.disk import Disk
+from sim.checkers.recovery_oracle import Forecast, forecast
+from sim.checkers.reopen_result import check_opened, check_refused
+from sim.checkers.written_frames import WriteHistory
 from tests.support.logs import NEW, SMALL, next_batch
 from tests.support.submitters import InlineSubmitter
 

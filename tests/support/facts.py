@@ -1,9 +1,9 @@
-"""The durable records of each run in a crash test; see `fusee.testing.checkers.facts`."""
+"""The durable records of each run in a crash test; see `sim.checkers.facts`."""
 
 from __future__ import annotations
 
-from fusee.testing.checkers import facts
-from fusee.testing.checkers.facts import Facts, batch_of
+from sim.checkers import facts
+from sim.checkers.facts import Facts, batch_of
 from tests.support.ram_device import RamDevice
 
 __all__ = ["Facts", "batch_of", "facts_of"]

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from fusee.sdk.current import current_step
-from fusee.testing.checkers import ledger
+from sim.checkers import ledger
 
 
 @dataclass(frozen=True)

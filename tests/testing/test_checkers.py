@@ -24,13 +24,13 @@ from fusee.record.kinds import (
     Started,
     Status,
 )
-from fusee.testing.checkers.chains import broken_chains
-from fusee.testing.checkers.facts import Facts
-from fusee.testing.checkers.history import StateAtCall
-from fusee.testing.checkers.list_results import mislisted
-from fusee.testing.checkers.messages import torn_messages
-from fusee.testing.checkers.orderly_close import unrecorded
-from fusee.testing.checkers.timers import early_timers
+from sim.checkers.chains import broken_chains
+from sim.checkers.facts import Facts
+from sim.checkers.history import StateAtCall
+from sim.checkers.list_results import mislisted
+from sim.checkers.messages import torn_messages
+from sim.checkers.orderly_close import unrecorded
+from sim.checkers.timers import early_timers
 
 CALLED = Scheduled(1, OpKind.STEP, "charge", 0)
 RETURNED = Completed(1, Outcome.VALUE, 0)

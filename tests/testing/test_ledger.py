@@ -16,8 +16,8 @@ from fusee.record.kinds import (
     Started,
     Status,
 )
-from fusee.testing.checkers.facts import Facts
-from fusee.testing.checkers.ledger import Ledger
+from sim.checkers.facts import Facts
+from sim.checkers.ledger import Ledger
 
 STORY = (
     Started("perform", "1", b"", b"r-1", 0),

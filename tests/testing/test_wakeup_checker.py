@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from fusee.record.kinds import OpKind
-from fusee.testing.checkers.wakeups import lost_wakeups
+from sim.checkers.wakeups import lost_wakeups
 
 
 def core_of(*, is_listed: bool, is_armed: bool, due_us: int) -> Any:

@@ -25,9 +25,9 @@ from fusee.node.local_node import LocalNode
 from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
 from fusee.runtime.config import EngineConfig
 from fusee.runtime.late_imports import import_late_modules
-from fusee.testing.checkers.permits import PermitChecker
 from fusee.testing.cold_process import make_loop, make_threads, modules_of
 from fusee.testing.world.device import PowerLost
+from fusee.testing.world.permit_checker import PermitChecker
 from fusee.testing.world.process_device import ProcessDevice
 from fusee.testing.world.seeds import stream
 from fusee.testing.world.submitter import SimSubmitter

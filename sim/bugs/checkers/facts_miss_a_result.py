@@ -1,5 +1,5 @@
 DESCRIPTION = "The fact index skips results at position 2."
-MODULE = "fusee.testing.checkers.facts"
+MODULE = "sim.checkers.facts"
 FRAGMENT = "            case Completed():"
 INSTEAD = "            case Completed() if record.position != 2:"
 LEVEL = "full"

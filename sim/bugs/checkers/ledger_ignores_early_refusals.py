@@ -1,5 +1,5 @@
 DESCRIPTION = "The ledger counts rejections without checking that their reason is durable."
-MODULE = "fusee.testing.checkers.ledger"
+MODULE = "sim.checkers.ledger"
 FRAGMENT = "        if run not in rests_on:"
 INSTEAD = "        if run not in rests_on and not self.refusals:"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The ledger accepts a step whose scheduled record is not durable."
-MODULE = "fusee.testing.checkers.ledger"
+MODULE = "sim.checkers.ledger"
 FRAGMENT = """\
         if scheduled is None:
             self.blame(f"step {key} ran before its scheduled record was durable")

@@ -1,5 +1,5 @@
 DESCRIPTION = "The checker treats every armed timer as the engine's own."
-MODULE = "fusee.testing.checkers.stale_timers"
+MODULE = "sim.checkers.stale_timers"
 FRAGMENT = "key.position in (PREFETCH_POSITION, TRIAL_POSITION):"
 INSTEAD = "key.position >= 0 or key.position in (PREFETCH_POSITION, TRIAL_POSITION):"
 LEVEL = "full"

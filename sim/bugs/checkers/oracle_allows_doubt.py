@@ -1,5 +1,5 @@
 DESCRIPTION = "The oracle accepts a log whose end is in doubt although nothing is damaged."
-MODULE = "fusee.testing.checkers.reopen_result"
+MODULE = "sim.checkers.reopen_result"
 FRAGMENT = "    if forecast.must_be_certain and not end.is_certain:"
 INSTEAD = "    if forecast.must_be_certain and not (end.is_certain or recovered.reports):"
 LEVEL = "byte"

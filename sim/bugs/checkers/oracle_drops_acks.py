@@ -1,5 +1,5 @@
 DESCRIPTION = "The oracle does not record that writes have completed."
-MODULE = "fusee.testing.checkers.written_frames"
+MODULE = "sim.checkers.written_frames"
 FRAGMENT = """\
         if frame is not None:
             frame.is_done = True

@@ -1,5 +1,5 @@
 DESCRIPTION = "The oracle does not remember the frame of batch 2."
-MODULE = "fusee.testing.checkers.written_frames"
+MODULE = "sim.checkers.written_frames"
 FRAGMENT = """\
             self.frames.append(frame)
 """

@@ -1,5 +1,5 @@
 DESCRIPTION = "The oracle compares how many batches come back, and not what they hold."
-MODULE = "fusee.testing.checkers.reopen_result"
+MODULE = "sim.checkers.reopen_result"
 FRAGMENT = "        if op > len(known) or batch.data != known[op - 1].data:"
 INSTEAD = "        if op > len(known):"
 LEVEL = "byte"

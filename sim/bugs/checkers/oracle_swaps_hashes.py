@@ -1,5 +1,5 @@
 DESCRIPTION = "The oracle looks for the end of the chain one frame early."
-MODULE = "fusee.testing.checkers.written_frames"
+MODULE = "sim.checkers.written_frames"
 FRAGMENT = "        hashes = [frame.envelope.hash for frame in self.frames]"
 INSTEAD = "        hashes = [frame.envelope.prev_local for frame in self.frames]"
 LEVEL = "byte"

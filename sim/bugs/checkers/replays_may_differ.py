@@ -1,5 +1,5 @@
 DESCRIPTION = "The checker accepts any step input from a replay."
-MODULE = "fusee.testing.checkers.replay_inputs"
+MODULE = "sim.checkers.replay_inputs"
 FRAGMENT = "given = step.task.call.given"
 INSTEAD = "given = None"
 LEVEL = "full"

@@ -1,5 +1,5 @@
 DESCRIPTION = "The checker lets two processes write in one view."
-MODULE = "fusee.testing.checkers.views"
+MODULE = "sim.checkers.views"
 FRAGMENT = "view > self._before"
 INSTEAD = "view >= self._before"
 LEVEL = "full"

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.testing.checkers.facts import TEST_KEY
+from sim.checkers.facts import TEST_KEY
 from sim.harness.engine import EngineHarness
 from sim.scenarios.engine.children_start_and_report_once import Echoes
 

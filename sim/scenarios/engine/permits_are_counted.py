@@ -1,6 +1,6 @@
 """No more functions run than a limit allows, no permit leaks, and a change survives a crash.
 
-The checker of `fusee.testing.checkers.permits` watches every process (LM-1, LM-2, LM-5).
+The checker of `fusee.testing.world.permit_checker` watches every process (LM-1, LM-2, LM-5).
 """
 
 from __future__ import annotations

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 
 import fusee
 from fusee import Context, Every
-from fusee.testing.checkers.schedules import wrong_starts
 from fusee.testing.world.scheduler import START_US
+from sim.checkers.schedules import wrong_starts
 
 if TYPE_CHECKING:
     from sim.harness.apps import Client, Service

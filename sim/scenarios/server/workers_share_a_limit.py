@@ -11,7 +11,7 @@ from sim.harness.server import ServerHarness
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
-    from fusee.testing.checkers.ledger import Ledger
+    from sim.checkers.ledger import Ledger
     from sim.workloads.interpreter import Service
 
 

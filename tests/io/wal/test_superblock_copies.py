@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from fusee.log.superblock import COPY_DISTANCE, SuperblockRefused
-from fusee.testing.checkers.facts import facts_of
+from sim.checkers.facts import facts_of
 from tests.support.logs import filled, open_log
 
 

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.record.failure.encode import describe_failure
 from fusee.record.kinds import Status
-from fusee.testing.checkers.chains import broken_chains, chain_of, end_of, first_of, signal_of
-from fusee.testing.checkers.facts import Facts
+from sim.checkers.chains import broken_chains, chain_of, end_of, first_of, signal_of
+from sim.checkers.facts import Facts
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.run_state import records_of
 from fusee.record.kinds import Completed, Outcome, SignalReceived
-from fusee.testing.checkers.comparison import Comparison
+from sim.checkers.comparison import Comparison
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core

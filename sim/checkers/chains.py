@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
 
     from fusee.record.kinds import Closed
-    from fusee.testing.checkers.facts import Facts
+    from sim.checkers.facts import Facts
 
 _CALLS_LOOKED_AT = 6
 

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from fusee.record.kinds import AnyRecord
     from fusee.sdk.schedules.state import Rule
-    from fusee.testing.checkers.facts import Facts
+    from sim.checkers.facts import Facts
 
     Batch = Sequence[tuple[str, AnyRecord]]
 

@@ -12,14 +12,14 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.run_state import RunState
 from fusee.engine.timers import PARKED_POSITION
-from fusee.testing.checkers.rebuilt_state import compare
+from sim.checkers.rebuilt_state import compare
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator
 
     from fusee.engine.core import Core
     from fusee.log.batch import Batch
-    from fusee.testing.checkers.comparison import Comparison
+    from sim.checkers.comparison import Comparison
 
 
 def compare_with_rebuilt(

@@ -9,7 +9,7 @@ from fusee.record.kinds import OpKind, Outcome
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from fusee.testing.checkers.facts import Facts
+    from sim.checkers.facts import Facts
 
 
 def torn_messages(facts: Facts) -> Iterator[str]:

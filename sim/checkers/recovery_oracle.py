@@ -1,7 +1,7 @@
 """The recovery oracle, which predicts the result of the next opening of a directory.
 
 It compares what was written with what the disk holds now, byte for byte, without using the recovery
-code. Call `forecast` before the opening; `fusee.testing.checkers.reopen_result` then compares the
+code. Call `forecast` before the opening; `sim.checkers.reopen_result` then compares the
 prediction with the result.
 
     must_refuse     opening would lose acknowledged data, or put it at risk
@@ -24,12 +24,12 @@ from fusee.base.limits import BLOCK_SIZE, UNIT_SIZE
 from fusee.log import superblock as sb
 from fusee.log.boot import SEQ_GAP
 from fusee.log.segment import HEADER_COPIES, segment_number
-from fusee.testing.checkers.written_frames import HEADER_BYTES
+from sim.checkers.written_frames import HEADER_BYTES
 
 if TYPE_CHECKING:
     from fusee.log.superblock import LogBase, Superblock, SuperblockVersion
-    from fusee.testing.checkers.written_frames import WriteHistory, WrittenFrame
     from fusee.testing.world.disk import Disk, File
+    from sim.checkers.written_frames import WriteHistory, WrittenFrame
 
 
 @dataclass(frozen=True, slots=True)

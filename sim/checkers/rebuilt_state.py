@@ -12,7 +12,7 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.engine.projection.recovery import Recovery
 from fusee.engine.run_state import FinishedRun, RunState, records_of
 from fusee.engine.run_table import ENCRYPTION_MARKER
-from fusee.testing.checkers.comparison import Comparison
+from sim.checkers.comparison import Comparison
 
 if TYPE_CHECKING:
     from collections.abc import Container, Iterable, Iterator

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from fusee.testing.checkers.facts import Facts
+    from sim.checkers.facts import Facts
 
 
 class StateAtCall:

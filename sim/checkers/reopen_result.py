@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from fusee.io.wal.standalone import RecoveryReport
     from fusee.log.batch import Batch
     from fusee.log.superblock import Superblock
-    from fusee.testing.checkers.recovery_oracle import Forecast
+    from sim.checkers.recovery_oracle import Forecast
 
 
 def check_refused(forecast: Forecast, error: BaseException) -> list[str]:

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
 
-    from fusee.testing.checkers.facts import Facts
+    from sim.checkers.facts import Facts
 
 
 def unrecorded(facts: Facts, ended: Iterable[tuple[str, int]]) -> Iterator[str]:

@@ -19,7 +19,7 @@ from fusee.engine.timers import (
     TimerKey,
 )
 from fusee.record.kinds import OpKind
-from fusee.testing.checkers.parked_runs import stored_dues
+from sim.checkers.parked_runs import stored_dues
 
 STORED_MAX = 20
 """How many of the runs that are only in the run store are checked."""

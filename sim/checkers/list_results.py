@@ -10,8 +10,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
 
     from fusee.engine.reports.describe import RunListRow
-    from fusee.testing.checkers.facts import Facts
-    from fusee.testing.checkers.history import StateAtCall
+    from sim.checkers.facts import Facts
+    from sim.checkers.history import StateAtCall
 
 
 def mislisted(

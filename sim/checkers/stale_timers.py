@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.run_state import RunState
 from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TRIAL_POSITION, TimerKey
-from fusee.testing.checkers.parked_runs import stored_dues
+from sim.checkers.parked_runs import stored_dues
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
