@@ -117,10 +117,14 @@ class RequestRouter(RetryingCaller):
         return request.result_of(await forward(self._local.core, sent, send))
 
     def _no_answer(self, identity: str) -> EngineError:
-        is_replaced = self._roles.is_replaced
-        text = _REPLACED if is_replaced else f"no primary has answered within {CALL_S:g} s"
-        if identity:
-            return OutcomeUnknown(
-                f"{text}. A primary may have applied this request; {REPEAT}", identity
-            )
-        return NoQuorum(text if is_replaced else f"{text}; see `fusee cluster status`")
+        return no_primary_answered(identity, is_replaced=self._roles.is_replaced)
+
+
+def no_primary_answered(identity: str, *, is_replaced: bool = False) -> EngineError:
+    """Return the error of a call that gives up. It has an `identity` if it may have begun."""
+    text = _REPLACED if is_replaced else f"no primary has answered within {CALL_S:g} s"
+    if identity:
+        return OutcomeUnknown(
+            f"{text}. A primary may have applied this request; {REPEAT}", identity
+        )
+    return NoQuorum(text if is_replaced else f"{text}; see `fusee cluster status`")

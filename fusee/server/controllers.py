@@ -5,20 +5,19 @@ Where an engine would begin to replay its runs, a server begins to take workers 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.ids import OpNumber
 from fusee.client.forwarded_handler import ForwardedRequestHandler
-from fusee.client.router import RequestRouter
+from fusee.client.retries import RetryingCaller
+from fusee.client.router import no_primary_answered
 from fusee.engine.roles import Roles
 from fusee.runtime.backends.roles import RoleController
 from fusee.server.dispatcher import ServerDispatcher
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from fusee.api.requests import StartRequest
-    from fusee.base.errors import EngineStopped
+    from fusee.api.requests import Request, StartRequest
+    from fusee.base.errors import EngineError, EngineStopped
     from fusee.client.local import LocalDispatcher
     from fusee.engine.commit_log import GroupCommitLog
     from fusee.engine.projection.recovery import Recovery
@@ -27,6 +26,8 @@ if TYPE_CHECKING:
     from fusee.runtime.lifecycle import Runtime
     from fusee.server.coordinator import Coordinator
     from fusee.wire.calls import StepOutcome
+
+T = TypeVar("T")
 
 
 class _ForwardedToServer(ForwardedRequestHandler):
@@ -39,28 +40,17 @@ class _ForwardedToServer(ForwardedRequestHandler):
 # ---------------------------------------------------------------- alone
 
 
-class _SoleLeader:
-    """The role of a standalone server, as a `RequestRouter` sees it."""
+class _StandaloneRouter(RetryingCaller):
+    """The `Caller` of a standalone server. It repeats a call that was lost with its worker."""
 
-    takes_calls = True
-    primary = None
-    is_replaced = False
+    def _executes(self, request: Request[Any]) -> bool:
+        return True
 
+    async def _forward(self, request: Request[T], until_s: float | None) -> T:
+        raise AssertionError("a standalone server executes every request itself")
 
-class _NoReplicas:
-    """The `CallTransport` of a standalone server."""
-
-    def listen(
-        self, on_heard: Callable[[int, bytes], None], on_disconnected: Callable[[int], None]
-    ) -> None:
-        """Do nothing: no replica ever calls."""
-
-    def send(self, slot: int, data: bytes) -> bool:
-        """Return False."""
-        return False
-
-    def hang_up(self, slot: int, reason: str) -> None:
-        """Do nothing."""
+    def _no_answer(self, identity: str) -> EngineError:
+        return no_primary_answered(identity)
 
 
 class StandaloneServerController:
@@ -75,20 +65,7 @@ class StandaloneServerController:
         self.local: LocalDispatcher = ServerDispatcher(
             runtime, coordinator, runtime.check_usable, None
         )
-        transport = _NoReplicas()
-        handler = _ForwardedToServer(
-            self.local,
-            lambda: True,
-            runtime.registry,
-            transport,
-            replica="",
-            accepts_unknown_workflows=False,
-        )
-        # A call is lost when its worker is, so it needs the retries that a failover needs.
-        roles = cast("Roles", _SoleLeader())
-        self.router = RequestRouter(
-            self.local, roles, transport, handler, runtime.loop, runtime.check_usable
-        )
+        self.router = _StandaloneRouter(self.local, runtime.loop, runtime.check_usable)
 
     @property
     def folded_op(self) -> int:
