@@ -24,7 +24,7 @@ from fusee.base.version import __version__
 from fusee.client.start_check import check_start, needs_another_worker
 from fusee.engine.encryption import is_confidential
 from fusee.record.schedules import SCHEDULE_WORKFLOW
-from fusee.runtime.backends.interface import BackendKind, Upgradable
+from fusee.runtime.backends.interface import BackendKind, WorkerHost
 from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:
@@ -65,7 +65,8 @@ class OwnerTarget:
         runtime.check_space()
         archive = runtime.archive_measurements
         open_runs = runtime.core.table.open_runs()
-        code = runtime.worker_code or runtime.registry.code
+        server = runtime.backend if isinstance(runtime.backend, WorkerHost) else None
+        code = runtime.registry.code if server is None else server.worker_code()
         return OwnerInfo(
             pid=os.getpid(),
             version=__version__,
@@ -75,7 +76,7 @@ class OwnerTarget:
             open_runs=runtime.core.table.open_count,
             held_runs=sum(run.held is not None for run in open_runs),
             format_level=self.format_level,
-            workers=runtime.report_workers(),
+            workers=None if server is None else server.report_workers(),
             is_confidential=self.is_confidential,
             readable_level=NEWEST_LEVEL,
             is_paused=runtime.core.is_paused,
@@ -88,7 +89,7 @@ class OwnerTarget:
     def finalize_upgrade(self) -> None:
         """See `AdminTarget.finalize_upgrade`."""
         backend = self._runtime.backend
-        if not isinstance(backend, Upgradable):
+        if not isinstance(backend, WorkerHost):
             raise UpgradeRequired("only a standalone server has an upgrade to finalize")
         backend.finalize_upgrade()
 

@@ -47,7 +47,6 @@ if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.base.clock import Clock
     from fusee.base.measurements import ArchiveMeasurements, Measurements
-    from fusee.base.worker_report import WorkerReport
     from fusee.client.local import LocalDispatcher
     from fusee.io.host.environment import Environment
     from fusee.record.encryption.cipher import Cipher
@@ -108,10 +107,6 @@ class Runtime:
         """The services that have started, in that order."""
         self.remote_versions = RemoteVersions()
         """On a worker, the workflow versions that only other workers have."""
-        self.worker_code: list[tuple[str, str]] | None = None
-        """In a server, the workflow versions that its workers have. None in any other engine."""
-        self.report_workers: Callable[[], WorkerReport | None] = lambda: None
-        """Describes the workers. It returns None unless this is a server that is the primary."""
         self.wants_metrics = False
         self.measurements: Measurements | None = None
         """What the engine has measured; None until it is open and has a health endpoint."""

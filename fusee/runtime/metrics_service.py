@@ -26,6 +26,7 @@ from fusee.io.host.background import StillWorking
 from fusee.log.batch import BatchKind, sections
 from fusee.log.segment import segment_number, spare_number
 from fusee.record.group import decode_section
+from fusee.runtime.backends.interface import WorkerHost
 from fusee.runtime.service import Service
 
 if TYPE_CHECKING:
@@ -65,7 +66,8 @@ class MetricsService(Service):
         self._held_task: asyncio.Task[None] | None = None
         self._held_counted_at: tuple[int, int, int] | None = None
         """The reign, the number of holds and the commit when held runs were last counted."""
-        self._counted_code = runtime.worker_code
+        self._server = runtime.backend if isinstance(runtime.backend, WorkerHost) else None
+        self._counted_code = self._worker_code()
         """The code of a server's workers at that count. A parked run is held once it is gone."""
 
     def start(self) -> None:
@@ -126,7 +128,8 @@ class MetricsService(Service):
 
     def _on_timer(self, due_s: float) -> None:
         runtime = self._runtime
-        self._measurements.workers = runtime.report_workers()
+        if self._server is not None:
+            self._measurements.workers = self._server.report_workers()
         now_s = runtime.loop.time()
         self._measurements.loop_lag.observe(max(0.0, now_s - due_s))
         self._set_timer()
@@ -160,6 +163,9 @@ class MetricsService(Service):
 
     # ------------------------------------------------------------ held runs
 
+    def _worker_code(self) -> list[tuple[str, str]]:
+        return [] if self._server is None else self._server.worker_code()
+
     def _may_held_differ(self) -> bool:
         """A primary without held runs counts them once, and then only after it holds a run."""
         log, held = self._runtime.core.log, self._measurements.held_runs
@@ -170,7 +176,7 @@ class MetricsService(Service):
         reign, hold_count, committed_op = self._held_counted_at
         if (reign, hold_count) != (log.reign, self._meter.hold_count):
             return True
-        if self._counted_code != self._runtime.worker_code:
+        if self._counted_code != self._worker_code():
             return True
         return bool(held) and committed_op != log.committed_op
 
@@ -178,7 +184,7 @@ class MetricsService(Service):
         core, loop = self._runtime.core, self._runtime.loop
         began_s, reign = loop.time(), core.log.reign
         counted_at = reign, self._meter.hold_count, core.log.committed_op
-        code = self._runtime.worker_code
+        code = self._worker_code()
         try:
             held = await self._count_held()
             if core.log.reign == reign and not core.gate.shut:

@@ -37,6 +37,7 @@ class ServerBackend:
 
     kind = BackendKind.SERVER
     coordinator: Coordinator
+    _clock: Clock
 
     def __init__(
         self,
@@ -83,12 +84,10 @@ class ServerBackend:
 
     def create_controller(self, runtime: Runtime) -> Controller:
         """See `Backend.create_controller`."""
-        runtime.worker_code = []
         group_id, inner = self._stored.index.state.group_id, self.inner
         set_level = inner.set_format_level if isinstance(inner, StandaloneBackend) else None
         self.coordinator = Coordinator(runtime, self._timing, group_id, set_level)
-        clock = runtime.environment.clock
-        runtime.report_workers = partial(report_workers, self.coordinator, clock)
+        self._clock = runtime.environment.clock
         if isinstance(self.inner, StandaloneBackend):
             return StandaloneServerController(runtime, self.coordinator)
         make = partial(GroupServerController, self.coordinator)
@@ -106,40 +105,47 @@ class ServerBackend:
         else:
             self.inner.start(runtime)
 
+    def worker_code(self) -> list[tuple[str, str]]:
+        """See `WorkerHost.worker_code`."""
+        reign = self.coordinator.reign
+        return [] if reign is None else reign.worker_code
+
+    def report_workers(self) -> WorkerReport | None:
+        """See `WorkerHost.report_workers`."""
+        coordinator = self.coordinator
+        if coordinator.reign is None:
+            return None
+        leases = coordinator.reign.leases
+        shards: dict[str, int] = dict.fromkeys(("held", "moving", "reserved", "free"), 0)
+        for shard, lease in enumerate(leases.shards):
+            if leases.owner_of(shard) is not None:
+                shards["held"] += 1
+            elif lease.session is not None:
+                shards["moving"] += 1
+            else:
+                shards["reserved" if lease.holder else "free"] += 1
+        now_ns = self._clock.monotonic_ns()
+        workers = sorted(
+            leases.workers.values(), key=lambda session: (len(session.name), session.name)
+        )
+        return WorkerReport(
+            [_info_of(session, now_ns) for session in workers],
+            sum(not session.takes_shards for session in coordinator.sessions.values()),
+            shards,
+            coordinator.timing.lease_ns // 1_000_000,
+            dict(coordinator.refused),
+            coordinator.older_sessions(),
+            missing_code=coordinator.reign.missing_code(),
+            lost=coordinator.reign.outages.lost_workers(),
+            unowned=coordinator.reign.outages.unowned_count(),
+            key_refusal=coordinator.reign.outages.key_refusal,
+        )
+
     def finalize_upgrade(self) -> None:
-        """See `Upgradable.finalize_upgrade`."""
+        """See `WorkerHost.finalize_upgrade`."""
         if not isinstance(self.inner, StandaloneBackend):
             raise UpgradeRequired("this server is a replica, and only its group commits a level")
         self.coordinator.raise_level()
-
-
-def report_workers(coordinator: Coordinator, clock: Clock) -> WorkerReport | None:
-    """Return a snapshot that other threads may read; None unless this server is the primary."""
-    if coordinator.reign is None:
-        return None
-    leases = coordinator.reign.leases
-    shards: dict[str, int] = dict.fromkeys(("held", "moving", "reserved", "free"), 0)
-    for shard, lease in enumerate(leases.shards):
-        if leases.owner_of(shard) is not None:
-            shards["held"] += 1
-        elif lease.session is not None:
-            shards["moving"] += 1
-        else:
-            shards["reserved" if lease.holder else "free"] += 1
-    now_ns = clock.monotonic_ns()
-    workers = sorted(leases.workers.values(), key=lambda session: (len(session.name), session.name))
-    return WorkerReport(
-        [_info_of(session, now_ns) for session in workers],
-        sum(not session.takes_shards for session in coordinator.sessions.values()),
-        shards,
-        coordinator.timing.lease_ns // 1_000_000,
-        dict(coordinator.refused),
-        coordinator.older_sessions(),
-        missing_code=coordinator.reign.missing_code(),
-        lost=coordinator.reign.outages.lost_workers(),
-        unowned=coordinator.reign.outages.unowned_count(),
-        key_refusal=coordinator.reign.outages.key_refusal,
-    )
 
 
 def _info_of(session: Session, now_ns: int) -> WorkerInfo:

@@ -113,6 +113,8 @@ class Reign:
         self._is_confirming = False
         self._unordered: set[str] = set()
         """The workflows about whose versions this reign has warned."""
+        self.worker_code: list[messages.Code] = []
+        """The workflow versions that the workers have, sorted."""
         self._client_handlers: Handlers = {
             messages.Heartbeat: self._on_heartbeat,
             messages.Call: self._on_call,
@@ -243,7 +245,7 @@ class Reign:
     def _publish_code(self) -> None:
         """Let lists show a run as held if no worker has its code, unless there is no worker."""
         workers, search = self.leases.workers.values(), self._runtime.local.search
-        code = self._runtime.worker_code = sorted({one for w in workers for one in w.code})
+        code = self.worker_code = sorted({one for w in workers for one in w.code})
         announce_code(workers)
         if search is not None:
             search.code = code if workers else None

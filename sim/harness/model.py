@@ -182,7 +182,7 @@ class ModelServerHarness(ModelHarness):
         for worker in workers:
             worker.is_away, worker.hears_of_death = True, 1.0
         self._kill_workers()
-        while group.primary.engine.runtime.report_workers().workers:
+        while group.primary.engine.runtime.backend.report_workers().workers:
             await self.world.sleep(0.001)
         yield
         for worker in workers:

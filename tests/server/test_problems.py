@@ -50,12 +50,12 @@ async def test_a_lost_worker_outlasts_clients_and_is_forgotten_after_an_hour(tmp
         _, other = await lose_one_of_two(site)
         await (await site.client()).close()
         await pass_time(LOST_NS / 1e9 - LEASE_S, other)
-        assert [one.reason for one in site.server.engine.runtime.report_workers().lost] == [
+        assert [one.reason for one in site.server.engine.runtime.backend.report_workers().lost] == [
             "silent"
         ]
 
         await pass_time(1.2 * LEASE_S, other)
-        assert site.server.engine.runtime.report_workers().lost == []
+        assert site.server.engine.runtime.backend.report_workers().lost == []
 
 
 @with_manual_time
@@ -124,7 +124,7 @@ async def test_a_leaving_worker_does_not_count_as_having_a_version(tmp_path):
         await worker.beat()
         await pass_time(60, worker, leaving)
 
-        report = site.server.engine.runtime.report_workers()
+        report = site.server.engine.runtime.backend.report_workers()
         assert [one.is_leaving for one in report.workers] == [False, True]
         assert [one.is_connected for one in report.missing_code] == [False]
 

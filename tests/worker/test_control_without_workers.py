@@ -150,7 +150,9 @@ async def test_the_command_says_that_it_has_dropped_the_reason(tmp_path, has_key
         (worker,) = await site.workers(1, timed, keys=keys)
         await worker.start(timed, "a")
         await worker.close()
-        await until(lambda: site.server.runtime.report_workers().shards["free"] == SHARD_COUNT)
+        await until(
+            lambda: site.server.runtime.backend.report_workers().shards["free"] == SHARD_COUNT
+        )
         await spin(30)
 
         done = await asyncio.to_thread(CliRunner().invoke, cli, command)

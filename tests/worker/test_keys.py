@@ -147,7 +147,7 @@ async def test_a_lost_worker_without_the_new_key_holds_it_back_for_a_while(tmp_p
 @with_manual_time
 async def test_a_server_without_workers_reports_the_last_refusal_until_one_joins(tmp_path):
     def remedy():
-        (reason,) = problems_of(EngineFacts(workers=site.server.runtime.report_workers()))
+        (reason,) = problems_of(EngineFacts(workers=site.server.runtime.backend.report_workers()))
         return remedy_of(reason)
 
     async with deployed(tmp_path) as site:

@@ -64,7 +64,7 @@ async def soon(claim):
 
 
 def missing_code(site):
-    return site.server.runtime.report_workers().missing_code
+    return site.server.runtime.backend.report_workers().missing_code
 
 
 async def pin(worker, *workflow_ids):

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from fusee.base.errors import EngineStopped
     from fusee.base.ids import OpNumber, Ticket
     from fusee.base.measurements import Measurements
+    from fusee.base.worker_report import WorkerReport
     from fusee.client.local import LocalDispatcher
     from fusee.engine.commit_log import Stopped
     from fusee.engine.run_table import RunTable
@@ -114,8 +115,16 @@ class Backend(Protocol):
 
 
 @runtime_checkable
-class Upgradable(Protocol):
-    """The backend of a server, which keeps its format level until an operator raises it."""
+class WorkerHost(Protocol):
+    """The backend of a server. It keeps its format level until an operator raises it."""
+
+    def worker_code(self) -> list[tuple[str, str]]:
+        """Return the workflow versions that the connected workers have, sorted."""
+        ...
+
+    def report_workers(self) -> WorkerReport | None:
+        """Return a snapshot that other threads may read; None unless this is the primary."""
+        ...
 
     def finalize_upgrade(self) -> None:
         """Commit the newest format level. Raises `UpgradeRequired` if that is not possible now."""
