@@ -357,7 +357,7 @@ def test_checking_the_owner_is_silent_in_the_process_that_opened(tmp_path):
 def test_on_windows_a_directory_says_that_it_is_unsupported(run_python):
     """Not Windows, but what our modules see of it: its name, and no fcntl."""
     script = """
-        import logging, msgspec, pathlib, queue, socket, sys, tempfile, threading
+        import asyncio, logging, msgspec, pathlib, queue, socket, sys, tempfile, threading
         sys.platform = "win32"
         sys.modules["fcntl"] = None
         from fusee.base.errors import DirectoryRefused
