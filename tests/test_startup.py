@@ -92,7 +92,7 @@ NOT_FOR_A_LIST = (
     *FOR_NEITHER,
     "asyncio",
     "ssl",
-    "fusee.cli.group_target",
+    "fusee.cli.target.group",
     "fusee.cli.runs.control",
     "fusee.cli.runs.show",
     "fusee.client",

@@ -13,7 +13,7 @@ from fusee.api.requests import CompleteRequest, HeartbeatRequest
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
-from fusee.cli.runs.target import Target, target_options
+from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
 from fusee.record.completion_token import parse_token
 from fusee.sdk.current import encode_details

@@ -13,7 +13,7 @@ from fusee.base.limits import LIMIT_SIZE_MAX
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import NAME, output_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv
-from fusee.cli.runs.target import Target, target_options
+from fusee.cli.target.caller import Target, target_options
 from fusee.embed.limits import change_request
 
 if TYPE_CHECKING:

@@ -16,14 +16,14 @@ from fusee.admin.status.poll import poll_group
 from fusee.cli.cluster.handover import grace_option, hand_over, lead_timeout_option, set_drained
 from fusee.cli.cluster.status_output import document_of, print_replicas
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import (
+from fusee.cli.options import output_option
+from fusee.cli.output import JSON, TSV, print_json, visible
+from fusee.cli.target.group import (
     GroupTarget,
     group_options,
     require_initialised,
     unknown_replica_failure,
 )
-from fusee.cli.options import output_option
-from fusee.cli.output import JSON, TSV, print_json, visible
 
 if TYPE_CHECKING:
     from fusee.admin.plans.failover import FailoverPlan

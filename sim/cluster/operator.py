@@ -25,7 +25,7 @@ from fusee.cli.cluster.learners import wait_for_primary
 from fusee.cli.cluster.replace import replace_member
 from fusee.cli.cluster.upgrade import _finalize
 from fusee.cli.exit_codes import CommandFailed
-from fusee.cli.group_target import GroupTarget
+from fusee.cli.target.group import GroupTarget
 from fusee.vr.reconfig.members import FIRST_EPOCH
 from sim.cluster.loops import ThreadLoop
 from sim.protocol.disk import GROUP

@@ -12,7 +12,7 @@ from fusee.cli.backup.restore import restore
 from fusee.cli.backup.status import status
 from fusee.cli.backup.verify import verify
 from fusee.cli.options import output_option
-from fusee.cli.runs.target import Target, target_options
+from fusee.cli.target.caller import Target, target_options
 
 
 @click.group(commands=[status, now, verify, restore])

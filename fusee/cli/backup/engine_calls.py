@@ -11,7 +11,7 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode
 if TYPE_CHECKING:
     from fusee.api.archive_report import ArchiveReport
     from fusee.api.requests import EndRestorePauseRequest
-    from fusee.cli.runs.target import Target
+    from fusee.cli.target.caller import Target
     from fusee.wire.calls import CallReply
 
 

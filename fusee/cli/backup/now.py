@@ -11,7 +11,7 @@ from fusee.cli.backup.output import print_fields, size_of
 from fusee.cli.backup.progress import progress_bars
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import Seconds, output_option
-from fusee.cli.runs.target import Target, target_options
+from fusee.cli.target.caller import Target, target_options
 
 POLL_S = 0.2
 

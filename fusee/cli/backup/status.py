@@ -14,8 +14,8 @@ from fusee.cli.backup.output import print_fields, size_of, time_of
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import print_note, print_warning
-from fusee.cli.runs.target import Target, target_options
 from fusee.cli.suggestions import with_target
+from fusee.cli.target.caller import Target, target_options
 from fusee.runtime.config import BackupConfig
 
 if TYPE_CHECKING:

@@ -19,9 +19,9 @@ from fusee.admin.plans.unreadable_batch import (
 from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.cli.cluster.handover import operator_name
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import GroupTarget, group_options, require_initialised
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json
+from fusee.cli.target.group import GroupTarget, group_options, require_initialised
 
 if TYPE_CHECKING:
     from fusee.admin.plans.unreadable_batch import DecisionOutcome, UnreadableBatch

@@ -20,14 +20,14 @@ from fusee.cli.cluster.handover import (
     wait_for_new_primary,
 )
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import (
+from fusee.cli.options import output_option
+from fusee.cli.output import JSON, duration, print_json
+from fusee.cli.target.group import (
     GroupTarget,
     group_options,
     require_initialised,
     unknown_replica_failure,
 )
-from fusee.cli.options import output_option
-from fusee.cli.output import JSON, duration, print_json
 
 if TYPE_CHECKING:
     from fusee.admin.plans.failover import FailoverPlan

@@ -19,15 +19,15 @@ from fusee.cli.cluster.learners import (
     wait_until_members,
 )
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import (
+from fusee.cli.options import output_option
+from fusee.cli.output import JSON, print_json
+from fusee.cli.seed_options import parse_addresses
+from fusee.cli.target.group import (
     GroupTarget,
     failure_of_call,
     group_options,
     require_initialised,
 )
-from fusee.cli.options import output_option
-from fusee.cli.output import JSON, print_json
-from fusee.cli.seed_options import parse_addresses
 from fusee.wire.admin_messages import Grow
 
 if TYPE_CHECKING:

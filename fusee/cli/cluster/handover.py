@@ -17,8 +17,8 @@ from fusee.admin.status.evaluate import evaluate_group
 from fusee.admin.status.poll import MEMBER_S, NoAnswer, ask, poll_group
 from fusee.base.limits import HANDOVER_GRACE_S, HANDOVER_SETTLE_S
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import failure_of_call
 from fusee.cli.options import Seconds, waiting_option
+from fusee.cli.target.group import failure_of_call
 from fusee.wire.admin_messages import (
     GRACE_MS_MAX,
     Drain,
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
     from fusee.admin.plans.failover import FailoverPlan
     from fusee.admin.status.group_view import GroupView, PrimaryInfo, ReplicaView
-    from fusee.cli.group_target import GroupTarget
+    from fusee.cli.target.group import GroupTarget
     from fusee.wire.admin_messages import InterruptedStep
 
 _POLL_S = 0.01

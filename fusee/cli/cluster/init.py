@@ -20,9 +20,9 @@ from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.admin.status.replies import Reply
 from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import GroupTarget, failure_of_call, seeded_options, unreachable_failure
 from fusee.cli.options import output_option, waiting_option
 from fusee.cli.output import JSON, print_json
+from fusee.cli.target.group import GroupTarget, failure_of_call, seeded_options, unreachable_failure
 from fusee.offline.directory import read_superblock
 from fusee.wire.admin_messages import Release, Released
 

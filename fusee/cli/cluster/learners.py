@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.admin.status.group_view import GroupView
-    from fusee.cli.group_target import GroupTarget
+    from fusee.cli.target.group import GroupTarget
     from fusee.wire.admin_messages import Grow, Replace
 
     RequestBuilder = Callable[[GroupView, int], Replace | Grow]

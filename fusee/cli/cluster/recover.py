@@ -15,9 +15,9 @@ from fusee.admin.status.poll import poll_group
 from fusee.base.errors import AcknowledgedDataLost, DirectoryRefused
 from fusee.cli.cluster.status_output import time_of
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import GroupTarget, seeded_options
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
+from fusee.cli.target.group import GroupTarget, seeded_options
 from fusee.io.disk.new_directory import check_new
 from fusee.io.wal.read_only import ReadOnlyLog, WholeLog, read_replica_log
 from fusee.log.superblock import Origin

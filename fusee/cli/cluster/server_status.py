@@ -31,8 +31,8 @@ from fusee.cli.cluster.worker_output import (
     workers_document,
 )
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
-from fusee.cli.group_target import StandaloneDirectory
 from fusee.cli.output import JSON, TSV, print_json
+from fusee.cli.target.group import StandaloneDirectory
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator

@@ -27,7 +27,9 @@ from fusee.cli.cluster.status_output import (
     unreachable_document,
 )
 from fusee.cli.exit_codes import ExitCode
-from fusee.cli.group_target import (
+from fusee.cli.options import Seconds, output_option
+from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
+from fusee.cli.target.group import (
     GroupTarget,
     StandaloneDirectory,
     group_options,
@@ -35,8 +37,6 @@ from fusee.cli.group_target import (
     unknown_replica_failure,
     unreachable_failure,
 )
-from fusee.cli.options import Seconds, output_option
-from fusee.cli.output import JSON, TSV, duration, print_json, print_table, print_tsv, timestamp
 from fusee.wire.admin_messages import GetViewHistory, ViewBegun, ViewHistoryReply
 
 if TYPE_CHECKING:

@@ -18,14 +18,14 @@ from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.base.worker_report import session_obstacles
 from fusee.cli.cluster.server_status import connect_server
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
-from fusee.cli.group_target import (
+from fusee.cli.options import output_option, waiting_option
+from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
+from fusee.cli.target.group import (
     GroupTarget,
     StandaloneDirectory,
     group_options,
     require_initialised,
 )
-from fusee.cli.options import output_option, waiting_option
-from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv
 from fusee.wire.admin_messages import RaiseLevel, RequestRefusal, RequestRefusalReason
 
 if TYPE_CHECKING:

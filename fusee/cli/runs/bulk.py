@@ -24,7 +24,7 @@ from fusee.cli.runs.list import RunListPrinter, parsed, run_exists
 from fusee.search.expressions import as_of, text_of
 
 if TYPE_CHECKING:
-    from fusee.cli.runs.target import Target
+    from fusee.cli.target.caller import Target
     from fusee.engine.projection.fold import RunKey
 
 F = TypeVar("F", bound=Callable[..., Any])

@@ -16,14 +16,14 @@ from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visib
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
 from fusee.cli.runs.list import combined
 from fusee.cli.runs.run_ref import resolve_and_ask
-from fusee.cli.runs.target import target_options
-from fusee.cli.runs.temporary_engine import call_files
+from fusee.cli.target.caller import target_options
+from fusee.cli.target.temporary_engine import call_files
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.wire.worker_messages import NO_WORKER
 
 if TYPE_CHECKING:
     from fusee.api.requests import ControlVerb
-    from fusee.cli.runs.target import Target
+    from fusee.cli.target.caller import Target
     from fusee.engine.commands.control import ControlResult
 
 _ADVICE = "the request may or may not be durable. Check with `fusee runs show`, or repeat it"

@@ -13,8 +13,8 @@ from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
 from fusee.cli.runs.list import parsed
 from fusee.cli.runs.run_ref import resolve_and_ask
-from fusee.cli.runs.target import Target, target_options
-from fusee.cli.runs.temporary_engine import delete_files
+from fusee.cli.target.caller import Target, target_options
+from fusee.cli.target.temporary_engine import delete_files
 from fusee.search.expressions import Compare, Not, QueryField, narrowed, text_of
 
 if TYPE_CHECKING:

@@ -28,8 +28,8 @@ from fusee.cli.output import (
     print_tsv,
 )
 from fusee.cli.output import timestamp as shown_time
-from fusee.cli.runs.offline_target import OfflineSearch
-from fusee.cli.runs.target import Target, target_options
+from fusee.cli.target.caller import Target, target_options
+from fusee.cli.target.offline import OfflineSearch
 from fusee.engine.reports.describe import RunListRow, RunStatus
 from fusee.engine.reports.list_types import ListRequest
 from fusee.search.expressions import (

@@ -18,7 +18,7 @@ from fusee.cli.output import (
     print_json,
     print_json_cell,
 )
-from fusee.cli.runs.target import Target, target_options
+from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
 from fusee.record.codec.exact import plain_payload
 

@@ -18,8 +18,8 @@ from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visib
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.runs.list import parsed
 from fusee.cli.runs.run_ref import resolve_and_ask
-from fusee.cli.runs.target import Target, target_options
-from fusee.cli.runs.temporary_engine import call_files
+from fusee.cli.target.caller import Target, target_options
+from fusee.cli.target.temporary_engine import call_files
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.search.expressions import narrowed, text_of

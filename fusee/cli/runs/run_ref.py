@@ -16,7 +16,7 @@ from fusee.cli.runs.list import run_exists
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.cli.runs.target import Target
+    from fusee.cli.target.caller import Target
 
 T = TypeVar("T")
 _RUN = re.compile(r"(.+)/([1-9][0-9]{0,14})", re.ASCII | re.DOTALL)

@@ -26,9 +26,9 @@ from fusee.cli.output import (
     visible,
 )
 from fusee.cli.runs.list import print_files_notes
-from fusee.cli.runs.offline_target import show_files
 from fusee.cli.runs.run_ref import resolve_and_ask
-from fusee.cli.runs.target import Target, target_options
+from fusee.cli.target.caller import Target, target_options
+from fusee.cli.target.offline import show_files
 from fusee.engine.reports.describe import text_of
 
 if TYPE_CHECKING:

@@ -35,8 +35,8 @@ from fusee.cli.output import (
 )
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.runs.list import combined
-from fusee.cli.runs.target import Target, target_options
-from fusee.cli.runs.temporary_engine import signal_files
+from fusee.cli.target.caller import Target, target_options
+from fusee.cli.target.temporary_engine import signal_files
 from fusee.cli.values import payload_of
 from fusee.engine.reports.describe import RunInfo
 

@@ -15,14 +15,14 @@ from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import NAME, SIGNAL_ID, TEXT, output_option, run_argument
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.start_options import run_options
-from fusee.cli.runs.target import target_options
+from fusee.cli.target.caller import target_options
 from fusee.cli.values import payload_of
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
     from fusee.api.run_options import RunOptions
-    from fusee.cli.runs.target import Target
+    from fusee.cli.target.caller import Target
 
 
 @click.command("start")

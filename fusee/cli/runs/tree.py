@@ -14,10 +14,10 @@ from fusee.cli.options import (
 )
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.list import print_files_notes
-from fusee.cli.runs.offline_target import tree_files
 from fusee.cli.runs.run_ref import resolve_and_ask
-from fusee.cli.runs.target import Target, target_options
 from fusee.cli.runs.watch import state_of
+from fusee.cli.target.caller import Target, target_options
+from fusee.cli.target.offline import tree_files
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -15,7 +15,7 @@ from fusee.base.escapes import escape_message
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import NAME, SIGNAL_ID, output_option, run_argument, run_option
 from fusee.cli.output import TSV, print_json, print_json_cell, print_note
-from fusee.cli.runs.target import Target, target_options
+from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
 from fusee.client.updates import result_of
 from fusee.engine.update_index import UpdateReply, UpdateStage

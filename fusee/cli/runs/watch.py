@@ -19,7 +19,7 @@ from fusee.cli.options import (
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.list import next_retained_run
 from fusee.cli.runs.run_ref import resolve_and_ask
-from fusee.cli.runs.target import Target, target_options
+from fusee.cli.target.caller import Target, target_options
 from fusee.engine.reports.describe import PendingOperation, RunInfo, RunStatus
 
 PENDING_SHOWN_MAX = 10

@@ -13,7 +13,7 @@ from fusee.base.errors import PayloadError, PayloadMismatch, RunNotFound
 from fusee.base.escapes import escape_message
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.runs.offline_target import OfflineSearch
+from fusee.cli.target.offline import OfflineSearch
 from fusee.client.schedules import ScheduleClient
 from fusee.engine.reports.list_types import ListRequest
 
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
     from fusee.api.requests import ClientRequest, Request
-    from fusee.cli.runs.target import Target
+    from fusee.cli.target.caller import Target
 
 R = TypeVar("R")
 

@@ -10,14 +10,14 @@ from fusee.base.limits import SCHEDULE_TIMES_MAX
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import REASON, output_option
 from fusee.cli.output import TABLE, timestamp, visible
-from fusee.cli.runs.target import target_options
 from fusee.cli.schedule.calls import call
 from fusee.cli.schedule.create import create
 from fusee.cli.schedule.options import OVERLAP, moment_of, name_argument, tz_option
 from fusee.cli.schedule.output import print_info, print_list, print_rows
+from fusee.cli.target.caller import target_options
 
 if TYPE_CHECKING:
-    from fusee.cli.runs.target import Target
+    from fusee.cli.target.caller import Target
     from fusee.sdk.schedules.state import Overlap
 
 

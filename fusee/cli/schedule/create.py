@@ -9,10 +9,10 @@ import click
 from fusee.base.durations import LATEST_US, instant_us, to_us
 from fusee.cli.options import NAME, TEXT, Seconds, output_option
 from fusee.cli.output import TABLE, visible
-from fusee.cli.runs.target import target_options
 from fusee.cli.schedule.calls import call
 from fusee.cli.schedule.options import OVERLAP, moment_of, name_argument, tz_option
 from fusee.cli.schedule.output import print_info
+from fusee.cli.target.caller import target_options
 from fusee.cli.values import payload_of
 from fusee.sdk.schedules.calendar import US_PER_S, At, Cron, Every, Fold, Gap, rules_of, seconds_up
 from fusee.sdk.schedules.cron import split_zone
@@ -20,7 +20,7 @@ from fusee.sdk.schedules.messages import Put
 from fusee.sdk.schedules.state import Definition, Overlap, Timing
 
 if TYPE_CHECKING:
-    from fusee.cli.runs.target import Target
+    from fusee.cli.target.caller import Target
     from fusee.sdk.schedules.calendar import Calendar
 
 _DURATION = Seconds(0, LATEST_US // US_PER_S)

@@ -12,8 +12,8 @@ import click
 from fusee.base.addresses import WEB_PORT, split_address
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.host_config import config_defaults
-from fusee.cli.runs.target import Target, target_options
 from fusee.cli.stop_requests import StopRequests
+from fusee.cli.target.caller import Target, target_options
 from fusee.offline.directory import check_directory
 from fusee.web import require_installed
 

@@ -18,7 +18,7 @@ from fusee.web.target import GroupAddress, returns_no_data
 
 if TYPE_CHECKING:
     from fusee.api.requests import ClientRequest, Request
-    from fusee.cli.runs.target import Target
+    from fusee.cli.target.caller import Target
 
 R = TypeVar("R")
 

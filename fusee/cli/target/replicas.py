@@ -9,7 +9,7 @@ from fusee.admin.messages import Refusal, RefusalKind, decode_answer, encode_mes
 from fusee.admin.status.poll import NoAnswer, ask
 from fusee.admin.status.replies import NoReply, PollFailure, Reply
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.group_target import failure_of_call, unreachable_failure
+from fusee.cli.target.group import failure_of_call, unreachable_failure
 from fusee.wire.admin_messages import (
     GetStatus,
     RequestRefusal,
@@ -22,7 +22,7 @@ from fusee.wire.frame import BadFrame, WireFrameFault
 
 if TYPE_CHECKING:
     from fusee.admin.messages import Answer, Request
-    from fusee.cli.group_target import GroupTarget
+    from fusee.cli.target.group import GroupTarget
 
 PROBE_S = 2.0
 """How long a replica may take to answer a status probe before the next one is tried."""

@@ -31,7 +31,7 @@ from fusee.offline.directory import DirectoryChanged, check_directory, read_supe
 from fusee.record.encryption.cipher import Cipher
 
 if TYPE_CHECKING:
-    from fusee.cli.group_target import GroupTarget
+    from fusee.cli.target.group import GroupTarget
 
 A = TypeVar("A", bound=Answer)
 T = TypeVar("T")
@@ -139,7 +139,7 @@ class Target(msgspec.Struct, frozen=True):
             ) from error
 
     def _ask_group(self, group: GroupTarget, request: Request, changes: bool) -> Answer:
-        from fusee.cli.runs.remote_target import ask_replicas
+        from fusee.cli.target.replicas import ask_replicas
 
         answer = ask_encrypted(
             self.cipher, request, lambda sent: ask_replicas(group, sent, self.timeout_s, changes)
@@ -169,7 +169,7 @@ def target_options(command: F) -> F:
     ) -> Any:
         group = None
         if seeds := seeds_instead_of(directory, seeds):
-            from fusee.cli.group_target import GroupTarget, tls_of
+            from fusee.cli.target.group import GroupTarget, tls_of
 
             group = GroupTarget(seeds, tls_of(tls_cert, tls_key, tls_ca))
         # With a group, the directory is never read.
