@@ -1,4 +1,4 @@
-"""The options that name the replicas of a group. `group_target` contacts those replicas."""
+"""The options that name the replicas of a group. `target.group` contacts those replicas."""
 
 from __future__ import annotations
 
