@@ -1,17 +1,16 @@
-"""Encrypt whole requests and replies between processes, and say which requests need no key.
+"""Encrypt whole requests and replies between processes, and refuse those that lack the key.
 
 A message is encrypted as a whole, because user data is also in the texts of descriptions and
-errors. A new request therefore needs no entry here unless it should work without the key (EN-6).
+errors. The traits of a request say whether it also works without the key (EN-6).
 """
 
 from __future__ import annotations
 
 from functools import cache
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from msgspec.structs import replace
 
-from fusee.api import requests
 from fusee.base.errors import DecodeError, KeyMissing, UpgradeRequired
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.encryption import LEVEL_NEEDED, NO_KEY, begin_encryption
@@ -24,29 +23,6 @@ if TYPE_CHECKING:
     from fusee.record.encryption.cipher import Cipher
 
 R = TypeVar("R")
-
-KEYLESS_REQUESTS: frozenset[type] = frozenset(
-    {
-        requests.BackupRequest,
-        requests.ControlRequest,
-        requests.CountRunsRequest,
-        requests.DeleteRequest,
-        requests.EndRestorePauseRequest,
-        requests.JournalPageRequest,
-        requests.ListRunsRequest,
-        requests.ListLimitsRequest,
-        requests.ChangeLimitRequest,
-        requests.NewestRequest,
-        requests.RelayRequest,
-        requests.ShowRequest,
-        requests.StatusCountsRequest,
-    }
-)
-"""The requests whose results hold no user data, or can be given without it."""
-DATA_FIELDS = frozenset({"ControlRequest.reason"})
-"""The fields of those requests that hold user data. A caller needs the key to fill them."""
-CLEAR_FIELDS = frozenset({"ControlRequest.request_id", "RelayRequest.message"})
-"""Their other `bytes` fields. A test checks that each one is in one of the two sets."""
 
 KEY_NEEDED = (
     "this call sends or returns user data, which is encrypted here, and the caller has no key;"
@@ -62,26 +38,24 @@ _TAG_BYTES = 16
 
 @cache
 def _data_fields_of(kind: type[Request[Any]]) -> tuple[str, ...]:
-    return data_fields(kind, DATA_FIELDS, CLEAR_FIELDS)
-
-
-_NO_NEW_DATA = (requests.OutcomesRequest, requests.QueryRequest, requests.ResultRequest)
-"""Requests that record nothing, or only what an open run has produced."""
+    data = {f"{kind.__name__}.{name}" for name in kind.traits.data_fields}
+    clear = {f"{kind.__name__}.{name}" for name in kind.traits.clear_fields}
+    return data_fields(kind, data, clear)
 
 
 def needs_key(request: Request[Any]) -> bool:
     """Return whether a request or its result has user data."""
-    kind = type(request)
-    return kind not in KEYLESS_REQUESTS or any(getattr(request, n) for n in _data_fields_of(kind))
+    if request.traits.user_data in ("sent", "returned"):
+        return True
+    return any(getattr(request, name) for name in _data_fields_of(type(request)))
 
 
 def without_key(request: Request[R]) -> Request[R]:
     """Return a request in the form that needs no key, or raise `KeyMissing`."""
     if needs_key(request):
         raise KeyMissing(KEY_NEEDED)
-    if isinstance(request, requests.ShowRequest | requests.JournalPageRequest):
-        hidden = replace(request, hides_data=True)
-        return cast("Request[R]", hidden)
+    if request.traits.user_data == "optional":
+        return replace(request, hides_data=True)
     return request
 
 
@@ -128,5 +102,6 @@ def check_call(core: Core, request: Request[Any]) -> None:
 
 def check_without_level(request: Request[Any]) -> None:
     """Refuse new data on an engine that should encrypt, in a group that cannot do so yet."""
-    if needs_key(request) and not isinstance(request, _NO_NEW_DATA):
+    # An engine's own request records only what an open run has produced.
+    if request.traits.changes and not request.traits.is_internal and needs_key(request):
         raise UpgradeRequired(LEVEL_NEEDED)

@@ -1,17 +1,19 @@
-"""One request type for each call of an engine, with its result type and its idempotency key.
+"""One request type for each call of an engine.
 
-Every transport has one method, `Caller.call(request)`: the local engine, the router of a group,
-the admin socket and the simulator. To add a call, add its request here and to `ClientRequest`, and
-its handler to `fusee.client.local`.
+A request declares its result type and its `Traits`. Every transport has one method,
+`Caller.call(request)`, and takes what it needs to know from that declaration: the local engine, the
+router of a group, a server, a worker, the command and the simulator. CONTRIBUTING.md lists the
+steps to add a call.
 
 Requests are sent as msgpack arrays. Tags are never reused, and fields are only appended, with a
 default; an older release ignores them. A request may be carried out more than once, because its
 origin sends it again after a failover; the IDs in it ensure that it takes effect once.
 """
 
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Callable
 from functools import cache
 from typing import (
+    TYPE_CHECKING,
     Annotated,
     Any,
     ClassVar,
@@ -20,6 +22,8 @@ from typing import (
     Protocol,
     Self,
     TypeVar,
+    Union,
+    get_args,
 )
 
 import msgspec
@@ -28,7 +32,7 @@ from msgspec.structs import replace
 
 from fusee.api.archive_report import ArchiveReport
 from fusee.api.run_options import RunOptions
-from fusee.base.errors import EngineError, UpgradeRequired
+from fusee.base.errors import EngineError, RunNotFound, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import (
     COUNTED_RUNS,
@@ -41,12 +45,13 @@ from fusee.base.limits import (
     PAGE_RUNS_MAX,
     REASON_CHARS_MAX,
 )
+from fusee.base.names import check_id
 from fusee.engine.commands.control import ControlResult
 from fusee.engine.commands.delete import Deleted
 from fusee.engine.commands.start import OnConflict, Reuse
-from fusee.engine.outbox.messages import AnyMessage, Receipt
+from fusee.engine.outbox.messages import AnyMessage, Receipt, StartChild
 from fusee.engine.permits import LimitInfo
-from fusee.engine.reports.describe import JournalEntry, RunInfo
+from fusee.engine.reports.describe import JournalEntry, RunInfo, text_of
 from fusee.engine.reports.list_types import PAGE_RUNS, RunCount, RunPage
 from fusee.engine.reports.page_types import JournalPage, StatusCounts
 from fusee.engine.reset_types import Reapply, ResetResult
@@ -71,24 +76,168 @@ from fusee.wire.calls import (
 )
 
 R = TypeVar("R")
+RetryForm = Literal["same", "same_run", "flagged", "since"]
 _encode = msgspec.msgpack.Encoder().encode
 _decoder_of = cache(msgspec.msgpack.Decoder)
 
 
-class Request(CallStruct, Generic[R], frozen=True):
-    """A call whose result is of the type `R`."""
+class Traits(msgspec.Struct, frozen=True, kw_only=True):
+    """What the transports need to know about a type of request."""
 
+    changes: bool
+    """Whether it may change anything. If so, it needs a `generated_id` or its own `identity`."""
+    generated_id: str | None
+    """The field in which the first transport replaces None by a new idempotency key. A field named
+    `request_id` gets 16 bytes, and any other gets text."""
+    retry: RetryForm
+    """How a retry differs from the first attempt:
+
+    - "same": not at all.
+    - "same_run": not at all, but before the first attempt a router replaces an `ordinal` of None by
+      that of the newest run, so that a retry cannot reach a later run.
+    - "flagged": `is_retry` is set.
+    - "since": `since` is the ordinal of the newest run at the first attempt (CA-7).
+    """
+    level: FormatLevel
+    """The format level that the group must have committed (K-4)."""
+    user_data: Literal["none", "optional", "sent", "returned"]
+    """Where it has user data, which decides whether it needs the encryption key (EN-6):
+
+    - "none": nowhere, except in its `data_fields`. It records none on an engine without a key.
+    - "optional": in its result, unless `hides_data` is set.
+    - "sent": in the request or in what it records, but not in its result. It needs the key.
+    - "returned": in its result, and perhaps in the request. It needs the key.
+    """
+    executor: Literal["owner", "owner_or_server", "server", "any_worker", "receiver"]
+    """Who executes it in server mode (SV-9). Elsewhere, the engine that leads does.
+
+    - "owner": the worker that has the shard of its `routing_id`.
+    - "owner_or_server": the same, or the server if no worker has that shard (SV-17).
+    - "server": the server.
+    - "any_worker": a worker that the server chooses.
+    - "receiver": it only wraps another request, and the engine that receives it unwraps that.
+    """
+    is_unlimited: bool
+    """Whether it may wait without a time limit."""
+    is_follow_up: bool = False
+    """It concerns work that was accepted earlier, so it never gets `Overloaded` (CA-4)."""
+    is_internal: bool = False
+    """Only engines send it, so the admin socket refuses it."""
+    feature: str = "this call"
+    """Its name in the error about a format level."""
+    data_fields: tuple[str, ...] = ()
+    """Without the key, these fields must be empty. So must any `bytes` field that is not clear."""
+    clear_fields: tuple[str, ...] = ()
+    """The `bytes` fields that hold no user data, if the request can do without the key."""
+
+
+class Request(CallStruct, Generic[R], frozen=True):
+    """A call whose result is of the type `R`. A subclass must have a tag and `traits`."""
+
+    traits: ClassVar[Traits]
     result_type: ClassVar[Any]
     """`R` at run time, for results that are sent as msgpack inside a `ValueReply`."""
 
+    def __init_subclass__(cls) -> None:
+        """Raise `TypeError` if the declaration omits a fact."""
+        super().__init_subclass__()
+        own = vars(cls)
+        if "__orig_bases__" not in own:
+            raise TypeError(f"{cls.__name__} must name its result type, as in Request[bool]")
+        if "traits" not in own:
+            raise TypeError(f"{cls.__name__} must declare `traits = Traits(...)`")
+        if cls.traits.changes and cls.traits.generated_id is None and "identity" not in own:
+            raise TypeError(f"{cls.__name__} changes state, so it needs generated_id or `identity`")
+        (cls.result_type,) = get_args(own["__orig_bases__"][0])
+
+    @property
+    def changes(self) -> bool:
+        """Whether this very request may change anything."""
+        return self.traits.changes
+
+    # ------------------------------------------------------------ retries
+
     @property
     def identity(self) -> str:
-        """The idempotency key, by which a retry is recognized. Empty for a read-only request."""
-        return ""
+        """The idempotency key, by which a retry is recognized.
+
+        It is empty if the caller need not learn whether a lost attempt was executed.
+        """
+        field = self.traits.generated_id
+        given: str | bytes | None = getattr(self, field) if field and self.changes else None
+        return given.hex() if isinstance(given, bytes) else given or ""
+
+    @property
+    def retry(self) -> RetryForm:
+        """How a retry of this very request differs from its first attempt."""
+        return self.traits.retry
+
+    def id_or_new(self, entropy: Callable[[int], bytes]) -> Any:
+        """Return the value of the field `generated_id`, or a new one. Raises for a bad ID."""
+        field = self.traits.generated_id
+        assert field is not None, self
+        given = getattr(self, field)
+        if field == "request_id":
+            return given or entropy(16)
+        return entropy(16).hex() if given is None else check_id(given, what=field)
+
+    def for_first_attempt(self, entropy: Callable[[int], bytes]) -> Self:
+        """Return the request with its idempotency key, for a transport that may repeat it."""
+        field = self.traits.generated_id
+        return self if field is None else replace(self, **{field: self.id_or_new(entropy)})
+
+    def for_retry(self, since: int = 0) -> Self:
+        """Return the form that replaces the request once an attempt may have been executed."""
+        if self.traits.retry == "flagged":
+            return replace(self, is_retry=True)
+        return replace(self, since=since) if self.traits.retry == "since" else self
+
+    def result_without_run(self, error: RunNotFound) -> R:
+        """Return the result if a router finds no newest run for "same_run", or raise the error."""
+        raise error
+
+    # ------------------------------------------------------------ format levels
+
+    def check_level(self, format_level: int) -> None:
+        """Raise `UpgradeRequired` if a group at this level cannot take the request (K-4)."""
+        if format_level < self.traits.level:
+            raise UpgradeRequired(level_needed(self.traits.feature, self.traits.level))
 
     def at_level(self, format_level: int) -> Self:
-        """Return the request with defaults in the fields that this level does not use (K-4)."""
+        """Check the level, and return the request with defaults in the fields that it lacks."""
+        self.check_level(format_level)
         return self
+
+    # ------------------------------------------------------------ routes
+
+    @property
+    def routing_id(self) -> str | None:
+        """The workflow ID whose owner executes the request in server mode; None for no owner."""
+        if self.traits.executor not in ("owner", "owner_or_server"):
+            return None
+        request: Any = self
+        about = request.token if hasattr(self, "token") else request
+        workflow_id: str = about.workflow_id
+        return workflow_id
+
+    @property
+    def needed_code(self) -> tuple[str, str] | None:
+        """The workflow and the version that the executing worker must have (SV-8)."""
+        return None
+
+    # ------------------------------------------------------------ results
+
+    @property
+    def is_write_only(self) -> bool:
+        """Whether the request may need the key, but gets no user data back."""
+        traits = self.traits
+        return traits.user_data == "sent" or (
+            traits.user_data == "none" and any(traits.data_fields)
+        )
+
+    def summary(self) -> tuple[str, ...]:
+        """Return a verb and its objects, as a trace shows them."""
+        return str(self.__struct_config__.tag), self.routing_id or ""
 
     def answer_of(self, result: R) -> CallReply:
         """Convert a result to the reply that the primary sends."""
@@ -147,13 +296,47 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
     message: StartMessage | None = None
     """A signal or an update for the run that the start creates or finds."""
 
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="since",
+        level=FormatLevel.INITIAL,
+        user_data="sent",
+        executor="owner",
+        is_unlimited=False,
+    )
+
     @property
     def identity(self) -> str:
         return self.request_id.hex()
 
-    def at_level(self, format_level: int) -> Self:
+    @property
+    def needed_code(self) -> tuple[str, str]:
+        return self.workflow, self.version
+
+    @property
+    def retry(self) -> RetryForm:
+        return "same" if self.message is None else "since"
+
+    def for_first_attempt(self, entropy: Callable[[int], bytes]) -> Self:
+        # Always wait for the commit: the caller may ask a later primary for the result.
+        return replace(self, is_acknowledged=True)
+
+    def for_retry(self, since: int = 0) -> Self:
+        if self.message is None:
+            return self
+        return replace(self, message=replace(self.message, since=since))
+
+    def check_level(self, format_level: int) -> None:
+        # A primary of an earlier release would start the run, and ignore these fields.
+        if self.message is not None and format_level < FormatLevel.UPDATES:
+            feature = "a start with a signal or an update"
+            raise UpgradeRequired(level_needed(feature, FormatLevel.UPDATES))
         if self.options is not None:
-            self.options.check_level(format_level)  # An older primary would ignore them.
+            self.options.check_level(format_level)
+
+    def at_level(self, format_level: int) -> Self:
+        self.check_level(format_level)
         is_new = format_level >= FormatLevel.START_CONTEXT
         return self if is_new else replace(self, retention_s=None, trace_context={})
 
@@ -172,13 +355,21 @@ class SignalRequest(Request[bool], frozen=True, tag="signal"):
     name: Name
     payload: Payload
     signal_id: Id | None
-    """The first transport that receives None generates an ID."""
     since: Annotated[int, Meta(ge=0, le=ORDINAL_MAX)] = 0
     """In a retry, the ordinal of the newest run at the first attempt; otherwise 0 (CA-7)."""
 
-    @property
-    def identity(self) -> str:
-        return self.signal_id or ""
+    traits = Traits(
+        changes=True,
+        generated_id="signal_id",
+        retry="since",
+        level=FormatLevel.INITIAL,
+        user_data="sent",
+        executor="owner",
+        is_unlimited=False,
+    )
+
+    def summary(self) -> tuple[str, ...]:
+        return "signal", self.workflow_id, self.name, text_of(self.payload)[:80]
 
     def answer_of(self, result: bool) -> CallReply:
         return SignalReply(result)
@@ -195,6 +386,16 @@ class QueryRequest(Request[bytes], frozen=True, tag="query"):
     name: Name
     payload: Payload
 
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.INITIAL,
+        user_data="returned",
+        executor="owner",
+        is_unlimited=False,
+    )
+
     def answer_of(self, result: bytes) -> CallReply:
         return ValueReply(result)
 
@@ -203,20 +404,27 @@ class QueryRequest(Request[bytes], frozen=True, tag="query"):
 
 
 class UpdateRequest(Request[UpdateReply], frozen=True, tag="update"):
-    """Send an update, and wait until the run has accepted or refused it. Needs format level 4."""
+    """Send an update, and wait until the run has accepted or refused it."""
 
     workflow_id: Id
     ordinal: Ordinal | None
-    """A router replaces None before it sends this."""
     name: Name
     payload: Payload
     update_id: Id | None
-    """The first transport that receives None generates an ID."""
-    result_type: ClassVar[Any] = UpdateReply
 
-    @property
-    def identity(self) -> str:
-        return self.update_id or ""
+    traits = Traits(
+        changes=True,
+        generated_id="update_id",
+        retry="same_run",
+        level=FormatLevel.UPDATES,
+        user_data="returned",
+        executor="owner",
+        is_unlimited=False,
+        feature="an update",
+    )
+
+    def summary(self) -> tuple[str, ...]:
+        return "update", self.workflow_id, self.name, text_of(self.payload)[:80]
 
 
 class UpdateResultRequest(Request[UpdateReply], frozen=True, tag="update_result"):
@@ -225,50 +433,83 @@ class UpdateResultRequest(Request[UpdateReply], frozen=True, tag="update_result"
     workflow_id: Id
     ordinal: Ordinal
     update_id: Id
-    result_type: ClassVar[Any] = UpdateReply
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.UPDATES,
+        user_data="returned",
+        executor="owner",
+        is_unlimited=True,
+        is_follow_up=True,
+        feature="an update",
+    )
 
 
 class DeleteRequest(Request[Deleted], frozen=True, tag="delete"):
-    """Delete a run that has ended. A router replaces an ordinal of None before it sends this."""
+    """Delete a run that has ended."""
 
     workflow_id: Id
     ordinal: Ordinal | None
-    result_type: ClassVar[Any] = Deleted
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="same_run",
+        level=FormatLevel.INITIAL,
+        user_data="none",
+        executor="owner",
+        is_unlimited=False,
+    )
 
     @property
     def identity(self) -> str:
         return f"{self.workflow_id}/{self.ordinal}"
+
+    def result_without_run(self, error: RunNotFound) -> Deleted:
+        if not error.gone:
+            raise error
+        return Deleted(error.gone, was_there=False)
 
 
 ControlVerb = Literal["cancel", "terminate", "pause", "resume"]
 
 
 class ControlRequest(Request[ControlResult], frozen=True, tag="control"):
-    """Cancel, terminate, pause or resume a run. Needs format level 4 (K-4)."""
+    """Cancel, terminate, pause or resume a run."""
 
     workflow_id: Id
     ordinal: Ordinal | None
     verb: ControlVerb
     reason: Annotated[str, Meta(max_length=REASON_CHARS_MAX)] = ""
     request_id: Annotated[bytes, Meta(min_length=16, max_length=16)] | None = None
-    """The first transport that receives None generates an ID."""
     is_retry: bool = False
     """Whether an earlier attempt may have been executed."""
-    result_type: ClassVar[Any] = ControlResult
 
-    @property
-    def identity(self) -> str:
-        return (self.request_id or b"").hex()
+    traits = Traits(
+        changes=True,
+        generated_id="request_id",
+        retry="flagged",
+        level=FormatLevel.RUN_CONTROL,
+        user_data="none",
+        executor="owner_or_server",
+        is_unlimited=False,
+        data_fields=("reason",),
+        clear_fields=("request_id",),
+    )
 
     @property
     def action(self) -> Action:
         """The verb as it is recorded."""
         return Action[self.verb.upper()]
 
-    def at_level(self, format_level: int) -> Self:
-        if format_level < FormatLevel.RUN_CONTROL:
-            raise UpgradeRequired(level_needed(f"{self.verb}()", FormatLevel.RUN_CONTROL))
-        return self
+    def check_level(self, format_level: int) -> None:
+        if format_level < self.traits.level:
+            raise UpgradeRequired(level_needed(f"{self.verb}()", self.traits.level))
+
+    def summary(self) -> tuple[str, ...]:
+        return self.verb, self.workflow_id, self.reason
 
 
 class ResultRequest(Request[tuple[int, Closed]], frozen=True, tag="result"):
@@ -276,11 +517,20 @@ class ResultRequest(Request[tuple[int, Closed]], frozen=True, tag="result"):
 
     workflow_id: Id
     ordinal: Ordinal | None
-    """A router replaces None before it sends this."""
     timeout_s: float | None = None
     """The caller's own limit. A router applies it, and sends None."""
     is_exact: bool = False
     """Return the end of this very run, which has ended, even if it was reset afterwards."""
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same_run",
+        level=FormatLevel.INITIAL,
+        user_data="returned",
+        executor="owner_or_server",
+        is_unlimited=True,
+    )
 
     def answer_of(self, result: tuple[int, Closed]) -> CallReply:
         return ValueReply(encode_records([result[1]]))
@@ -302,14 +552,32 @@ class ShowRequest(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag=
     """False abbreviates the inputs that are stored as deltas."""
     hides_data: bool = False
     """Leave out the encrypted data, because the caller has no key."""
-    result_type: ClassVar[Any] = tuple[RunInfo, list[JournalEntry]]
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.INITIAL,
+        user_data="optional",
+        executor="owner_or_server",
+        is_unlimited=False,
+    )
 
 
 class NewestRequest(Request[int], frozen=True, tag="newest"):
     """Return the ordinal of the newest run of an ID. Unlike `ShowRequest`, it reads no journal."""
 
     workflow_id: Id
-    result_type: ClassVar[Any] = int
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.INITIAL,
+        user_data="none",
+        executor="owner_or_server",
+        is_unlimited=False,
+    )
 
 
 class ListRunsRequest(Request[RunPage], frozen=True, tag="runs"):
@@ -319,7 +587,16 @@ class ListRunsRequest(Request[RunPage], frozen=True, tag="runs"):
     limit: Annotated[int, Meta(ge=1, le=PAGE_RUNS_MAX)] = PAGE_RUNS
     cursor: str | None = None
     keys: dict[str, int] = {}
-    result_type: ClassVar[Any] = RunPage
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.INITIAL,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+    )
 
 
 class CountRunsRequest(Request[RunCount], frozen=True, tag="count"):
@@ -327,21 +604,57 @@ class CountRunsRequest(Request[RunCount], frozen=True, tag="count"):
 
     query: str
     keys: dict[str, int] = {}
-    result_type: ClassVar[Any] = RunCount
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.INITIAL,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+    )
 
 
 class BackupRequest(Request[ArchiveReport], frozen=True, tag="backup"):
-    """Report how far the log is archived. Needs format level 4 (K-4)."""
+    """Report how far the log is archived."""
 
     base_since_us: Annotated[int, Meta(ge=0)] = 0
     """Unless this is 0, also begin a base if none was begun at this group time or later."""
-    result_type: ClassVar[Any] = ArchiveReport
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.BACKUP_CALLS,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+        feature="this command",
+    )
+
+    @property
+    def changes(self) -> bool:
+        return self.base_since_us != 0
+
+    @property
+    def identity(self) -> str:
+        return ""  # A second attempt begins no second base.
 
 
 class EndRestorePauseRequest(Request[bool], frozen=True, tag="end-restore-pause"):
-    """Let a restored engine run. The result says whether it was paused. Needs level 4 (K-4)."""
+    """Let a restored engine run. The result says whether it was paused."""
 
-    result_type: ClassVar[Any] = bool
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.BACKUP_CALLS,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+        feature="this command",
+    )
 
     @property
     def identity(self) -> str:
@@ -349,12 +662,22 @@ class EndRestorePauseRequest(Request[bool], frozen=True, tag="end-restore-pause"
 
 
 class CompleteRequest(Request[None], frozen=True, tag="complete"):
-    """Give a completion its value, or its failure. Needs format level 4 (K-4)."""
+    """Give a completion its value, or its failure."""
 
     token: Token
     payload: Payload
     is_failure: bool = False
-    result_type: ClassVar[Any] = None
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.COMPLETIONS,
+        user_data="sent",
+        executor="owner",
+        is_unlimited=False,
+        feature="a completion",
+    )
 
     @property
     def identity(self) -> str:
@@ -362,28 +685,60 @@ class CompleteRequest(Request[None], frozen=True, tag="complete"):
 
 
 class CheckTokenRequest(Request[None], frozen=True, tag="check-token"):
-    """Refuse a completion token that no run has issued. Needs format level 5 (K-4)."""
+    """Refuse a completion token that no run has issued."""
 
     token: Token
-    result_type: ClassVar[Any] = None
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.TOKEN_CHECKS,
+        user_data="sent",
+        executor="owner",
+        is_unlimited=False,
+        feature="checking a token",
+    )
 
 
 class HeartbeatRequest(Request[None], frozen=True, tag="heartbeat"):
-    """Report that the holder of a completion token is alive. Needs format level 4 (K-4)."""
+    """Report that the holder of a completion token is alive."""
 
     token: Token
     details: Annotated[bytes, Meta(max_length=HEARTBEAT_DETAILS_BYTES_MAX)] = b""
-    result_type: ClassVar[Any] = None
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.COMPLETIONS,
+        user_data="sent",
+        executor="owner",
+        is_unlimited=False,
+        feature="a heartbeat",
+    )
+
+    @property
+    def identity(self) -> str:
+        return ""  # The next heartbeat replaces a lost one.
 
 
 class ListLimitsRequest(Request[list[LimitInfo]], frozen=True, tag="limits"):
     """List the limits that the primary knows."""
 
-    result_type: ClassVar[Any] = list[LimitInfo]
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.INITIAL,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+    )
 
 
 class ChangeLimitRequest(Request[list[LimitInfo]], frozen=True, tag="change-limit"):
-    """Change a limit, and return its new state. Needs format level 4 (K-4).
+    """Change a limit, and return its new state.
 
     A `size` of None removes an earlier change. A `per_us` or `burst` of 0 keeps the present one.
     """
@@ -393,7 +748,17 @@ class ChangeLimitRequest(Request[list[LimitInfo]], frozen=True, tag="change-limi
     request_id: Name
     per_us: DurationUs = 0
     burst: Annotated[int, Meta(ge=0, le=LIMIT_SIZE_MAX)] = 0
-    result_type: ClassVar[Any] = list[LimitInfo]
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.LIMITS,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+        feature="changing a limit",
+    )
 
     @property
     def identity(self) -> str:
@@ -401,10 +766,29 @@ class ChangeLimitRequest(Request[list[LimitInfo]], frozen=True, tag="change-limi
 
 
 class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):
-    """Record the outcomes of steps that ran on an earlier primary. Needs format level 2 (K-4)."""
+    """Record the outcomes of steps that ran on an earlier primary."""
 
     outcomes: Annotated[list[StepOutcome], Meta(max_length=FORWARDED_OUTCOMES_MAX)]
-    result_type: ClassVar[Any] = None
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.FORWARDED_OUTCOMES,
+        user_data="sent",
+        executor="owner",
+        is_unlimited=True,
+        is_follow_up=True,
+        is_internal=True,
+    )
+
+    @property
+    def identity(self) -> str:
+        return ""  # A step that is no longer pending ignores its outcome.
+
+    @property
+    def routing_id(self) -> str:
+        return self.outcomes[0].step.workflow_id  # All of them must belong to one shard.
 
 
 class MessagesRequest(Request[list[Receipt]], frozen=True, tag="messages"):
@@ -417,7 +801,31 @@ class MessagesRequest(Request[list[Receipt]], frozen=True, tag="messages"):
     messages: Annotated[list[AnyMessage], Meta(min_length=1, max_length=MESSAGES_PER_CALL_MAX)]
     is_repeat: bool = False
     """Whether any of them may have been delivered before."""
-    result_type: ClassVar[Any] = list[Receipt]
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="flagged",
+        level=FormatLevel.SERVER_MODE,
+        user_data="returned",
+        executor="owner",
+        is_unlimited=False,
+        is_internal=True,
+    )
+
+    @property
+    def identity(self) -> str:
+        return ""  # The outbox sends each message until it has a receipt.
+
+    @property
+    def needed_code(self) -> tuple[str, str] | None:
+        first = self.messages[0]  # A start is alone in its request.
+        if isinstance(first, StartChild) and not first.call.is_lookup:
+            return first.call.workflow, first.call.version
+        return None
+
+    def for_retry(self, since: int = 0) -> Self:
+        return replace(self, is_repeat=True)
 
 
 class CheckedStart(msgspec.Struct, frozen=True):
@@ -439,16 +847,37 @@ class CheckStartRequest(Request[CheckedStart], frozen=True, tag="check-start"):
     """
     takes_bare_argument: bool = False
     """JSON that is no object is the first argument, as for a schedule."""
-    result_type: ClassVar[Any] = CheckedStart
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.SERVER_MODE,
+        user_data="returned",
+        executor="any_worker",
+        is_unlimited=False,
+    )
+
+    @property
+    def needed_code(self) -> tuple[str, str] | None:
+        return None if self.input is None else (self.workflow, self.version)
 
 
 class EncryptedRequest(Request[bytes], frozen=True, tag="encrypted"):
-    """Another request, encrypted; the reply is a `ValueReply` with its encrypted reply (EN-6).
-
-    Needs format level 4 (K-4).
-    """
+    """Another request, encrypted. The reply is a `ValueReply` with its encrypted reply (EN-6)."""
 
     call: bytes
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.ENCRYPTION,
+        user_data="returned",
+        executor="receiver",
+        is_unlimited=False,
+        is_internal=True,
+    )
 
 
 class RelayRequest(Request[bytes], frozen=True, tag="relay"):
@@ -458,6 +887,18 @@ class RelayRequest(Request[bytes], frozen=True, tag="relay"):
     is_retry: bool = False
     """An earlier attempt may have been executed. The server then refuses this one: it cannot read
     the message, so it cannot make sure that a second attempt concerns the same run."""
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="flagged",
+        level=FormatLevel.SERVER_MODE,
+        user_data="none",
+        executor="any_worker",
+        is_unlimited=False,
+        is_internal=True,
+        clear_fields=("message",),
+    )
 
     @property
     def identity(self) -> str:
@@ -475,53 +916,57 @@ EVERY_POSITION = 2**53
 
 
 class ResetRequest(Request[ResetResult], frozen=True, tag="reset"):
-    """Start the next run of an ID from a position of this one. Needs format level 4 (K-4)."""
+    """Start the next run of an ID from a position of this one."""
 
     workflow_id: Id
     ordinal: Ordinal
     request_id: Annotated[bytes, Meta(min_length=16, max_length=16)] | None
-    """The first transport that receives None generates an ID."""
     to: Annotated[int, Meta(ge=1, le=EVERY_POSITION)] | Name
     reapply: Reapply = "all"
     version: Name | None = None
     confirmed_to: Annotated[int, Meta(ge=0, le=EVERY_POSITION)] = 0
     """The caller agrees that operations with effects up to this position may run again."""
     is_dry_run: bool = False
-    result_type: ClassVar[Any] = ResetResult
+
+    traits = Traits(
+        changes=True,
+        generated_id="request_id",
+        retry="same",
+        level=FormatLevel.RESETS,
+        user_data="sent",
+        executor="owner",
+        is_unlimited=False,
+        feature="reset()",
+    )
 
     @property
-    def identity(self) -> str:
-        return "" if self.is_dry_run else (self.request_id or b"").hex()
-
-    def at_level(self, format_level: int) -> Self:
-        if format_level < FormatLevel.RESETS:
-            raise UpgradeRequired(level_needed("reset()", FormatLevel.RESETS))
-        return self
+    def changes(self) -> bool:
+        return not self.is_dry_run
 
 
 class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
-    """Continue a failed or held run. Needs format level 4 (K-4)."""
+    """Continue a failed or held run."""
 
     workflow_id: Id
     ordinal: Ordinal
     request_id: Annotated[bytes, Meta(min_length=16, max_length=16)] | None
-    """The first transport that receives None generates an ID."""
     member: Ordinal
     """The run that the caller knows. The run with `ordinal` must be in the same chain."""
-    result_type: ClassVar[Any] = ResetResult
 
-    @property
-    def identity(self) -> str:
-        return (self.request_id or b"").hex()
-
-    def at_level(self, format_level: int) -> Self:
-        if format_level < FormatLevel.RESETS:
-            raise UpgradeRequired(level_needed("retry()", FormatLevel.RESETS))
-        return self
+    traits = Traits(
+        changes=True,
+        generated_id="request_id",
+        retry="same",
+        level=FormatLevel.RESETS,
+        user_data="sent",
+        executor="owner",
+        is_unlimited=False,
+        feature="retry()",
+    )
 
 
 class JournalPageRequest(Request[JournalPage], frozen=True, tag="journal-page"):
-    """Describe a run, with one page of its operations. Needs format level 4 (K-4)."""
+    """Describe a run, with one page of its operations."""
 
     workflow_id: Id
     ordinal: Ordinal | None
@@ -530,52 +975,51 @@ class JournalPageRequest(Request[JournalPage], frozen=True, tag="journal-page"):
     limit: Annotated[int, Meta(ge=1, le=PAGE_OPERATIONS_MAX)]
     hides_data: bool = False
     """Leave out the encrypted data, because the caller has no key."""
-    result_type: ClassVar[Any] = JournalPage
 
-    def at_level(self, format_level: int) -> Self:
-        if format_level < FormatLevel.PAGES:
-            raise UpgradeRequired(level_needed("the page of a run", FormatLevel.PAGES))
-        return self
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.PAGES,
+        user_data="optional",
+        executor="owner_or_server",
+        is_unlimited=False,
+        feature="the page of a run",
+    )
 
 
 class StatusCountsRequest(Request[StatusCounts], frozen=True, tag="status-counts"):
-    """Count the runs of a query by status and by hold. Needs format level 4 (K-4)."""
+    """Count the runs of a query by status and by hold."""
 
     query: str
     up_to: Annotated[int, Meta(ge=1, le=EVERY_POSITION)] | None = COUNTED_RUNS
     """Stop after this many runs, or without a condition after this many of each status."""
-    result_type: ClassVar[Any] = StatusCounts
 
-    def at_level(self, format_level: int) -> Self:
-        if format_level < FormatLevel.PAGES:
-            raise UpgradeRequired(level_needed("counting by status", FormatLevel.PAGES))
-        return self
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.PAGES,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+        feature="counting by status",
+    )
 
 
-ClientRequest = (
-    StartRequest
-    | SignalRequest
-    | QueryRequest
-    | UpdateRequest
-    | UpdateResultRequest
-    | DeleteRequest
-    | ControlRequest
-    | ResetRequest
-    | RetryRequest
-    | ResultRequest
-    | ShowRequest
-    | JournalPageRequest
-    | StatusCountsRequest
-    | NewestRequest
-    | ListRunsRequest
-    | CountRunsRequest
-    | CompleteRequest
-    | CheckTokenRequest
-    | HeartbeatRequest
-    | ListLimitsRequest
-    | ChangeLimitRequest
-    | BackupRequest
-    | EndRestorePauseRequest
-    | CheckStartRequest
-)
-AnyRequest = ClientRequest | OutcomesRequest | MessagesRequest | EncryptedRequest | RelayRequest
+REQUESTS: tuple[type[Request[Any]], ...] = tuple(Request.__subclasses__())
+"""Every type of request. A new one belongs above this line."""
+
+
+def request_union(is_wanted: Callable[[Traits], bool]) -> Any:
+    """Return the union of the requests with certain traits, for a decoder."""
+    union: Any = Union
+    return union[tuple(kind for kind in REQUESTS if is_wanted(kind.traits))]
+
+
+if TYPE_CHECKING:
+    AnyRequest = Request[Any]
+    ClientRequest = Request[Any]
+else:
+    AnyRequest = request_union(lambda traits: True)
+    ClientRequest = request_union(lambda traits: not traits.is_internal)

@@ -5,7 +5,7 @@ from typing import Annotated, get_args, get_origin
 import msgspec
 import pytest
 
-from fusee.api import encryption as calls
+from fusee.api.requests import REQUESTS
 from fusee.record.encryption import fields
 from fusee.record.kinds import AnyRecord, Record
 
@@ -34,7 +34,11 @@ def test_every_bytes_field_of_a_record_is_classified():
 
 
 def test_every_bytes_field_of_a_request_that_needs_no_key_is_classified():
-    assert problems(calls.KEYLESS_REQUESTS, calls.DATA_FIELDS, calls.CLEAR_FIELDS) == []
+    kinds = [kind for kind in REQUESTS if kind.traits.user_data in ("none", "optional")]
+    data = {f"{kind.__name__}.{name}" for kind in kinds for name in kind.traits.data_fields}
+    clear = {f"{kind.__name__}.{name}" for kind in kinds for name in kind.traits.clear_fields}
+
+    assert problems(kinds, data, clear) == []
 
 
 class Note(msgspec.Struct):

@@ -1,6 +1,9 @@
 DESCRIPTION = "A signal that is retried after a failover gets a new ID, and counts twice."
 MODULE = "fusee.client.retries"
-FRAGMENT = "again=replace(request, since=newest)"
-INSTEAD = "again=replace(request, since=newest, signal_id=f'{given}{newest}')"
+FRAGMENT = "request = request.for_retry(since)"
+INSTEAD = (
+    "request = request.for_retry(since); request = replace(request, signal_id="
+    "f'{request.signal_id}{since}') if hasattr(request, 'signal_id') else request"
+)
 LEVEL = "cluster"
 SCENARIO = "calls_survive_their_primary"
