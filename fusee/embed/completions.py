@@ -1,4 +1,4 @@
-"""The calls that present a completion token. `EngineCalls` and `SyncEngine` inherit them."""
+"""The calls that present a completion token. `EngineCalls` inherits them."""
 
 from __future__ import annotations
 
@@ -11,8 +11,6 @@ from fusee.sdk.current import encode_details
 
 if TYPE_CHECKING:
     from fusee.api.requests import Caller
-    from fusee.embed.engine import Engine
-    from fusee.embed.loop_bridge import LoopBridge
 
 
 class CompletionCalls:
@@ -68,24 +66,3 @@ class CompletionCalls:
     def _client(self) -> Caller:
         """Return the transport that executes this engine's requests."""
         raise NotImplementedError
-
-
-class SyncCompletionCalls:
-    """The blocking form of `CompletionCalls`."""
-
-    __slots__ = ()
-
-    _engine: Engine
-    _bridge: LoopBridge
-
-    def complete(self, token: str, value: object = None) -> None:
-        """Give a value to a `ctx.await_completion`; see `Engine.complete`."""
-        self._bridge.call(lambda: self._engine.complete(token, value))
-
-    def fail(self, token: str, error: Exception | str) -> None:
-        """Make a `ctx.await_completion` raise an exception; see `Engine.fail`."""
-        self._bridge.call(lambda: self._engine.fail(token, error))
-
-    def heartbeat(self, token: str, details: object = None) -> None:
-        """Report that the holder of a token is still working; see `Engine.heartbeat`."""
-        self._bridge.call(lambda: self._engine.heartbeat(token, details))

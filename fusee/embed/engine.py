@@ -29,11 +29,10 @@ from fusee.base.errors import (
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_level
 from fusee.base.names import check_id
 from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config
-from fusee.embed.calls import EngineCalls
 from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
-from fusee.embed.sync import SyncEngine
+from fusee.embed.sync import OpenableEngine, SyncEngine
 from fusee.embed.web_apps import AsgiApp, create_frontend
 from fusee.embed.with_start import with_message
 from fusee.io.encryption.keys import KeySource
@@ -91,7 +90,7 @@ class _OpenState:
         self.bridge = LoopBridge()
 
 
-class Engine(EngineCalls):
+class Engine(OpenableEngine):
     """Runs durable workflows in this process.
 
     Create it with `Engine.open`, and enter it with `async with`. Code without an event loop enters

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import builtins
-from typing import TYPE_CHECKING, Any, ParamSpec
+from typing import TYPE_CHECKING, Any, ParamSpec, Protocol
 
 from msgspec.structs import replace
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from datetime import datetime
 
-    from fusee.embed.calls import EngineCalls
+    from fusee.api.requests import Caller
     from fusee.embed.loop_bridge import LoopBridge
     from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.retry import Duration
@@ -35,6 +35,14 @@ P = ParamSpec("P")
 _DEFAULTS = Put(Definition())
 
 
+class CallSource(Protocol):
+    """What `Schedules` uses of an engine."""
+
+    def _client(self) -> Caller: ...
+
+    def _new_id(self) -> str: ...
+
+
 class Schedules:
     """The schedules of an engine, as `engine.schedules` gives them.
 
@@ -45,7 +53,7 @@ class Schedules:
 
     __slots__ = ("_engine", "_options")
 
-    def __init__(self, engine: EngineCalls, options: Put = _DEFAULTS) -> None:
+    def __init__(self, engine: CallSource, options: Put = _DEFAULTS) -> None:
         self._engine = engine
         self._options = options
 

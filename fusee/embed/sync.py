@@ -10,13 +10,12 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar, overlo
 
 from fusee.base.durations import seconds
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, UpdateRejected
-from fusee.embed.completions import SyncCompletionCalls
+from fusee.embed.calls import EngineCalls
 from fusee.embed.limits import SyncLimits
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable, Mapping
 
-    from fusee.embed.engine import Engine
     from fusee.embed.loop_bridge import LoopBridge
     from fusee.embed.run_handle import Run, SignalDropped
     from fusee.embed.run_list import RunList
@@ -38,7 +37,18 @@ T = TypeVar("T")
 A = TypeVar("A")
 
 
-class SyncEngine(SyncCompletionCalls):
+class OpenableEngine(EngineCalls):
+    """What `SyncEngine` wraps: the calls of an engine, which `Engine` also opens and closes."""
+
+    async def __aenter__(self) -> Self:
+        raise NotImplementedError
+
+    async def close(self, drain: Duration | None = None) -> None:
+        """Close the engine."""
+        raise NotImplementedError
+
+
+class SyncEngine:
     """The blocking form of an engine, for Flask, Django and scripts. Get it as `engine.sync`.
 
     Any number of threads may use it at once. Besides the errors of `Engine`, a call raises
@@ -48,7 +58,7 @@ class SyncEngine(SyncCompletionCalls):
 
     __slots__ = ("_bridge", "_engine")
 
-    def __init__(self, engine: Engine, bridge: LoopBridge) -> None:
+    def __init__(self, engine: OpenableEngine, bridge: LoopBridge) -> None:
         self._engine = engine
         self._bridge = bridge
 
@@ -84,7 +94,7 @@ class SyncEngine(SyncCompletionCalls):
         memo: Mapping[str, Any] | None = None,
     ) -> SyncEngine:
         """Return this engine with options for `start` and `run`; see `Engine.options`."""
-        return self._engine.options(
+        view = self._engine.options(
             on_conflict=on_conflict,
             reuse=reuse,
             version=version,
@@ -94,7 +104,8 @@ class SyncEngine(SyncCompletionCalls):
             timeout=timeout,
             timeout_grace=timeout_grace,
             memo=memo,
-        ).sync
+        )
+        return SyncEngine(view, self._bridge)
 
     @property
     def limits(self) -> SyncLimits:
@@ -185,6 +196,18 @@ class SyncEngine(SyncCompletionCalls):
     def delete(self, workflow_id: str, ordinal: int | None = None) -> bool:
         """Delete a run that has ended; see `Engine.delete`."""
         return self._bridge.call(lambda: self._engine.delete(workflow_id, ordinal))
+
+    def complete(self, token: str, value: object = None) -> None:
+        """Give a value to a `ctx.await_completion`; see `Engine.complete`."""
+        self._bridge.call(lambda: self._engine.complete(token, value))
+
+    def fail(self, token: str, error: Exception | str) -> None:
+        """Make a `ctx.await_completion` raise an exception; see `Engine.fail`."""
+        self._bridge.call(lambda: self._engine.fail(token, error))
+
+    def heartbeat(self, token: str, details: object = None) -> None:
+        """Report that the holder of a token is still working; see `Engine.heartbeat`."""
+        self._bridge.call(lambda: self._engine.heartbeat(token, details))
 
     def _starting(self, start: Callable[[], Awaitable[T]]) -> T:
         try:

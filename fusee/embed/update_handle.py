@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
 from fusee.api.requests import NewestRequest, UpdateResultRequest
 from fusee.base.durations import seconds
@@ -15,12 +15,25 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.api.requests import Caller
-    from fusee.embed.run_handle import Run
     from fusee.engine.update_index import UpdateReply
     from fusee.sdk.messages import Update
     from fusee.sdk.retry import Duration
 
 O = TypeVar("O")  # noqa: E741 - output
+
+
+class UpdatedRun(Protocol):
+    """What an update's handle reads of its `Run`."""
+
+    @property
+    def id(self) -> str:
+        """The workflow ID."""
+        ...
+
+    @property
+    def ordinal(self) -> int | None:
+        """The run's ordinal; None for the newest run of the ID."""
+        ...
 
 
 class UpdateHandle(Generic[O]):
@@ -34,7 +47,7 @@ class UpdateHandle(Generic[O]):
     def __init__(
         self,
         client: Caller,
-        run: Run[Any],
+        run: UpdatedRun,
         update: Update[Any, O],
         update_id: str,
         reply: UpdateReply | None = None,
@@ -95,7 +108,7 @@ async def reply_within(
         ) from None
 
 
-def payload_of(run: Run[Any], name: str, reply: UpdateReply) -> bytes:
+def payload_of(run: UpdatedRun, name: str, reply: UpdateReply) -> bytes:
     """Return the payload of an update's result, or raise. A refusal gets the run's handle."""
     try:
         return result_of(run.id, name, reply)
