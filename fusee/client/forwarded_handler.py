@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from fusee.api.envelopes import Call
     from fusee.client.local import LocalDispatcher
-    from fusee.sdk.registry import Registry
+    from fusee.client.start_check import KnownCode
     from fusee.wire.calls import CallReply, CallTransport
 
 _CALLS_MAX = FORWARDED_CALLS_MAX + WAITING_CALLS_MAX
@@ -41,16 +41,12 @@ class ForwardedRequestHandler(RequestExecutor):
         self,
         local: LocalDispatcher,
         leads: Callable[[], bool],
-        registry: Registry,
+        code: KnownCode | None,
         transport: CallTransport,
         *,
         replica: str,
-        accepts_unknown_workflows: bool,
     ) -> None:
-        who = f"the primary, replica {replica}"
-        super().__init__(
-            local, registry, who=who, accepts_unknown_workflows=accepts_unknown_workflows
-        )
+        super().__init__(local, code, f"the primary, replica {replica}")
         self._leads = leads
         self._transport = transport
         self._replica = replica

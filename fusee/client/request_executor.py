@@ -1,14 +1,8 @@
-"""Decrypt, check and execute a request that another engine has sent, and build its reply.
-
-The origin has checked a call against its own workflows. This engine checks it again against its own
-before it appends anything, because the two may run different releases (CA-3).
-"""
+"""Decrypt, check and execute a request that another engine has sent, and build its reply."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
-
-from msgspec.structs import replace
 
 from fusee.api.encryption import encrypt_reply, without_key
 from fusee.api.envelopes import Unread
@@ -16,17 +10,14 @@ from fusee.api.requests import EncryptedRequest, StartRequest
 from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
-    DecodeError,
     EngineError,
     EngineStopped,
     NotPrimary,
-    PayloadMismatch,
-    UnknownWorkflow,
 )
-from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
-from fusee.base.names import check_id
+from fusee.base.format_levels import call_at_level
 from fusee.base.version import __version__
 from fusee.client.encryption import decrypt_request, encode_message
+from fusee.client.start_check import check_start
 from fusee.engine.encryption import is_confidential
 from fusee.record.failure.encode import encode_failure
 from fusee.wire.calls import ErrorReply, ValueReply
@@ -34,27 +25,18 @@ from fusee.wire.calls import ErrorReply, ValueReply
 if TYPE_CHECKING:
     from fusee.api.requests import Request
     from fusee.client.local import LocalDispatcher
-    from fusee.sdk.registry import Registry
-    from fusee.sdk.workflow import Workflow
+    from fusee.client.start_check import KnownCode
     from fusee.wire.calls import CallReply
 
 
 class RequestExecutor:
     """The part of answering a call that does not depend on its transport."""
 
-    def __init__(
-        self,
-        local: LocalDispatcher,
-        registry: Registry,
-        *,
-        who: str,
-        accepts_unknown_workflows: bool,
-    ) -> None:
+    def __init__(self, local: LocalDispatcher, code: KnownCode | None, who: str) -> None:
         """`who` names this engine in errors, for example "the primary, replica a"."""
         self._local = local
-        self._registry = registry
+        self._code = code
         self._who = who
-        self._accepts_unknown_workflows = accepts_unknown_workflows
 
     async def _reply_to(self, sent: Request[Any] | Unread) -> CallReply:
         if isinstance(sent, EncryptedRequest):
@@ -82,57 +64,16 @@ class RequestExecutor:
             raise EngineError(
                 f"{self._who} of release {__version__}, does not understand this call: {sent.text}"
             )
-        request: Request[Any] = (
-            self._checked_start(sent) if isinstance(sent, StartRequest) else sent
-        )
+        request: Request[Any] = sent
+        if isinstance(sent, StartRequest):
+            # In a group below format level 2, no start has a retention. In server mode, only the
+            # start of a sender without code has none.
+            is_worker = self._code is not None and self._code.others is not None
+            is_plain_json = is_worker and sent.retention_s is None
+            request = await check_start(
+                self._code, sent, is_plain_json=is_plain_json, executor=self._who
+            )
         return request.answer_of(await self._local.call(request))
-
-    def _checked_start(self, sent: StartRequest) -> StartRequest:
-        """Check a start against this engine's workflows, and return it with its retention set."""
-        check_id(sent.workflow_id, what="workflow ID")
-        workflow = self._registry.find(sent.workflow, sent.version)
-        if self._local.core.table.of_request(sent.workflow_id, sent.request_id) is not None:
-            retention_s = 0  # A primary of another release has already started the run.
-        elif workflow is None:
-            retention_s = self._retention_without_code(sent)
-        else:
-            self._check_input(workflow, sent)
-            retention_s = workflow.retention_s
-        return replace(sent, retention_s=retention_s, is_acknowledged=True)
-
-    def _retention_without_code(self, sent: StartRequest) -> int:
-        """Return the retention for a workflow that only the origin has, or raise `UnknownWorkflow`.
-
-        An accepted run is held until a replica with its code is the primary.
-        """
-        if not self._accepts_unknown_workflows:
-            advice = (
-                "roll out the release that has it to all replicas first, or set"
-                " accept_unknown_workflows = true to hold such runs until a replica that has it"
-                " leads"
-            )
-        elif sent.on_conflict == "terminate_existing":
-            advice = (
-                "accept_unknown_workflows does not apply with terminate_existing, which would"
-                " replace an open run with one that is held. Start it again when the deploy has"
-                " finished"
-            )
-        elif sent.retention_s is None:
-            advice = level_needed("accept_unknown_workflows", FormatLevel.START_CONTEXT)
-        else:
-            return sent.retention_s
-        known = ", ".join(self._registry.versions(sent.workflow)) or "none"
-        raise UnknownWorkflow(
-            f"workflow {sent.workflow}@{sent.version} is not registered with {self._who}"
-            f" (registered versions: {known}): {advice}"
-        )
-
-    def _check_input(self, workflow: Workflow[Any, Any], sent: StartRequest) -> None:
-        try:
-            workflow.signature.decode_call(sent.input)
-        except DecodeError as error:
-            text = f"the arguments do not match the workflow on {self._who}: {error}"
-            raise PayloadMismatch(text) from None
 
 
 def error_reply(error: Exception, format_level: int) -> ErrorReply:

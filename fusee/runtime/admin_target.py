@@ -5,13 +5,10 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING, TypeVar, cast
 
-from msgspec.structs import replace
-
 from fusee.admin.handler import answer_request, encode_answer
 from fusee.admin.messages import OwnerInfo, Refusal, RefusalKind, decode_request
 from fusee.api.requests import (
     BackupRequest,
-    CheckedStart,
     CheckStartRequest,
     EndRestorePauseRequest,
     Request,
@@ -19,9 +16,8 @@ from fusee.api.requests import (
 )
 from fusee.base.errors import UpgradeRequired
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel, level_needed
-from fusee.base.names import check_id
 from fusee.base.version import __version__
-from fusee.client.start_check import check_start, needs_another_worker
+from fusee.client.start_check import KnownCode, OtherWorkers, check_arguments, check_start
 from fusee.engine.encryption import is_confidential
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.runtime.backends.interface import BackendKind, WorkerHost
@@ -101,9 +97,10 @@ class OwnerTarget:
     async def call(self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""
         if isinstance(request, StartRequest):
-            request = cast("Request[R]", await self.checked_start(request))
-        elif isinstance(request, CheckStartRequest):
-            return cast("R", await self._check(request))
+            checked = check_start(self._known_code(), request, is_plain_json=True, executor=None)
+            request = cast("Request[R]", await checked)
+        elif isinstance(request, CheckStartRequest) and (code := self._known_code()) is not None:
+            return cast("R", await check_arguments(code, request))
         is_about_backup = isinstance(
             cast("object", request), BackupRequest | EndRestorePauseRequest
         )
@@ -119,24 +116,11 @@ class OwnerTarget:
             return encode_answer(Refusal(RefusalKind.BAD_FRAME, str(bad)))
         return encode_answer(await answer_request(self, request))
 
-    async def checked_start(self, request: StartRequest) -> StartRequest:
-        """Choose the version and check the arguments, which the command cannot do without code."""
-        check_id(request.workflow_id, what="workflow ID")
-        if not self._runtime.backend.kind.runs_workflows:
-            return request  # The worker that gets it has the code, and does the rest.
-        check = CheckStartRequest(request.workflow, request.version, request.input)
-        checked = await self._check(check)
-        return replace(
-            request,
-            version=checked.version,
-            input=checked.input,
-            retention_s=checked.retention_s,
-            is_acknowledged=True,
-        )
-
-    async def _check(self, request: CheckStartRequest) -> CheckedStart:
+    def _known_code(self) -> KnownCode | None:
         runtime = self._runtime
-        is_remote = needs_another_worker(runtime.registry, runtime.remote_versions, request)
-        if is_remote or not runtime.backend.kind.runs_workflows:
-            return await runtime.client.call(request)
-        return check_start(runtime.registry, request, self.format_level)
+        kind = runtime.backend.kind
+        if not kind.runs_workflows:
+            return None
+        others = OtherWorkers(runtime.remote_versions, runtime.client) if kind.uses_server else None
+        accepts_unknown = runtime.config.accept_unknown_workflows
+        return KnownCode(runtime.core, runtime.registry, accepts_unknown, others)

@@ -8,7 +8,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.ids import OpNumber
-from fusee.client.forwarded_handler import ForwardedRequestHandler
 from fusee.client.retries import RetryingCaller
 from fusee.client.router import no_primary_answered
 from fusee.engine.roles import Roles
@@ -16,7 +15,7 @@ from fusee.runtime.backends.roles import RoleController
 from fusee.server.dispatcher import ServerDispatcher
 
 if TYPE_CHECKING:
-    from fusee.api.requests import Request, StartRequest
+    from fusee.api.requests import Request
     from fusee.base.errors import EngineError, EngineStopped
     from fusee.client.local import LocalDispatcher
     from fusee.engine.commit_log import GroupCommitLog
@@ -28,13 +27,6 @@ if TYPE_CHECKING:
     from fusee.wire.calls import StepOutcome
 
 T = TypeVar("T")
-
-
-class _ForwardedToServer(ForwardedRequestHandler):
-    """Answers the operators' calls that backups forward. Only a worker can check a start."""
-
-    def _checked_start(self, sent: StartRequest) -> StartRequest:
-        return sent
 
 
 # ---------------------------------------------------------------- alone
@@ -127,11 +119,14 @@ class GroupServerController(RoleController):
 
     def __init__(self, coordinator: Coordinator, runtime: Runtime, membership: Membership) -> None:
         self._coordinator = coordinator
-        super().__init__(runtime, membership, _ForwardedToServer)
+        super().__init__(runtime, membership)
 
     def _create_dispatcher(self, runtime: Runtime, membership: Membership) -> LocalDispatcher:
         confirm = membership.log.confirm
         return ServerDispatcher(runtime, self._coordinator, self._check_takes_calls, confirm)
+
+    def _known_code(self, runtime: Runtime) -> None:
+        """Only the workers have code, so they check the starts that backups forward."""
 
     def _create_roles(self, runtime: Runtime, membership: Membership) -> Roles:
         return ServerRoles(runtime.scheduler, membership.log, membership.fold, self._coordinator)

@@ -77,7 +77,7 @@ class WorkerController:
             local.end_calls,
         )
         self.holds = HoldReporter(core, link, log)
-        self._routed = routed = RoutedCallHandler(runtime, local, link, index, hello.name)
+        self._routed = routed = RoutedCallHandler(runtime, local, router, link, index, hello.name)
         self._permits: RemotePermits[StepTask] = runtime.runner.replace_permits(
             lambda on_grant, on_conflict: RemotePermits(link.send, on_grant, on_conflict)
         )

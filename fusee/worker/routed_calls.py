@@ -9,12 +9,11 @@ from msgspec.structs import replace
 
 from fusee.api.envelopes import Unread
 from fusee.api.requests import AnyRequest, CheckStartRequest, StartRequest
-from fusee.base.errors import EngineStopped, NotPrimary, Overloaded, UnknownWorkflow
+from fusee.base.errors import EngineStopped, NotPrimary, Overloaded
 from fusee.base.limits import ROUTED_ANSWER_BYTES_MAX
 from fusee.client.encryption import encode_message
 from fusee.client.request_executor import RequestExecutor, error_reply
-from fusee.client.start_check import check_start
-from fusee.engine.run_index import IndexMiss
+from fusee.client.start_check import KnownCode, OtherWorkers, check_own_arguments
 from fusee.runtime.admin_target import OwnerTarget
 from fusee.wire.body import body_decoder
 from fusee.wire.frame import BadFrame
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Awaitable, Callable
 
-    from fusee.api.requests import Request
+    from fusee.api.requests import Caller, Request
     from fusee.runtime.lifecycle import Runtime
     from fusee.wire.calls import CallReply
     from fusee.wire.worker_messages import AdminCall, Forget, RoutedCall
@@ -43,19 +42,17 @@ class RoutedCallHandler(RequestExecutor):
         self,
         runtime: Runtime,
         local: WorkerDispatcher,
+        router: Caller,
         link: ServerLink,
         index: RemoteIndex,
         name: str,
     ) -> None:
-        super().__init__(
-            local,
-            runtime.registry,
-            who=f"the owner of this ID, worker {name}",
-            accepts_unknown_workflows=runtime.config.accept_unknown_workflows,
-        )
-        self._wait_for_index = local.wait_for_index
+        others = OtherWorkers(runtime.remote_versions, router)
+        accepts_unknown = runtime.config.accept_unknown_workflows
+        code = KnownCode(runtime.core, runtime.registry, accepts_unknown, others, local.with_runs)
+        super().__init__(local, code, f"the owner of this ID, worker {name}")
+        self._registry = runtime.registry
         self._loop = runtime.loop
-        self._remote_versions = runtime.remote_versions
         self._target = OwnerTarget(runtime)
         self._link = link
         self._index = index
@@ -120,29 +117,12 @@ class RoutedCallHandler(RequestExecutor):
         except BadFrame as error:
             request = Unread(str(error))
         if call.is_from_operator and isinstance(request, StartRequest):
-            request = replace(request, retention_s=None)  # Its input is checked in `_execute`.
+            request = replace(request, retention_s=None)  # Its input is plain JSON.
         return encode_message(await self._reply_to(request))
 
     async def _execute(self, sent: Request[Any] | Unread) -> CallReply:
         if isinstance(sent, CheckStartRequest):
-            return sent.answer_of(check_start(self._registry, sent, self._local.format_level))
-        if isinstance(sent, StartRequest) and sent.retention_s is None:  # The origin has no code.
-            sent = await self._target.checked_start(sent)
-        while True:
-            try:
-                return await super()._execute(sent)
-            except IndexMiss as raised:  # The check of a start looks its request ID up.
-                miss = raised
-            await self._wait_for_index(miss)
-
-    def _retention_without_code(self, sent: StartRequest) -> int:
-        retention_s = self._remote_versions.retention_s(sent.workflow, sent.version)
-        if retention_s is not None:  # The run is held until that worker gets its shard (SV-19).
-            return retention_s
-        if self._accepts_unknown_workflows:
-            return super()._retention_without_code(sent)
-        known = ", ".join(self._registry.versions(sent.workflow)) or "none"
-        raise UnknownWorkflow(
-            f"workflow {sent.workflow}@{sent.version} is not registered with {self._who}"
-            f" (registered versions: {known}), nor with any other worker: start one that has it"
-        )
+            return sent.answer_of(
+                check_own_arguments(self._registry, sent, self._local.format_level)
+            )
+        return await super()._execute(sent)

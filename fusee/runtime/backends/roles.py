@@ -12,6 +12,7 @@ from fusee.base.logging import logger
 from fusee.client.forwarded_handler import ForwardedRequestHandler
 from fusee.client.outcome_forwarder import OutcomeForwarder
 from fusee.client.router import RequestRouter
+from fusee.client.start_check import KnownCode
 from fusee.engine.roles import Roles
 from fusee.runtime.backends.handover import Handover
 
@@ -54,12 +55,7 @@ class Membership:
 class RoleController:
     """The `Controller` of a replica: it follows the group, or leads it and executes the runs."""
 
-    def __init__(
-        self,
-        runtime: Runtime,
-        membership: Membership,
-        handler_type: type[ForwardedRequestHandler] = ForwardedRequestHandler,
-    ) -> None:
+    def __init__(self, runtime: Runtime, membership: Membership) -> None:
         core, loop, runner = runtime.core, runtime.loop, runtime.runner
         self.local = self._create_dispatcher(runtime, membership)
         self.roles = self._create_roles(runtime, membership)
@@ -73,13 +69,12 @@ class RoleController:
         self._is_store_going = membership.is_store_going
         self._damaged: RunIndex | None = None
         """A corrupt store. The engine stops following until it has been replaced (C-17)."""
-        handler = handler_type(
+        handler = ForwardedRequestHandler(
             self.local,
             lambda: self.roles.takes_calls,
-            runtime.registry,
+            self._known_code(runtime),
             membership.calls,
             replica=membership.name,
-            accepts_unknown_workflows=runtime.config.accept_unknown_workflows,
         )
         self.router = RequestRouter(
             self.local, self.roles, membership.calls, handler, loop, runtime.check_usable
@@ -94,6 +89,9 @@ class RoleController:
 
     def _create_dispatcher(self, runtime: Runtime, membership: Membership) -> LocalDispatcher:
         return runtime.create_dispatcher(self._check_takes_calls, membership.log.confirm)
+
+    def _known_code(self, runtime: Runtime) -> KnownCode | None:
+        return KnownCode(runtime.core, runtime.registry, runtime.config.accept_unknown_workflows)
 
     def _create_roles(self, runtime: Runtime, membership: Membership) -> Roles:
         return Roles(runtime.scheduler, membership.log, membership.fold)

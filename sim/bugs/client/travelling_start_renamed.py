@@ -1,6 +1,9 @@
 DESCRIPTION = "A forwarded start gets a new request ID on the primary."
-MODULE = "fusee.client.request_executor"
-FRAGMENT = "replace(sent, retention_s=retention_s, is_acknowledged=True)"
-INSTEAD = "replace(sent, retention_s=retention_s, request_id=self._local.entropy(16))"
+MODULE = "fusee.client.start_check"
+FRAGMENT = "replace(request, retention_s=retention_s, is_acknowledged=True)"
+INSTEAD = (
+    "replace(request, retention_s=retention_s, is_acknowledged=True,"
+    " request_id=code.core.log.now_us().to_bytes(16) if executor else request.request_id)"
+)
 LEVEL = "cluster"
 SCENARIO = "calls_survive_their_primary"
