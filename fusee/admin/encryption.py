@@ -6,7 +6,7 @@ key can make only the calls that need none, and sees no data of the runs.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar, cast
+from typing import TYPE_CHECKING, TypeVar
 
 from fusee.admin import messages
 from fusee.admin.messages import EncryptedMessage, Refusal, RefusalKind
@@ -16,7 +16,6 @@ from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import Any
 
     from fusee.admin.handler import AdminTarget
     from fusee.admin.messages import Answer, OwnerInfo, Request
@@ -71,7 +70,7 @@ class KeylessTarget:
 def needs_key(request: Request) -> bool:
     """Return whether a command's request or its answer has user data that cannot be left out."""
     if isinstance(request, messages.SendCall):
-        return encryption.needs_key(cast("requests.Request[Any]", request.request))
+        return encryption.needs_key(request.request)
     return not isinstance(request, _KEYLESS_MESSAGES)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, Any, Protocol, cast
+from typing import TYPE_CHECKING, Protocol
 
 from msgspec.structs import astuple
 
@@ -127,7 +127,7 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
     call = target.call
     match request:
         case messages.SendCall():
-            inner = cast("requests.Request[Any]", request.request)
+            inner = request.request
             return messages.CallResult(inner.answer_of(await call(inner)))
         case messages.EncryptedMessage():
             return Refusal(RefusalKind.BAD_FRAME, "the request is encrypted twice")

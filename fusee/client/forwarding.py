@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.api.envelopes import Unread
-    from fusee.api.requests import AnyRequest, Request
+    from fusee.api.requests import Request
     from fusee.wire.calls import CallReply, CallTransport
 
 
@@ -98,7 +98,7 @@ class PendingRequests:
         """
         self._last_number = number = self._last_number + 1
         timeout_ms = None if timeout_s is None else round(timeout_s * 1000)
-        data = encode(Call(number, timeout_ms, cast("AnyRequest", request)))
+        data = encode(Call(number, timeout_ms, request))
         if len(data) > CALL_BYTES_MAX:
             text = (
                 f"the call has {len(data):,} bytes, but at most {CALL_BYTES_MAX:,} can be"

@@ -29,7 +29,6 @@ from fusee.base.errors import (
 )
 from fusee.base.ids import Ticket
 from fusee.base.limits import INDEX_IDLE_S, PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
-from fusee.base.names import check_id
 from fusee.base.version import __version__
 from fusee.client.results import UnobservedFailures, within
 from fusee.client.waiters import fail_in_batches
@@ -390,10 +389,9 @@ class LocalDispatcher:
         )
 
     async def _signal(self, request: requests.SignalRequest) -> bool:
-        workflow_id, ordinal, name, payload, signal_id, since = astuple(request)
+        workflow_id, ordinal, name, payload, _, since = astuple(request)
         await self._admit()
-        given = self.entropy(16).hex() if signal_id is None else signal_id
-        unique = check_id(given, what="signal_id")
+        unique = request.id_or_new(self.entropy)
         send = partial(
             signal_command.signal, self.core, workflow_id, ordinal, name, unique, payload, since
         )
@@ -418,7 +416,7 @@ class LocalDispatcher:
             request.ordinal,
             request.action,
             request.reason,
-            request.request_id or self.entropy(16),
+            request.id_or_new(self.entropy),
             is_retry=request.is_retry and request.request_id is not None,
         )
         await self.committed(ticket)
@@ -433,7 +431,7 @@ class LocalDispatcher:
             self.core,
             request.workflow_id,
             request.ordinal,
-            request.request_id or self.entropy(16),
+            request.id_or_new(self.entropy),
             to=request.to,
             reapply=request.reapply,
             version=request.version,
@@ -448,9 +446,9 @@ class LocalDispatcher:
         return await self._with_state(request.workflow_id, result)
 
     async def _retry(self, request: requests.RetryRequest) -> ResetResult:
-        workflow_id, ordinal, request_id, member = astuple(request)
+        workflow_id, ordinal, _, member = astuple(request)
         await self._admit()
-        unique = request_id or self.entropy(16)
+        unique = request.id_or_new(self.entropy)
         result, ticket = await self._call_or_refuse(
             reset_command.retry, self.core, workflow_id, ordinal, member, unique
         )
@@ -474,12 +472,12 @@ class LocalDispatcher:
         return result
 
     async def _update(self, request: requests.UpdateRequest) -> UpdateReply:
-        workflow_id, ordinal, name, payload, update_id = astuple(request)
+        workflow_id, ordinal, name, payload, _ = astuple(request)
         await self._admit()
         if update_command.is_suspended_schedule(self.core, workflow_id):
             raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
-        given = self.entropy(16).hex() if update_id is None else update_id
-        asked = UpdateEntry(check_id(given, what="update_id"), name, payload)
+        given = request.id_or_new(self.entropy)
+        asked = UpdateEntry(given, name, payload)
         send = partial(update_command.update, self.core, workflow_id, ordinal, asked)
         reply = await self._wait_for_update(send, wants_result=False)
         if len(payload) > PAYLOAD_BYTES_WARN:

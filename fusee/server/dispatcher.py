@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from fusee.api import requests
 from fusee.api.encryption import KEY_NEEDED, without_key
 from fusee.api.envelopes import Unread
-from fusee.api.routes import code_of, workflow_id_of
 from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.forwarding import value_of
@@ -51,7 +50,6 @@ NO_WORKER_TRIES = 3
 """How often a request with a time limit queues while no worker is connected; 2 s each time."""
 LAPSE_TRIES = 12
 """The same for a request that the server records itself once the last lease has lapsed."""
-_UNLIMITED = (requests.ResultRequest, requests.UpdateResultRequest)
 _NOT_LAPSED = (
     "no worker is connected, and a lost one may still act for this run until its lease has lapsed;"
     " nothing was done, so try again"
@@ -89,7 +87,7 @@ class ServerDispatcher(LocalDispatcher):
         """Execute a request here or on a worker. Raises `NotPrimary` if it must be sent again."""
         if isinstance(request, requests.RelayRequest):
             return cast("Coroutine[Any, Any, T]", self._relay(request))
-        workflow_id = workflow_id_of(request)
+        workflow_id = request.routing_id
         if workflow_id is None:
             return super().call(request)
         return self._call_owner(workflow_id, request)
@@ -118,7 +116,7 @@ class ServerDispatcher(LocalDispatcher):
                 continue
             sent = _with_version(reign, request)
             encoded = _encode(sent)
-            end = await self._ask(reign, workflow_id, encoded, code_of(sent))
+            end = await self._ask(reign, workflow_id, encoded, sent.needed_code)
             if isinstance(end, Answer):
                 return request.result_of(value_of(_reply_of(end.reply)))
             if end.may_have_begun:
@@ -127,7 +125,7 @@ class ServerDispatcher(LocalDispatcher):
             if isinstance(control, requests.ControlRequest):
                 if tries >= LAPSE_TRIES:
                     raise Overloaded(_NOT_LAPSED)
-            elif tries >= NO_WORKER_TRIES and type(request) not in _UNLIMITED:
+            elif tries >= NO_WORKER_TRIES and not request.traits.is_unlimited:
                 raise Overloaded(NO_WORKER)
 
     async def _record_control(
@@ -138,7 +136,7 @@ class ServerDispatcher(LocalDispatcher):
         async with self._control_lock:
             if not await self._stays_vacant(reign, shard):
                 return None
-            request_id = request.request_id or self.entropy(16)
+            request_id = request.id_or_new(self.entropy)
             result = await self._call_or_refuse(recorder.record, request, request_id)
             while recorder.policies and await self._stays_vacant(reign, shard):
                 self._guarded(recorder.apply_policies)

@@ -65,19 +65,14 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee.server")
 _LISTED_RUN_BYTES = 50
 """The estimated size of one run in a list of active or due runs."""
-_ServerRequest = (
-    requests.ListRunsRequest
-    | requests.CountRunsRequest
-    | requests.StatusCountsRequest
-    | requests.ListLimitsRequest
-    | requests.ChangeLimitRequest
-    | requests.BackupRequest
-    | requests.EndRestorePauseRequest
-    | requests.CheckStartRequest
+_decode = body_decoder(
+    requests.request_union(
+        lambda traits: traits.executor in ("server", "any_worker") and not traits.is_internal
+    )
 )
-_Description = requests.ShowRequest | requests.JournalPageRequest | requests.NewestRequest
-_decode = body_decoder(_ServerRequest)
-_decode_for_run = body_decoder(requests.ControlRequest | requests.ResultRequest | _Description)
+_decode_for_run = body_decoder(
+    requests.request_union(lambda traits: traits.executor == "owner_or_server")
+)
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -352,14 +347,14 @@ def can_read(table: RunTable, request: requests.Request[Any]) -> bool:
         find = table.find if request.is_exact else table.follow
         run = find(request.workflow_id, request.ordinal)
         return run is None or run.closed_status is not None
-    return isinstance(request, _Description)
+    return request.traits.executor == "owner_or_server" and not request.changes
 
 
 def request_without_worker(table: RunTable, encoded: bytes) -> requests.Request[Any] | None:
     """Return the request of a call for a vacant shard, if the server can answer it now."""
     try:
         request: requests.Request[Any] = _decode_for_run(encoded)
-        if isinstance(request, requests.ControlRequest) or can_read(table, request):
+        if request.changes or can_read(table, request):
             return request
     except (BadFrame, RunStoreDamaged):
         pass  # The call waits for a worker.

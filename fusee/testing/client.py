@@ -15,15 +15,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
-from fusee.api.requests import (
-    ControlRequest,
-    Request,
-    ResetRequest,
-    ResultRequest,
-    RetryRequest,
-    SignalRequest,
-    UpdateRequest,
-)
+from fusee.api.requests import Request, ResultRequest
 from fusee.base.durations import to_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, EngineStopped, QueryFailed
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -31,7 +23,6 @@ from fusee.embed.calls import EngineCalls
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import SyncEngine
-from fusee.engine.reports.describe import text_of
 from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.sdk.current import CURRENT
@@ -168,24 +159,11 @@ class SimClient:
         asked: object = request
         if isinstance(asked, ResultRequest) and asked.timeout_s is not None:
             return cast("T", await self._result_within(asked, asked.timeout_s))
-        if isinstance(asked, SignalRequest):
-            shown = text_of(asked.payload)[:80]
-            world.trace.add(world.now_us, "signal", asked.workflow_id, asked.name, shown)
-            if asked.signal_id is None:
-                asked = replace(asked, signal_id=world.random.randbytes(16).hex())
-        if isinstance(asked, ControlRequest):
-            world.trace.add(world.now_us, asked.verb, asked.workflow_id, asked.reason)
-            asked = replace(asked, request_id=world.random.randbytes(16), is_retry=True)
-        if isinstance(asked, ResetRequest | RetryRequest):
-            verb = "reset" if isinstance(asked, ResetRequest) else "retry"
-            world.trace.add(world.now_us, verb, asked.workflow_id)
-            asked = replace(asked, request_id=world.random.randbytes(16))
-        if isinstance(asked, UpdateRequest):
-            shown = text_of(asked.payload)[:80]
-            world.trace.add(world.now_us, "update", asked.workflow_id, asked.name, shown)
-            if asked.update_id is None:
-                asked = replace(asked, update_id=world.random.randbytes(16).hex())
-        return await self._ask(lambda: cast("Request[T]", asked))
+        if request.traits.generated_id is not None:
+            world.trace.add(world.now_us, *request.summary())
+            # The first attempt has the form of a retry too, because each one sends the same.
+            request = request.for_first_attempt(world.random.randbytes).for_retry()
+        return await self._ask(lambda: request)
 
     async def _ask(self, request: Callable[[], Request[T]]) -> T:
         try:

@@ -4,19 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import os
-from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
 
 from fusee.api.encryption import needs_key, without_key
 from fusee.api.requests import (
     Caller,
-    CheckTokenRequest,
-    CompleteRequest,
-    ControlRequest,
-    HeartbeatRequest,
-    ResetRequest,
-    RetryRequest,
-    SignalRequest,
-    StartRequest,
 )
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import EngineStopped, KeyMissing
@@ -33,26 +25,10 @@ if TYPE_CHECKING:
 
 R = TypeVar("R")
 
-_WRITE_ONLY_REQUESTS = (
-    StartRequest,
-    SignalRequest,
-    CheckTokenRequest,
-    CompleteRequest,
-    HeartbeatRequest,
-    ControlRequest,
-    ResetRequest,
-    RetryRequest,
-)
-
-
-def returns_no_data(request: Request[Any]) -> bool:
-    """Return whether a request may need the key, but gets no user data back."""
-    return type(request) in _WRITE_ONLY_REQUESTS
-
 
 def without_decryption(request: Request[R]) -> Request[R]:
     """Return a request in a form whose result has no user data, or raise `KeyMissing`."""
-    if returns_no_data(request):
+    if request.is_write_only:
         return request
     if needs_key(request):
         raise KeyMissing(

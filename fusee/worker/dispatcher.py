@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec.structs import replace
 
 from fusee.api.requests import MessagesRequest
-from fusee.api.routes import workflow_id_of
 from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.limits import SHARD_COUNT
@@ -65,7 +64,7 @@ class WorkerDispatcher(LocalDispatcher):
 
     async def call(self, request: Request[T]) -> T:
         """Execute a request on this engine; see `Caller.call`."""
-        workflow_id = workflow_id_of(request)
+        workflow_id = request.routing_id
         if workflow_id is None:
             raise EngineError(f"only the server executes a {type(request).__name__}")
         scope, scopes = asyncio.timeout(None), self._scopes[shard_of(workflow_id, SHARD_COUNT)]

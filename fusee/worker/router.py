@@ -18,8 +18,7 @@ from msgspec.structs import replace
 
 from fusee.api.encryption import REASON_DROPPED
 from fusee.api.envelopes import Unread
-from fusee.api.requests import ControlRequest, NewestRequest, OutcomesRequest, ResultRequest
-from fusee.api.routes import code_of, workflow_id_of
+from fusee.api.requests import OutcomesRequest
 from fusee.base.errors import KeyMissing, NoQuorum, OutcomeUnknown, PayloadTooLarge
 from fusee.base.limits import (
     FORWARDED_CALL_BYTES_MAX,
@@ -116,22 +115,24 @@ class WorkerRouter(RetryingCaller):
     # ------------------------------------------------------------ RetryingCaller
 
     def _executes(self, request: Request[Any]) -> bool:
-        workflow_id = workflow_id_of(request)
+        workflow_id = request.routing_id
         return workflow_id is not None and self._local.core.owns(workflow_id)
 
     async def _forward(self, request: Request[T], until_s: float | None) -> T:
         if self._link.heartbeats is None:
             raise RequestLost(may_have_begun=False)
-        core, workflow_id = self._local.core, workflow_id_of(request)
+        core, workflow_id = self._local.core, request.routing_id
         sent = request.at_level(core.log.format_level)
-        code = code_of(sent)
+        code = sent.needed_code
         send = partial(self._send, workflow_id, code, until_s is None)
         if workflow_id is None and code is None:  # These are for the server, and have no user data.
             return request.result_of(value_of(await send(sent)))
         try:
             return request.result_of(await forward(core, sent, send))
         except _ShardVacant:
-            is_for_server = type(sent) in (ControlRequest, NewestRequest, ResultRequest)
+            # A caller that has the key must not get a description with its data left out.
+            traits = sent.traits
+            is_for_server = traits.executor == "owner_or_server" and traits.user_data != "optional"
             if core.table.codec.cipher is None or not is_for_server:
                 raise
         return request.result_of(await _send_without_key(sent, send))
@@ -198,11 +199,11 @@ class WorkerRouter(RetryingCaller):
 
 async def _send_without_key(request: Request[Any], send: Send) -> Any:
     """Send a request without its user data and unencrypted, for the server to answer (SV-17)."""
-    keyless = replace(request, reason="") if isinstance(request, ControlRequest) else request
+    keyless = replace(request, **dict.fromkeys(request.traits.data_fields, ""))
     try:
         reply = value_of(await send(keyless))
     except KeyMissing:  # The answer has user data, so it must come from a worker.
         raise RequestLost(may_have_begun=False) from None
-    if isinstance(request, ControlRequest) and request.reason:
-        LOGGER.warning("%s of %r: %s", request.verb, request.workflow_id, REASON_DROPPED)
+    if keyless != request:
+        LOGGER.warning("%s of %r: %s", *request.summary()[:2], REASON_DROPPED)
     return reply

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING, NoReturn, TypeVar, cast
+from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from msgspec.structs import replace
 
@@ -14,10 +14,10 @@ from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
 from fusee.cli.ui.files import ClosedDirectory
 from fusee.offline.directory import read_superblock
-from fusee.web.target import GroupAddress, returns_no_data
+from fusee.web.target import GroupAddress
 
 if TYPE_CHECKING:
-    from fusee.api.requests import ClientRequest, Request
+    from fusee.api.requests import Request
     from fusee.cli.target.caller import Target
 
 R = TypeVar("R")
@@ -77,7 +77,7 @@ class CommandTarget:
 
     def _call(self, request: Request[R]) -> R:
         changes = bool(request.identity)
-        target = self._target if returns_no_data(request) else self._reading_target
+        target = self._target if request.is_write_only else self._reading_target
 
         def from_files() -> CallResult:
             result = self._file_thread.submit(self._files.answer, request).result()
@@ -87,7 +87,7 @@ class CommandTarget:
             if self.format_level < NEWEST_LEVEL:
                 info = target.ask(AskInfo(), OwnerInfo, lambda: None)
                 self.format_level = max(self.format_level, info.format_level if info else 0)
-            message = SendCall(cast("ClientRequest", request))
+            message = SendCall(request)
             answer = target.ask(message, CallResult, from_files, changes=changes)
         except Exception as error:
             _raise_as_engine(error, request.identity)

@@ -13,7 +13,6 @@ from fusee.api.run_options import RunOptions
 from fusee.base.checksum import hash128
 from fusee.base.durations import seconds
 from fusee.base.errors import OutcomeUnknown
-from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import WEB_WAIT_S_MAX
 from fusee.base.names import check_id, check_name, check_reason
 from fusee.client.updates import result_of, send_update
@@ -214,7 +213,7 @@ async def send_heartbeat(call: ApiCall[NoParameters, Any]) -> EmptyResponse:
 async def check_token(target: requests.Caller, text: str) -> None:
     """Raise `CompletionNotFound` for a wrong token, so that its sender's body is never parsed."""
     token = parse_token(text)
-    if target.format_level >= FormatLevel.TOKEN_CHECKS:
+    if target.format_level >= requests.CheckTokenRequest.traits.level:
         await target.call(requests.CheckTokenRequest(token))
 
 
