@@ -92,9 +92,9 @@ def check_call(core: Core, request: Request[Any]) -> None:
     """Raise if a primary whose `refuses_data` is set must not execute this request (EN-4)."""
     if core.draining:
         return  # The handler refuses the call, and another replica may be able to take it.
-    if not core.encrypts and core.log.format_level >= FormatLevel.ENCRYPTION:
+    if not core.encryption.encrypts and core.log.format_level >= FormatLevel.ENCRYPTION:
         begin_encryption(core)  # The group has been upgraded during this reign.
-    elif not core.encrypts:
+    elif not core.encryption.encrypts:
         check_without_level(request)
     elif needs_key(request):
         raise KeyMissing(NO_KEY)

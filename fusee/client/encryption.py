@@ -22,7 +22,6 @@ from fusee.engine.encryption import (
     NO_KEY,
     has_marker,
     is_confidential,
-    wants_encryption,
 )
 from fusee.wire.calls import CallReply
 
@@ -54,7 +53,7 @@ async def forward(core: Core, request: Request[Any], send: Send) -> Any:
             raise KeyMissing(NO_KEY)
         return value_of(await send(request))
     if core.log.format_level < FormatLevel.ENCRYPTION:
-        if wants_encryption(core):
+        if core.encryption.is_wanted:
             check_without_level(request)
         return value_of(await send(request))
     call = encrypt_call(cipher, encode_message(request))

@@ -158,7 +158,7 @@ class LocalDispatcher:
 
     def call(self, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
         """Execute a request on this engine; see `Caller.call`."""
-        if self.core.refuses_data:
+        if self.core.encryption.refuses_data:
             check_call(self.core, request)
         return self._handlers[type(request)](request)
 
@@ -753,7 +753,7 @@ class LocalDispatcher:
         if found.closed_status is _FAILED:
             self._unobserved.observe(f"{found.workflow_id}/{found.ordinal}")
         closed = found.closed()
-        if self.core.encrypts:
+        if self.core.encryption.encrypts:
             check_readable(found, [closed])
         return ordinal, closed
 

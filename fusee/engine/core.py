@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import WEIGHED_BYTES_MIN
+from fusee.engine.encryption_state import EncryptionState
 from fusee.engine.gate import Gate
 from fusee.engine.outbox.links import closing_marks
 from fusee.engine.run_state import Hold, RunState
@@ -103,10 +104,9 @@ class Core:
         "child_limits",
         "closing",
         "crash_guard",
-        "defers_encryption",
         "detached",
         "draining",
-        "encrypts",
+        "encryption",
         "gate",
         "has_answered",
         "held_until_us",
@@ -124,7 +124,6 @@ class Core:
         "permits",
         "random",
         "ready",
-        "refuses_data",
         "reign_began_us",
         "remote",
         "say",
@@ -150,6 +149,7 @@ class Core:
         random: RandomSource,
         say: Callable[[list[tuple[int, str]]], None] = _discard_lines,
         journal_limits: JournalLimits = USUAL_LIMITS,
+        defers_encryption: bool = False,
     ) -> None:
         self.journal_limits = journal_limits
         self.child_limits = ChildLimits()
@@ -199,12 +199,7 @@ class Core:
         """The executor's table of limits; None if the engine runs no steps."""
         self.reign_began_us = 0
         """When this engine began to run workflows: at its opening, or as the primary."""
-        self.encrypts = False
-        """The user data in appended records is encrypted. `engine.encryption` sets this."""
-        self.refuses_data = False
-        """The engine should encrypt and cannot: it has no key, or the format level is too low."""
-        self.defers_encryption = False
-        """The engine uses its key only if the directory already uses encryption."""
+        self.encryption = EncryptionState(table, is_deferred=defers_encryption)
         self.holds_logged = self.held_until_us = 0
         """How many runs were held in the hour that ends at `held_until_us`."""
         self.detached: deque[tuple[RunState, Program]] = deque()
@@ -218,7 +213,7 @@ class Core:
         """Append one group of a run's records. It is durable when the returned ticket commits."""
         data: bytes | memoryview = (
             self.table.codec.encrypt(run.head, records)
-            if self.encrypts
+            if self.encryption.encrypts
             else encode_records(records)
         )
         is_large = len(data) >= WEIGHED_BYTES_MIN
@@ -254,7 +249,7 @@ class Core:
                 marks |= closing_marks(run)
             data = (
                 self.table.codec.encrypt(run.head, records)
-                if self.encrypts
+                if self.encryption.encrypts
                 else encode_records(records)
             )
             run.groups.append(data)

@@ -46,16 +46,14 @@ def begin_encryption(core: Core) -> None:
 
     An engine with a key turns encryption on for its directory, unless it is told to defer that.
     """
-    has_key = core.table.codec.cipher is not None
-    core.encrypts = core.table.is_encrypted
-    wants_to = wants_encryption(core)
-    if not core.encrypts and wants_to and core.log.format_level >= _LEVEL:
+    state, is_marked = core.encryption, core.table.is_encrypted
+    if not is_marked and state.is_wanted and core.log.format_level >= _LEVEL:
         _append_marker(core)
-        core.encrypts = True
-    core.refuses_data = not has_key if core.encrypts else wants_to
-    if core.refuses_data:
-        problem = NO_KEY if core.encrypts else LEVEL_NEEDED
-        held = "runs are held and " if core.encrypts else ""
+        is_marked = True
+    state.decide(encrypts=is_marked)
+    if state.refuses_data:
+        problem = NO_KEY if state.encrypts else LEVEL_NEEDED
+        held = "runs are held and " if state.encrypts else ""
         core.say([(WARNING, f"{problem}. Until then, {held}calls with data are refused")])
 
 
@@ -96,11 +94,11 @@ def _marker_committed(marker: tuple[Core, RunState]) -> None:
 def is_confidential(core: Core) -> bool:
     """Return whether user data may leave this engine only in encrypted form (EN-6).
 
-    Unlike `Core.encrypts`, this is also known on a backup.
+    Unlike `EncryptionState.encrypts`, this is also known on a backup.
     """
     if has_marker(core):
         return True
-    return wants_encryption(core) and core.log.format_level >= _LEVEL
+    return core.encryption.is_wanted and core.log.format_level >= _LEVEL
 
 
 def has_marker(core: Core) -> bool:
@@ -111,17 +109,7 @@ def has_marker(core: Core) -> bool:
     try:
         return core.table.is_encrypted
     except RunStoreDamaged:
-        return core.table.codec.cipher is not None and core.log.format_level >= _LEVEL
-
-
-def wants_encryption(core: Core) -> bool:
-    """Return whether this engine has a key, and turns encryption on as soon as it can."""
-    return core.table.codec.cipher is not None and not core.defers_encryption
-
-
-def has_no_key(core: Core) -> bool:
-    """Return whether this primary must encrypt and cannot, so that it may record no user data."""
-    return core.encrypts and core.refuses_data
+        return core.encryption.has_key and core.log.format_level >= _LEVEL
 
 
 # ---------------------------------------------------------------- data that cannot be decrypted

@@ -153,7 +153,7 @@ def _log_hold(core: Core, run: RunState, held: Hold) -> None:
     core.holds_logged += 1
     if core.holds_logged > HOLDS_LOGGED_MAX:
         return
-    details = hold_text_without_data(held) if core.encrypts else held.text
+    details = hold_text_without_data(held) if core.encryption.encrypts else held.text
     text = f"run {run.key} is held ({held.reason}): {details}"
     if core.holds_logged == HOLDS_LOGGED_MAX:
         text += "\n  If more runs are held, `fusee runs list --status held` lists them"

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged, StepCancelled
-from fusee.engine.encryption import has_no_key
 from fusee.engine.heartbeats import record_heartbeat
 from fusee.engine.inbox import has_arrived, record_undelivered
 from fusee.engine.lifecycle import reload
@@ -203,7 +202,7 @@ def forward_late_results(tasks: Iterable[StepTask], send: Callable[[StepOutcome]
 
 def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
     """Record the outcomes that are still wanted, and ignore the others. The engine must lead."""
-    if has_no_key(core):
+    if core.encryption.lacks_key:
         return
     by_run: dict[tuple[str, int], list[StepOutcome]] = defaultdict(list)
     for outcome in outcomes:

@@ -24,7 +24,7 @@ from fusee.engine.commands.query import (
 )
 from fusee.engine.commands.update import index_of, inherited_updates, run_closed
 from fusee.engine.core import WARNING
-from fusee.engine.encryption import has_no_key, no_key_hold, unreadable_hold
+from fusee.engine.encryption import no_key_hold, unreadable_hold
 from fusee.engine.finishing import note_stage, report_unread
 from fusee.engine.inbox import release_weight
 from fusee.engine.lifecycle import hold, hold_for, unload
@@ -78,7 +78,7 @@ def load(core: Core, run: RunState) -> None:
         return  # It is still suspended, so its journal need not be read again.
     if run.parked_turns:
         run.parked_for_us = core.log.recent_us - run.parked().at_us
-    if core.refuses_data and has_no_key(core):
+    if core.encryption.lacks_key:
         hold(core, run, no_key_hold(run))
         return
     started = run.facts()
@@ -417,7 +417,7 @@ def close(core: Core, run: RunState, program: Program) -> None:
         and (run.workflow_id, run.ordinal) not in core.table.awaited
         and not is_awaited_by_run(core, run)
     ):
-        how = "raised an error, which is encrypted" if core.encrypts else ending.text
+        how = "raised an error, which is encrypted" if core.encryption.encrypts else ending.text
         core.gate.when(run.last_ticket, core.on_unobserved_failure, (run.key, how))
     closed(core, run)
 

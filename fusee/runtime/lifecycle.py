@@ -184,10 +184,10 @@ class Runtime:
             random=environment.random,
             wake=lambda: None,  # The pump, once there is one.
             journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
+            defers_encryption=self.config.defer_encryption,
         )
         self.core.child_limits = ChildLimits(self.config.open_children, self.config.child_depth)
         self.core.table.codec.cipher = self.cipher
-        self.core.defers_encryption = self.config.defer_encryption
         self.scheduler = RunScheduler(self.core, RunningLoop)
         self.scheduler.has_injected_crashes = environment.has_injected_crashes
         self.runner.bind(self.core)

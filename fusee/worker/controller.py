@@ -11,7 +11,6 @@ from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
 from fusee.engine.commands.restore_pause import PAUSED_TEXT
-from fusee.engine.encryption import wants_encryption
 from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.io.host import fork
 from fusee.runtime.lifecycle import WAITS
@@ -225,11 +224,7 @@ class WorkerController:
         if state.is_paused and not core.is_paused and self._takes_shards:
             LOGGER.warning("%s", PAUSED_TEXT)
         core.is_paused = state.is_paused
-        core.table.is_encrypted |= state.is_encrypted
-        core.encrypts = core.table.is_encrypted or wants_encryption(core)
-        core.refuses_data = core.encrypts and core.table.codec.cipher is None  # Only a client can.
-        if (cipher := core.table.codec.cipher) is not None and state.key_id in cipher.key_ids:
-            cipher.activate(state.key_id)
+        core.encryption.follow_server(has_marker=state.is_encrypted, key_id=state.key_id)
 
     def _on_grant(self, grant: messages.Grant) -> None:
         self._link.clock.correct(grant.now_us)

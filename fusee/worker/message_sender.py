@@ -114,5 +114,5 @@ class MessageSender:
                 "a message from %r to %r has not been delivered yet, and will be sent again: %s",
                 channel.sender,
                 channel.receiver,
-                type(error).__name__ if self._core.encrypts else error,
+                type(error).__name__ if self._core.encryption.encrypts else error,
             )

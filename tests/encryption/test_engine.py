@@ -306,7 +306,7 @@ def test_the_simulator_runs_with_a_key_under_faults(seed):
         for text in "ab":
             await run.signal(go, text)
             await sim.crash()
-        assert (await sim.world.serving()).engine.runtime.core.encrypts
+        assert (await sim.world.serving()).engine.runtime.core.encryption.encrypts
         return await run.result()
 
     sim = Simulator([echo], seed=seed, faults=Faults(crash=0.2, evict=0.5), key=KEY)

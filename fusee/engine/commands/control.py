@@ -71,8 +71,8 @@ def control(
         is_paused = action is Action.PAUSE
         ticket = set_paused(core, run, is_paused=is_paused, reason=reason, request_id=request_id)
     has_changed = len(run.groups) > group_count
-    if action is Action.CANCEL and reason and not has_changed and not core.encrypts:
-        why = "" if core.encrypts else f", with the reason {reason!r}"
+    if action is Action.CANCEL and reason and not has_changed and not core.encryption.encrypts:
+        why = "" if core.encryption.encrypts else f", with the reason {reason!r}"
         text = f"run {run.key} was asked to cancel again{why}"
         core.gate.when(ticket, core.say, [(_INFO, text)])
     held = None if run.held is None else run.held.reason

@@ -69,7 +69,11 @@ def signal(
             raise
         return SignalAccepted(ticket_of(core, ended), input_differs=not past)
     check_not_schedule(core, run, "signal")
-    if core.encrypts and run.continues is not None and type(run.continues.known) is Unreadable:
+    if (
+        core.encryption.encrypts
+        and run.continues is not None
+        and type(run.continues.known) is Unreadable
+    ):
         # The signal might repeat one that an earlier run of the chain has read.
         raise CommandRefusal(unreadable_error(run, run.continues.known), run.last_ticket)
     past = was_received(core, run, signal_id, name, payload)

@@ -202,7 +202,9 @@ def _oldest_that_fits(
     signals.set_aside(name, set(refusals))
     if len(signals.told) < UNFIT_LOGGED_MAX and signal.number not in signals.told:
         signals.told.add(signal.number)
-        why = "its value is encrypted" if core.encrypts else next(iter(refusals.values()))
+        why = (
+            "its value is encrypted" if core.encryption.encrypts else next(iter(refusals.values()))
+        )
         text = (
             f"{run.key} leaves signal {signal.number} unread because no wait can decode it: {why}"
         )

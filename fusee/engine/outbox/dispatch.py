@@ -15,7 +15,7 @@ from fusee.base.errors import KeyMissing, PayloadError, RunStoreDamaged
 from fusee.base.ids import ShardId
 from fusee.base.limits import MESSAGES_PER_TURN_MAX
 from fusee.engine.core import WARNING
-from fusee.engine.encryption import KEY_MISSING, NO_KEY, check_readable, has_no_key
+from fusee.engine.encryption import KEY_MISSING, NO_KEY, check_readable
 from fusee.engine.lifecycle import hold
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.outbox.closing import send_to
@@ -42,7 +42,7 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
     if run.viewing:
         links.is_due = False  # A replay that only checks the code must not reach other runs.
         return 0
-    if core.refuses_data and has_no_key(core):
+    if core.encryption.lacks_key:
         links.is_due = False  # The next engine with the key resumes the outbox (OB-8).
         return 0
     try:
@@ -166,7 +166,7 @@ def send_before_deletion(core: Core, closed: RunState | FinishedRun) -> None:
     run = _sender_of(core, closed)
     assert run.closed_status is not None
     for receiver in links_of(run).receivers(run.facts().parent, run.closed_status):
-        if has_no_key(core):
+        if core.encryption.lacks_key:
             raise CommandRefusal(KeyMissing(NO_KEY), core.log.appended)
         try:
             send_to(core, run, receiver)

@@ -1,7 +1,7 @@
 DESCRIPTION = "Groups that share a ticket are appended as plaintext (EN-4)."
 MODULE = "fusee.engine.core"
 FRAGMENT = """\
-                if self.encrypts
+                if self.encryption.encrypts
                 else encode_records(records)
 """
 INSTEAD = """\
