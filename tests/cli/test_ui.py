@@ -11,6 +11,7 @@ from cluster.local.ports import free_ports
 from fusee import Engine
 from tests.support import ui_shop as shop
 from tests.support.clusters import replicas
+from tests.support.trimmed_directories import trim
 from tests.web.test_ui import Browser
 
 pytestmark = pytest.mark.real
@@ -55,6 +56,18 @@ def test_it_follows_a_directory_that_is_closed_opened_and_closed(start_fusee, tm
 
     process.terminate()
     assert (*process.communicate(timeout=300), process.returncode) == ("", "", 0)
+
+
+def test_a_page_that_needs_an_engine_does_not_call_a_trimmed_directory_damaged(
+    start_fusee, shop_dir
+):
+    assert trim(shop_dir) > 0
+
+    _, browser = start_ui(start_fusee, "--dir", shop_dir)
+
+    page = browser.text("limits", expect=503)
+    assert "needs a running engine" in page
+    assert "use a backup" not in page
 
 
 def test_it_shows_a_group_from_one_seed(start_fusee, tmp_path):

@@ -37,6 +37,11 @@ class ClosedDirectory:
 
     def answer(self, request: Request[Any]) -> Any:
         """Return the result of a request. Raises `EngineStopped` if it needs an engine."""
+        # Inside `OfflineDirectory.ask`, this error would be taken for damage to the store.
+        if not isinstance(request, ListRunsRequest | StatusCountsRequest | JournalPageRequest):
+            raise EngineStopped(
+                f"no process has {self._path} open, and this needs a running engine"
+            )
         superblock = read_superblock(self._path)
         version = superblock.group_id, superblock.boot_count
         if version != self._version:
@@ -44,7 +49,9 @@ class ClosedDirectory:
             self._journals.clear()
         return self._files.ask(lambda runs: self._answer(runs, request))
 
-    def _answer(self, runs: OfflineRuns, request: Request[Any]) -> Any:
+    def _answer(
+        self, runs: OfflineRuns, request: ListRunsRequest | StatusCountsRequest | JournalPageRequest
+    ) -> Any:
         search, now_us = SearchExecutor(runs.store.connection), time.time_ns() // 1000
         match request:
             case ListRunsRequest():
@@ -53,10 +60,6 @@ class ClosedDirectory:
                 return search.count_statuses(request.query, request.up_to, {}, now_us)
             case JournalPageRequest():
                 return self._page(runs, request, now_us)
-            case _:
-                raise EngineStopped(
-                    f"no process has {self._path} open, and this needs a running engine"
-                )
 
     def _page(self, runs: OfflineRuns, request: JournalPageRequest, now_us: int) -> JournalPage:
         journals, table = self._journals, runs.table
