@@ -5,5 +5,5 @@
 - `failure`: records exceptions and rebuilds them.
 - `delta`: stores a large step input as a difference from an earlier one.
 - `attributes`: search attributes.
-- `main_module`: finds the classes of a script that is later imported, or the reverse.
+- `main_module`: finds a recorded class whose module has had another name, such as a script's.
 """

@@ -1,18 +1,19 @@
-"""Find a recorded class again when its file was run as a script once and imported another time.
+"""Find a recorded class again, also when its module has had another name.
 
 Journals name classes as "module:qualname". Python names the module of `shop.py` after the way it
 was loaded: "__main__" for `python shop.py`, "__mp_main__" in a worker process, and "shop" or
 "app.shop" when it is imported. All of these are the same code.
 
-Names are recorded as Python gives them, and only the reader translates. A name that exists as it
-was recorded always wins, and nothing is imported.
+Such names are recorded as Python gives them, and only the reader translates. A name that exists as
+it was recorded always wins, and nothing is imported.
 """
 
 from __future__ import annotations
 
 import sys
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, TypeVar
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, TypeVar
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -20,6 +21,17 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 MAIN_NAMES = ("__main__", "__mp_main__")
+
+RECORDED_MODULES = {
+    f"fusee.engine.reports.{name}": f"fusee.engine.{name}"
+    for name in ("control_info", "describe", "link_info", "list_types", "tree")
+}
+"""The permanent names of those modules of Fusee that have moved.
+
+A user's value or error can hold what a call returned, such as a `RunStatus`. Every release must
+record its class under the same name, so that each can read the journals of the others.
+"""
+_CURRENT_MODULES = {recorded: current for current, recorded in RECORDED_MODULES.items()}
 
 workflow_modules: set[str] = set()
 """The modules that define workflows. Any of them may have been the script of an earlier process."""
@@ -29,6 +41,17 @@ replayed_module: ContextVar[str] = ContextVar("fusee.replayed_module", default="
 
 exact_names: ContextVar[bool] = ContextVar("fusee.exact_names", default=False)
 """Set while a failure of version 1 is read, whose run may have handled a class as missing."""
+
+
+def find_exactly(name: str) -> Any:
+    """Return the object with a recorded name from a module that is already imported, or None."""
+    module, _, qualname = name.partition(":")
+    # Through __dict__ only: a module's __getattr__ may import what was not imported yet.
+    found: Any = sys.modules.get(_CURRENT_MODULES.get(module, module))
+    for part in qualname.split("."):
+        members: Any = getattr(found, "__dict__", None)
+        found = members.get(part) if type(members) in (dict, MappingProxyType) else None
+    return found
 
 
 def find_recorded(name: str, find: Callable[[str], T | None]) -> T | None:

@@ -19,6 +19,8 @@ from contextvars import ContextVar
 from enum import Enum, auto
 from typing import Any, cast
 
+from fusee.record.main_module import RECORDED_MODULES
+
 NOTHING: frozenset[type] = frozenset()
 SCALARS: frozenset[type] = frozenset((str, int, bool, type(None)))
 """The types that JSON holds unchanged."""
@@ -190,5 +192,6 @@ def class_of(value: Any) -> type[Any]:
 
 
 def class_name(cls: type) -> str:
-    """Return a class as "module:qualname"."""
-    return f"{cls.__module__}:{cls.__qualname__}"
+    """Return the name under which a class is recorded: "module:qualname"."""
+    module = cls.__module__
+    return f"{RECORDED_MODULES.get(module, module)}:{cls.__qualname__}"

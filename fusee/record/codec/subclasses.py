@@ -6,12 +6,11 @@ accepts only a subclass of the bound, from a module that its process has already
 
 from __future__ import annotations
 
-import sys
 from typing import TYPE_CHECKING, Any
 
 from fusee.record.codec.exact import split_details, with_details
 from fusee.record.codec.plan import Plan, PlanError, class_name, class_of
-from fusee.record.main_module import find_recorded
+from fusee.record.main_module import find_exactly, find_recorded
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -57,8 +56,5 @@ class SubclassPlan(Plan):
         return self.plan_of(cls).lift(raw)
 
     def _subclass(self, name: str) -> type | None:
-        module, _, qualname = name.partition(":")
-        found: Any = sys.modules.get(module)
-        for part in qualname.split("."):
-            found = getattr(found, "__dict__", {}).get(part)  # No `__getattr__` runs.
+        found = find_exactly(name)
         return found if isinstance(found, type) and self.base in found.__mro__ else None

@@ -38,7 +38,6 @@ from fusee.record.failure.recorded import (
     TRACEBACK_MARK,
     ExceptionRecord,
     cut,
-    find_exactly,
     find_object,
     is_builtin,
     members_of,
@@ -47,7 +46,7 @@ from fusee.record.failure.recorded import (
 )
 from fusee.record.failure.runtime_classes import TEXT_ATTRIBUTE, stand_in_for
 from fusee.record.failure.values import ValueReader
-from fusee.record.main_module import exact_names, find_recorded
+from fusee.record.main_module import exact_names, find_exactly, find_recorded
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

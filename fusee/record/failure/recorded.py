@@ -7,16 +7,15 @@ exceptions of one failure are numbered, and a reference to one is its number. So
 
 from __future__ import annotations
 
-import sys
 from contextlib import suppress
-from types import GetSetDescriptorType, MappingProxyType, MemberDescriptorType
+from types import GetSetDescriptorType, MemberDescriptorType
 from typing import Any
 
 import msgspec
 
 from fusee.base.limits import NAME_BYTES_MAX
 from fusee.record.codec.plan import class_name, class_of
-from fusee.record.main_module import find_recorded
+from fusee.record.main_module import find_exactly, find_recorded
 
 TRACEBACK_MARK = "Recorded traceback (most recent call last):\n"
 """The start of the note that replaces the original `__traceback__`."""
@@ -100,19 +99,8 @@ def is_attribute_name(name: object) -> bool:
 
 
 def find_object(name: str) -> Any:
-    """Return the object "module:qualname" from a module that is already imported, or None."""
+    """Like `find_exactly`, but also try the other names of a script's module."""
     return find_recorded(name, find_exactly)
-
-
-def find_exactly(name: str) -> Any:
-    """Like `find_object`, but without trying the other names of a script's module."""
-    module, _, qualname = name.partition(":")
-    # Through __dict__ only: a module's __getattr__ may import what was not imported yet.
-    found: Any = sys.modules.get(module)
-    for part in qualname.split("."):
-        members: Any = getattr(found, "__dict__", None)
-        found = members.get(part) if type(members) in (dict, MappingProxyType) else None
-    return found
 
 
 def name_of_class(cls: type) -> str:
