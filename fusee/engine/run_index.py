@@ -15,10 +15,9 @@ import msgspec
 from fusee.base.checksum import NO_HASH
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container, Sequence
+    from collections.abc import Callable, Container
 
     from fusee.engine.projection.fold import RunRow
-    from fusee.log.batch import Batch
     from fusee.record.kinds import Status
 
 
@@ -165,18 +164,3 @@ class NothingStored:
     def page(self, after: int, runs_max: int) -> list[tuple[int, StoredRun]]:
         """Return no runs."""
         return []
-
-
-class RunStore(Protocol):
-    """Takes committed batches, and applies them at its own pace."""
-
-    index: RunIndex
-
-    def feed(self, batches: Sequence[Batch]) -> None:
-        """Take the next committed batches, in order of op. Does not wait."""
-        ...
-
-    @property
-    def bytes_behind(self) -> int:
-        """The size of the batches that were fed and are not applied yet."""
-        ...

@@ -108,11 +108,6 @@ class AccessPolicy:
         """Whether the settings name a way to authenticate clients."""
         return self._is_configured or self._is_authenticated_below
 
-    @property
-    def takes_tokens(self) -> bool:
-        """Whether a client can authenticate with a token."""
-        return bool(self._tokens)
-
     def check_site(self, method: str, headers: Mapping[str, str]) -> None:
         """Refuse a request that a page of another site may have made a browser send.
 
