@@ -12,12 +12,17 @@ from fusee.testing import across_seeds
 from fusee.testing.seed_runner import seeds_of
 
 ROOT = Path(__file__).parents[2]
-seen: list[int] = []
 
 
-@across_seeds(20)
-def test_seeds_are_given_one_after_the_other(seed: int) -> None:
-    seen.append(seed)
+def test_seeds_are_given_one_after_the_other() -> None:
+    seen: list[int] = []
+
+    def test(seed: int) -> None:
+        seen.append(seed)
+
+    across_seeds(20)(test)()
+
+    assert seen == seeds_of(test, 20)
 
 
 def test_the_seeds_follow_from_the_name_of_the_test() -> None:
