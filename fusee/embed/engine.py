@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import functools
 import os
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable, MutableMapping
 from pathlib import Path
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from msgspec import UNSET, UnsetType
+from msgspec.structs import replace
 
 from fusee.api.requests import Caller, CheckStartRequest, StartRequest
 from fusee.base.addresses import HEALTH_PORT, split_address
@@ -24,17 +25,17 @@ from fusee.base.errors import (
     EncodeError,
     EngineError,
     OutcomeUnknown,
+    PayloadTooLarge,
     UnknownWorkflow,
 )
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_level
+from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.base.names import check_id
 from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config
 from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import OpenableEngine, SyncEngine
-from fusee.embed.web_apps import AsgiApp, create_frontend
-from fusee.embed.with_start import with_message
 from fusee.io.encryption.keys import KeySource
 from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
@@ -72,6 +73,11 @@ if TYPE_CHECKING:
     from fusee.wire.calls import StartMessage
 
 R = TypeVar("R")
+_AsgiEvent = MutableMapping[str, Any]
+AsgiApp = Callable[
+    [_AsgiEvent, Callable[[], Awaitable[_AsgiEvent]], Callable[[_AsgiEvent], Awaitable[None]]],
+    Awaitable[None],
+]
 
 _NO_TRACE_CONTEXT: dict[str, str] = {}
 """All starts share this dict. Telemetry replaces it, and nothing changes it."""
@@ -424,7 +430,15 @@ class Engine(OpenableEngine):
         """The engine's web applications, for the command line and tests. Not a public API."""
         state = self._state
         if state.frontend is None:
-            state.frontend = create_frontend(self.config, lambda: state.runtime, self._opening)
+            from fusee.web import require_installed
+
+            require_installed()  # The modules below need the extra `web`.
+            from fusee.web.frontend import WebFrontend
+            from fusee.web.target import EngineTarget
+
+            config = self.config
+            target = EngineTarget(lambda: state.runtime, self._opening, decrypts=config.web.decrypt)
+            state.frontend = WebFrontend(target, config)
         return state.frontend
 
     async def _close_frontend(self) -> None:
@@ -524,7 +538,7 @@ class Engine(OpenableEngine):
             options.sent_options,
         )
         if message is not None:
-            request = with_message(request, message)
+            request = _with_message(request, message)
         client, codec = runtime.client, signature.result_codec
         try:
             began = await client.call(request)
@@ -616,3 +630,16 @@ def backend_opener(
         opening,
         backlog_bytes=backlog_bytes,
     )
+
+
+def _with_message(request: StartRequest, message: StartMessage) -> StartRequest:
+    """Return the request with a message. Raises `PayloadTooLarge` if one group cannot hold both."""
+    size_bytes = len(request.input) + len(message.payload)
+    if size_bytes > PAYLOAD_BYTES_MAX:
+        where = f"the arguments of {request.workflow_id!r} and the value of {message.name!r}"
+        text = (
+            f"{where} have {size_bytes:,} bytes together, but the limit is {PAYLOAD_BYTES_MAX:,};"
+            " start the run first, and send the message separately"
+        )
+        raise PayloadTooLarge(text, size_bytes, PAYLOAD_BYTES_MAX, where)
+    return replace(request, message=message)

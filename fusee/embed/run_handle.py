@@ -3,25 +3,29 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, get_args, overload
 
 from fusee.api.requests import (
+    EVERY_POSITION,
     Caller,
     ControlRequest,
     ControlVerb,
+    NewestRequest,
     QueryRequest,
+    ResetRequest,
     ResultRequest,
+    RetryRequest,
     ShowRequest,
     SignalRequest,
     UpdateRequest,
 )
 from fusee.base.durations import seconds
 from fusee.base.format_levels import call_at_level
-from fusee.base.names import check_id, check_reason
-from fusee.client.resets import send_reset, send_retry
+from fusee.base.names import check_id, check_name, check_reason
 from fusee.client.results import outcome_of
 from fusee.client.updates import send_update
 from fusee.embed.update_handle import UpdateHandle, payload_of, reply_within
+from fusee.engine.reset_types import Reapply
 from fusee.engine.update_index import UpdateStage
 from fusee.sdk.messages import (
     QueryCaller,
@@ -35,7 +39,6 @@ from fusee.sdk.messages import (
 
 if TYPE_CHECKING:
     from fusee.engine.reports.describe import JournalEntry, RunInfo
-    from fusee.engine.reset_types import Reapply
     from fusee.record.codec.payload import Codec
     from fusee.sdk.retry import Duration
 
@@ -231,7 +234,9 @@ class Run(Generic[R]):
             UpgradeRequired: The group has not committed format level 4, or level 5 for a run past
                 its time limit.
         """
-        ordinal = await send_retry(self._client, self.id, self.ordinal)
+        newest = await self._client.call(NewestRequest(self.id))
+        request = RetryRequest(self.id, newest, None, self.ordinal or newest)
+        ordinal = (await self._client.call(request)).ordinal
         return Run(self._client, self.id, ordinal, self._codec)
 
     async def reset(
@@ -266,15 +271,26 @@ class Run(Generic[R]):
             UpgradeRequired: The group has not committed format level 4, or level 5 for a run past
                 its time limit.
         """
-        ordinal = await send_reset(
-            self._client,
-            self.id,
-            self.ordinal,
-            to=to,
-            reapply=reapply,
-            version=version,
-            repeat_effects=repeat_effects,
-        )
+        if isinstance(to, str):
+            check_name(to, what="name of an operation")
+        elif type(to) is not int:
+            raise TypeError(
+                f"to={to!r}: give a position from `run.journal()`, or an operation's name"
+            )
+        elif not 1 <= to <= EVERY_POSITION:
+            raise ValueError(f"to={to!r}: positions count from 1; see `run.journal()`")
+        if reapply not in get_args(Reapply):
+            raise ValueError(f"reapply={reapply!r}: choose 'all', 'signals' or 'none'")
+        if version is not None:
+            check_name(version, what="workflow version")
+        # Fix the ordinal now, so that a repeated request cannot reset the run that it has started.
+        ordinal = self.ordinal
+        if ordinal is None:
+            newest: int = await self._client.call(NewestRequest(self.id))
+            ordinal = newest
+        confirmed_to = EVERY_POSITION if repeat_effects else 0
+        request = ResetRequest(self.id, ordinal, None, to, reapply, version, confirmed_to)
+        ordinal = (await self._client.call(request)).ordinal
         return Run(self._client, self.id, ordinal, self._codec)
 
     async def _control(self, verb: ControlVerb, reason: str) -> None:

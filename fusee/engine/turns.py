@@ -32,8 +32,7 @@ from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import offer_next, signal_before, signal_for_turn
-from fusee.engine.outbox.links import has_unsent, links_of
-from fusee.engine.outbox.run_end import is_awaited_by_run, note_closed
+from fusee.engine.outbox.links import has_unsent, is_awaited_by_run, links_of, note_closed
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.engine.residency.crash_loop import hang_hold
 from fusee.engine.run_index import IndexMiss

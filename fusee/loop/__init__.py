@@ -4,7 +4,7 @@ Every run has its own loop, on which a replay sees the same time, task names and
 as the first execution. See docs/internals/loop.md.
 
     workflow_loop                       the loop: turns, callbacks, timers, tasks and errors
-    host, handles, tasks, timer_names   its interface to the engine, and the objects it returns
+    host, handles, tasks                its interface to the engine, and the objects it returns
     current_loop                        makes a run's loop the running one, inside another loop
     illegal                             rejects sockets, threads, processes and signals
     evict                               unwinds a run that leaves memory

@@ -30,7 +30,6 @@ from fusee.loop.handles import CallbackHandle, TimerHandle
 from fusee.loop.illegal import IllegalCalls, refuse
 from fusee.loop.semantics import CURRENT
 from fusee.loop.tasks import OperationFuture, SuspendedFuture, WorkflowFuture, WorkflowTask, task_of
-from fusee.loop.timer_names import timer_name
 from fusee.record.failure.recorded import repr_of
 
 if TYPE_CHECKING:
@@ -51,6 +50,12 @@ _LAST_DUE_US = 253_402_300_800_000_000
 """The end of year 9999, where datetime ends. A later timer never fires, and is not recorded."""
 _NEVER_READY: deque[CallbackHandle] = deque(maxlen=0)
 """The queue of every closed loop. It drops all callbacks that are added to it."""
+_TIMER_NAMES = {
+    "_set_result_unless_cancelled": "sleep",
+    "_release_waiter": "timeout",
+    "Timeout._on_timeout": "timeout",
+    "AsCompleted._on_timeout": "timeout",
+}
 
 
 class WorkflowLoop(IllegalCalls):
@@ -243,7 +248,7 @@ class WorkflowLoop(IllegalCalls):
         elif self.evicting:
             self.evicted_call()
         elif not is_never_due:
-            timer.position = self.host.start_timer(due_us, timer.fire, timer_name(callback))
+            timer.position = self.host.start_timer(due_us, timer.fire, _timer_name(callback))
         return timer
 
     def drop_timer(self, position: int) -> None:
@@ -451,3 +456,12 @@ def in_workflow_code() -> bool:
     """Return whether the caller is workflow code, which must be deterministic."""
     loop = _get_running_loop()
     return isinstance(loop, WorkflowLoop) and loop.runs_workflow_code
+
+
+def _timer_name(callback: Callable[..., object]) -> str:
+    """Return "sleep", "timeout", or "call_later" for a callback of the user's.
+
+    A timer's callback shows its purpose, but its name changes between versions of Python (3.12
+    rewrote `wait_for`). Replay compares the names of operations, so they must not change.
+    """
+    return _TIMER_NAMES.get(getattr(callback, "__qualname__", ""), "call_later")

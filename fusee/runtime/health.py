@@ -10,8 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.admin.health.apply_lag import ApplyLagTracker
-from fusee.admin.health.checks import Certificate, EngineStage, Vitals
+from fusee.admin.health.checks import ApplyLagTracker, Certificate, EngineStage, Vitals
 from fusee.runtime.watchdog import LoopProbe
 from fusee.vr.status import Condition
 

@@ -20,6 +20,7 @@ from fusee.base.errors import (
     EncodeError,
     FuseeError,
     ReadOnlyViolation,
+    StepCancelled,
     WorkflowCancelled,
     WorkflowFailed,
     WorkflowTimedOut,
@@ -48,7 +49,6 @@ from fusee.record.kinds import (
 from fusee.record.main_module import replayed_module
 from fusee.sdk.cleanup import Cleanup, describe
 from fusee.sdk.context import Context, RunIdentity
-from fusee.sdk.main_task import describe_state, error_of
 from fusee.sdk.op import NO_DEFAULT, Op, StepOp, TimerOp
 from fusee.sdk.ops import continue_as_new
 from fusee.sdk.ops.children import send_signal
@@ -62,12 +62,12 @@ from fusee.sdk.ops.updates import Updates, replay_update
 from fusee.sdk.ops.values import ValueSource
 from fusee.sdk.queries import Queries
 from fusee.sdk.run_log import RunLog
-from fusee.sdk.source import call_site, wait_or_raise_site
+from fusee.sdk.source import call_site, definition_site, wait_or_raise_site
 from fusee.sdk.step import NO_OPTIONS
 from fusee.sdk.unawaited import track_op
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Iterator, Sequence
+    from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from fusee.base.remote_versions import RemoteVersions
     from fusee.engine.run_state import RunState
@@ -381,7 +381,7 @@ class Activation:
     def _end(self, main: Any) -> None:
         """Set `ending` from the main task, which is done."""
         is_cancelled = self.loop.is_run_cancelled and main.cancelled()
-        error = None if is_cancelled else error_of(main)
+        error = None if is_cancelled else _error_of(main)
         loop, self.is_finishing = self.loop, True
         # The corrected code of a held run resumes before the error, with all its tasks.
         resumes = error is not None and (
@@ -447,7 +447,7 @@ class Activation:
             signals = () if self.signal_handlers is None else self.signal_handlers.running
             running: Iterator[WorkflowTask[Any]] = chain(updates, signals)
             task = next(running, None)
-        return describe_state(self.ending, self.pending, task or self._main, self._workflow.fn)
+        return _describe_state(self.ending, self.pending, task or self._main, self._workflow.fn)
 
     def unfinished_tasks(self) -> str:
         """Describe the tasks beside the main task that have not ended; "" if there are none."""
@@ -779,3 +779,27 @@ class LegacyActivation(Activation):
         if IN_REPETITION.get():
             withhold(op)
         return op
+
+
+def _error_of(main: Any) -> BaseException | None:
+    """Return the exception of a main task that is done, or None if it returned."""
+    if main.cancelled():
+        text = "the workflow cancelled its own task though nobody asked the run to stop"
+        return StepCancelled(text, spontaneous=True)
+    error: BaseException | None = main.exception()
+    return error
+
+
+def _describe_state(
+    ending: RunOutcome | None, pending: Mapping[int, Any], main: Any, fn: Callable[..., Any]
+) -> CodeAction:
+    """Describe the code's current state: what it waits for, or that it returned or raised."""
+    if ending is not None:
+        called = ending.called
+        return called if called.source else called.at(definition_site(fn))
+    what = "waiting"
+    if pending:
+        op = pending[min(pending)]
+        text = operation_text(op.kind, op.name)
+        what = f"waiting for {text.removeprefix('wait for ')}"
+    return CodeAction("is", what, wait_or_raise_site(main))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from datetime import datetime
@@ -12,8 +13,9 @@ import msgspec
 
 from fusee.base.durations import instant, instant_us, to_us
 from fusee.base.format_levels import FormatLevel
+from fusee.base.limits import STATUS_TEXT_BYTES_MAX
 from fusee.base.names import check_id, check_name
-from fusee.record.kinds import OpKind
+from fusee.record.kinds import OpKind, StatusText
 from fusee.sdk.limits import LimitOption
 from fusee.sdk.messages import (
     Query,
@@ -38,10 +40,8 @@ from fusee.sdk.ops.children import (
     send_cancel,
 )
 from fusee.sdk.ops.completion import Completion, call_completion
-from fusee.sdk.ops.fan_out import map_items
 from fusee.sdk.ops.search import SearchChange, collect
 from fusee.sdk.ops.signal_handlers import SignalDecorator
-from fusee.sdk.ops.status_text import record_status_text
 from fusee.sdk.ops.updates import UpdateDecorator
 from fusee.sdk.retry import Duration, Retry
 from fusee.sdk.schedules.scheduled_start import ScheduledStart, scheduled_start_of
@@ -49,6 +49,7 @@ from fusee.sdk.step import NO_OPTIONS, SPEC, StepOptions, make_options, spec_of
 
 if TYPE_CHECKING:
     from fusee.engine.step_task import OnCancel
+    from fusee.journal.machine import Machine
     from fusee.sdk.activation import Activation
     from fusee.sdk.run_log import RunLog
     from fusee.sdk.workflow import Workflow
@@ -62,6 +63,7 @@ O = TypeVar("O")  # noqa: E741 - output
 
 _Sleep: type[Op[None]] = Op
 _Wait: type[WaitOp[Any]] = WaitOp
+_ELLIPSIS = "…".encode()
 _DELAYED_STEP = (
     "delay= applies only to children, and this function would start at once; write"
     " `await ctx.sleep(...)` before the call instead"
@@ -308,7 +310,7 @@ class Context:
                 )
             if id is not None:
                 raise TypeError(f"id= names children, and {fn!r} is no workflow; leave it out")
-            return await map_items(lambda item: self.step(fn, item), items, max_parallel)
+            return await _map_items(lambda item: self.step(fn, item), items, max_parallel)
 
         if id is not None and not callable(id):
             raise TypeError("id= takes a function that returns the ID of an item's child")
@@ -318,7 +320,7 @@ class Context:
             child_id = default_child_id(self._activation) if id is None else id(item)
             return call_child(self._activation, fn, child_id, ((item,), {}), self._child_options)
 
-        return await map_items(start, items, max_parallel)
+        return await _map_items(start, items, max_parallel)
 
     # ------------------------------------------------------------ time
 
@@ -628,7 +630,7 @@ class Context:
             raise TypeError(f"a status text is a string, not a {type(text).__name__}")
         activation = self._activation
         if activation.check_may_record("set_status_text()"):
-            record_status_text(activation.machine, text, activation.services.group_level())
+            _record_status_text(activation.machine, text, activation.services.group_level())
 
     # ------------------------------------------------------------ changing the code
 
@@ -758,3 +760,67 @@ class ExternalRun:
             UpgradeRequired: If the run started below format level 4, and the group is below 5.
         """
         return send_cancel(self._activation, self.id, reason)
+
+
+async def _map_items(call: Callable[[T], Op[R]], items: Iterable[T], max_parallel: int) -> list[R]:
+    """Return the result of `call` for each item, in the order of the items.
+
+    The first error cancels the operations in progress and is raised. Each outcome costs constant
+    time, whereas `asyncio.wait` in a loop would visit every pending operation for each of them.
+    """
+    if type(max_parallel) is not int or max_parallel < 1:
+        raise ValueError(f"max_parallel={max_parallel!r}: pass a whole number of at least 1")
+    if isinstance(items, set | frozenset):
+        raise TypeError(
+            "ctx.map needs items in a fixed order, and the order of a set changes between"
+            " processes; pass sorted(items)"
+        )
+    if isinstance(items, str | bytes):
+        raise TypeError(
+            "ctx.map would call the function for each character of this string; pass a list"
+        )
+    results: list[Any] = []
+    running: dict[int, Op[R]] = {}
+    finished: asyncio.Queue[int] = asyncio.Queue()
+
+    async def take_one() -> None:
+        index = await finished.get()
+        results[index] = running.pop(index).result()
+
+    try:
+        for index, item in enumerate(items):
+            if len(running) == max_parallel:
+                await take_one()
+            results.append(None)
+            op = running[index] = call(item)
+            op.add_done_callback(lambda _, index=index: finished.put_nowait(index))  # type: ignore[misc]
+        while running:
+            await take_one()
+    except (Exception, asyncio.CancelledError):
+        for op in running.values():
+            op.cancel()
+        raise
+    return results
+
+
+def _record_status_text(machine: Machine, text: str, group_level: int) -> None:
+    """Add a status text to the current turn, in place of one that the turn has set before.
+
+    The text is no operation: it has no position, and a replay neither compares nor repeats it. Code
+    may therefore add or change such calls while its runs are open (CT-9).
+    """
+    if group_level < FormatLevel.RUN_CONTROL:
+        return  # Raising would fail the open runs as soon as the call is deployed.
+    if machine.replaying:
+        return
+    record = StatusText(machine.now_us, _shortened(text.encode(errors="replace")))
+    machine.out[:] = [other for other in machine.out if type(other) is not StatusText]
+    machine.out.append(record)
+
+
+def _shortened(data: bytes) -> bytes:
+    """Cut a text that is too long. It is only for display, so its length must not fail a run."""
+    if len(data) <= STATUS_TEXT_BYTES_MAX:
+        return data
+    kept = data[: STATUS_TEXT_BYTES_MAX - len(_ELLIPSIS)]
+    return kept.decode(errors="ignore").encode() + _ELLIPSIS

@@ -9,8 +9,7 @@ import pytest
 
 from fusee.base.errors import AcknowledgedDataLost, Overloaded, RunStoreDamaged, StorageFull
 from fusee.base.limits import STORE_BEHIND_S_MAX, STORE_QUEUE_BYTES_MAX
-from fusee.store.applier import MARK_S, RETRY_S, SAVEPOINT_S, BatchApplier
-from fusee.store.lag import PACE_S, PACE_S_MAX
+from fusee.store.applier import MARK_S, PACE_S, PACE_S_MAX, RETRY_S, SAVEPOINT_S, BatchApplier
 from fusee.store.reader import Reader
 from fusee.store.validation import open_database
 from fusee.testing.world.host_loop import HostLoop

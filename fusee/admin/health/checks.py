@@ -7,11 +7,13 @@ only the checks whose problems that action can fix (HC-1 to HC-5, docs/internals
 
 from __future__ import annotations
 
+from collections import deque
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.base.limits import LAG_SAMPLES_MAX
 from fusee.base.measurements import ArchiveMeasurements, Measurements
 from fusee.vr.status import Condition, NodeStatus
 
@@ -22,6 +24,7 @@ LOOP_SILENT_MS_MAX = 5_000.0
 """The liveness probe fails if the application's event loop is unresponsive for longer."""
 LAG_MS_MAX = 5_000.0
 """The default for the greatest lag at which a replica is still ready."""
+MS = 1_000_000
 
 
 class EngineStage(StrEnum):
@@ -294,3 +297,38 @@ _CHECKS: dict[Check, Callable[[Vitals, ProbeOptions], str]] = {
     Check.PRIMARY: _primary,
     Check.BACKUP: _backup,
 }
+
+
+class ApplyLagTracker:
+    """Measures how long an engine trails its group's commits, using only the local clock.
+
+    Each sample records the commit position and the time. The lag is the age of the oldest sample
+    that the engine has not applied. For example, with op 90 committed at 0 s and op 95 at 1 s, an
+    engine that is still at op 90 at 4 s has a lag of 3 s.
+
+    The timestamps in the log would not work. They come from another machine, and after an idle hour
+    a replica that is one batch behind would seem to lag by an hour.
+    """
+
+    def __init__(self) -> None:
+        self._marks: deque[tuple[int, int]] = deque()
+        self._has_caught_up = False
+
+    def sample(self, taken_op: int, committed_op: int | None, now_ns: int) -> float | None:
+        """Take a sample and return the lag in ms, or None until the engine has caught up once.
+
+        `committed_op` is None while the commit position is unknown. The lag is never overestimated,
+        and is underestimated by at most the time between two samples.
+        """
+        marks = self._marks
+        while marks and marks[0][0] <= taken_op:
+            marks.popleft()
+            self._has_caught_up = True
+        if committed_op is not None:
+            if committed_op <= taken_op:
+                self._has_caught_up = True
+            elif len(marks) < LAG_SAMPLES_MAX and (not marks or marks[-1][0] < committed_op):
+                marks.append((committed_op, now_ns))
+        if not self._has_caught_up:
+            return None
+        return (now_ns - marks[0][1]) / MS if marks else 0.0

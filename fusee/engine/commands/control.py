@@ -13,13 +13,13 @@ import msgspec
 from fusee.base.errors import UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.engine.commands.cancel import cancel
-from fusee.engine.commands.pause import set_paused
 from fusee.engine.commands.terminate import terminate
-from fusee.engine.control import state_of
+from fusee.engine.control import note_appended, state_of
+from fusee.engine.lifecycle import reload
 from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
 from fusee.engine.reserved_ids import check_not_schedule
 from fusee.engine.run_state import FinishedRun, RunState
-from fusee.record.kinds import Action
+from fusee.record.kinds import Action, Controlled
 
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
@@ -69,7 +69,7 @@ def control(
     else:
         assert action in (Action.PAUSE, Action.RESUME), "only the engine times a run out"
         is_paused = action is Action.PAUSE
-        ticket = set_paused(core, run, is_paused=is_paused, reason=reason, request_id=request_id)
+        ticket = _set_paused(core, run, is_paused=is_paused, reason=reason, request_id=request_id)
     has_changed = len(run.groups) > group_count
     if action is Action.CANCEL and reason and not has_changed and not core.encryption.encrypts:
         why = "" if core.encryption.encrypts else f", with the reason {reason!r}"
@@ -77,6 +77,25 @@ def control(
         core.gate.when(ticket, core.say, [(_INFO, text)])
     held = None if run.held is None else run.held.reason
     return ControlResult(run.ordinal, has_changed, state_of(run).is_paused, held), ticket
+
+
+def _set_paused(
+    core: Core, run: RunState, *, is_paused: bool, reason: str = "", request_id: bytes = b""
+) -> Ticket:
+    """Pause or resume an open run, unless it is in that state. Return the ticket to wait for.
+
+    A paused run takes no turn and starts no attempt of a step. Attempts that are running finish,
+    and their outcomes are recorded for the code to receive after the run is resumed (CT-4).
+    """
+    if state_of(run).is_paused == is_paused:
+        return run.last_ticket
+    action = Action.PAUSE if is_paused else Action.RESUME
+    record = Controlled(action, core.log.now_us(), reason, request_id)
+    core.append(run, [record])
+    note_appended(core, run, record)
+    if run.held is None:
+        reload(core, run)  # Loading a paused run only arms its timer.
+    return run.last_ticket
 
 
 def run_to_control(core: Core, workflow_id: str, ordinal: int | None, action: Action) -> RunState:

@@ -4,7 +4,6 @@ A run's outbox is not stored. It is derived from the run's journal, as the messa
 cause there and no receipt yet (OB-1), so it survives whatever the journal survives.
 
     links       read a run's `journal.links.Links`: its children, waiters and unsent messages
-    run_end     note that a run has closed with messages
     results     record outcomes in the run that waits for them
     messages    the messages and their receipts
     receiver    apply a message to its receiver, in this engine or from another worker

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fusee.admin.health.apply_lag import MS, ApplyLagTracker
+from fusee.admin.health.checks import MS, ApplyLagTracker
 
 S = 1000 * MS
 
