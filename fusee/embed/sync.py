@@ -69,7 +69,7 @@ class SyncEngine:
 
         Args:
             lock_timeout: How long to wait if another process has the directory open, as the
-                previous worker of a web server does during a reload.
+                previous web server process does during a reload.
 
         Raises:
             DirectoryLocked: The directory is still locked after `lock_timeout`.

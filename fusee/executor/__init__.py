@@ -1,4 +1,4 @@
-"""Run step functions in tasks, threads or worker processes.
+"""Run step functions in tasks, threads or step processes.
 
 `runner` takes each `StepTask` from the engine and reports how it ended; the engine decides about
 retries. `attempt` is what a function sees of itself. `eager_task` starts async functions,

@@ -1,4 +1,4 @@
-"""A bounded pool of worker processes for steps with `process=True` (ST-11, ST-12).
+"""A bounded pool of step processes, for steps with `process=True` (ST-11, ST-12).
 
 A worker is a new interpreter, never a fork: it inherits no thread, lock, socket or file of the
 engine. Workers start when they are first needed and are then reused. Each call is driven by a
@@ -56,7 +56,7 @@ _PROGRAM = (
 
 
 class Worker:
-    """One worker process. `request` blocks; any thread may call `ask_to_stop` and `kill`."""
+    """One step process. `request` blocks; any thread may call `ask_to_stop` and `kill`."""
 
     def __init__(self) -> None:
         """Start the process. Raises OSError if the system refuses."""
@@ -80,7 +80,7 @@ class Worker:
                 reply = pickle.load(self._replies)
         except (OSError, EOFError, ValueError, pickle.UnpicklingError):
             self.close()
-            raise ChildProcessError(f"the worker process {self._how_it_ended()}") from None
+            raise ChildProcessError(f"the step process {self._how_it_ended()}") from None
         return reply
 
     def _how_it_ended(self) -> str:
@@ -166,7 +166,7 @@ class _Job:
 
 
 class ProcessPool:
-    """Runs attempts in worker processes. Use it on the application's loop."""
+    """Runs attempts in step processes. Use it on the application's loop."""
 
     def __init__(
         self,
@@ -311,7 +311,7 @@ def _load_request(function: Callable[..., Any], /, *args: Any, **kwargs: Any) ->
         call = pickle.dumps(partial(function, *args, **kwargs))
     except Exception as error:
         raise EncodeError(
-            f"a step with process=True cannot be sent to a worker process: {repr_of(error)}; define"
+            f"a step with process=True cannot be sent to a step process: {repr_of(error)}; define"
             " the function and the classes of its arguments at the top level of a module"
         ) from error
     main = sys.modules["__main__"]

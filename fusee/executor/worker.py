@@ -1,4 +1,4 @@
-"""The program of a worker process, and the messages that it exchanges with its engine.
+"""The program of a step process, and the messages that it exchanges with its engine.
 
     engine                              worker
     Load(pickled function and input) ─> imports what it needs ─> Reply
@@ -235,7 +235,7 @@ def _import_main(load: Load) -> None:
     except BaseException as error:
         add_note(
             error,
-            "raised while a worker process imported the main module for a step with process=True;"
+            "raised while a step process imported the main module for a step with process=True;"
             ' start the application only under `if __name__ == "__main__":`',
         )
         raise
@@ -264,7 +264,7 @@ def _pickled(value: Any) -> bytes:
         return pickle.dumps(value)
     except Exception as error:
         raise EncodeError(
-            f"the step ran, but its result cannot leave the worker process: {repr_of(error)}"
+            f"the step ran, but its result cannot leave the step process: {repr_of(error)}"
         ) from error
 
 

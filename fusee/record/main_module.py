@@ -1,7 +1,7 @@
 """Find a recorded class again, also when its module has had another name.
 
 Journals name classes as "module:qualname". Python names the module of `shop.py` after the way it
-was loaded: "__main__" for `python shop.py`, "__mp_main__" in a worker process, and "shop" or
+was loaded: "__main__" for `python shop.py`, "__mp_main__" in a step process, and "shop" or
 "app.shop" when it is imported. All of these are the same code.
 
 Such names are recorded as Python gives them, and only the reader translates. A name that exists as

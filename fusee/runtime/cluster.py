@@ -37,8 +37,9 @@ class Cluster:
         listen: The address to bind. The default is this replica's own address.
         plain: True allows connections without TLS, on a network that is secured in another way. It
             is not needed if all addresses are on loopback.
-        silence_timeout: How long backups wait for a silent primary before they replace it, from 150
-            ms to one hour. It matters for a host that hangs; a killed process is noticed at once.
+        silence_timeout: How long the other replicas wait for a silent primary before they replace
+            it, from 150 ms to one hour. It matters for a host that hangs; a killed process is
+            noticed at once.
         max_silence_timeout: The limit for back-off. If primaries keep being replaced because their
             processes pause, the group waits longer for the next few minutes, but no longer than
             this. The default is 60 s, or `silence_timeout` if that is longer. Equal values turn

@@ -712,7 +712,7 @@ class Context:
 
     @property
     def log(self) -> RunLog:
-        """The run's logger. It emits each line once, when its turn is durable, and not on
+        """The run's logger. It emits each line once, when the work before it is durable, and not on
         replay."""
         return self._activation.run_log
 

@@ -37,12 +37,12 @@ if TYPE_CHECKING:
 
 @click.command("failover")
 @click.option(
-    "--to", metavar="REPLICA", help="The new primary. [default: the backup with the least lag]"
+    "--to", metavar="REPLICA", help="The new primary. [default: the replica with the least lag]"
 )
 @click.option(
     "--unplanned",
     is_flag=True,
-    help="Use this if the primary does not answer: the backups start a view change now. It still"
+    help="Use this if the primary does not answer: the others start a view change now. It still"
     " needs a quorum.",
 )
 @click.option(

@@ -75,7 +75,7 @@ def status(
     """Show the primary, each replica's lag, the number of open and held runs, and what to do.
 
     One live replica is enough: the command learns the other members from it and polls them all. LAG
-    is the age of the oldest batch that is not yet durable on a backup, as the primary reports it.
+    is the age of the oldest batch that is not yet durable on a replica, as the primary reports it.
     RTT is how long the replica took to answer this command.
 
     With --dir it also shows a standalone engine or server. For a server, it shows the workers.
