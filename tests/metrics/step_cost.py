@@ -1,6 +1,10 @@
-"""A chain of steps with or without metrics, for counting instructions (docs/metrics.md, "Cost").
+"""A chain of steps with or without metrics, to count the instructions that metrics add (MX-5).
 
-    python -m tests.metrics.step_cost on|off STEPS
+    PYTHONHASHSEED=0 valgrind --tool=cachegrind --cache-sim=no \\
+        python -m tests.metrics.step_cost on|off STEPS
+
+Run both sides with 5,000 and with 1,000 steps, and divide each side's difference by 4,000. The
+count leaves out the kernel, the scrapes, and the messages that a group counts.
 
 Time is virtual and everything runs on one thread, so the count does not depend on other load.
 """
