@@ -8,14 +8,12 @@ from typing import TYPE_CHECKING, TypeVar, cast
 from fusee.admin.handler import answer_request, encode_answer
 from fusee.admin.messages import OwnerInfo, Refusal, RefusalKind, decode_request
 from fusee.api.requests import (
-    BackupRequest,
     CheckStartRequest,
-    EndRestorePauseRequest,
     Request,
     StartRequest,
 )
 from fusee.base.errors import UpgradeRequired
-from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel, level_needed
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.version import __version__
 from fusee.client.start_check import KnownCode, OtherWorkers, check_arguments, check_start
 from fusee.engine.encryption import is_confidential
@@ -101,11 +99,6 @@ class OwnerTarget:
             request = cast("Request[R]", await checked)
         elif isinstance(request, CheckStartRequest) and (code := self._known_code()) is not None:
             return cast("R", await check_arguments(code, request))
-        is_about_backup = isinstance(
-            cast("object", request), BackupRequest | EndRestorePauseRequest
-        )
-        if is_about_backup and self.format_level < FormatLevel.BACKUP_CALLS:
-            raise UpgradeRequired(level_needed("this command", FormatLevel.BACKUP_CALLS))
         return await self._runtime.client.call(request)
 
     async def answer(self, body: bytes) -> bytes:
