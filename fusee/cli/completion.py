@@ -7,10 +7,8 @@ from typing import TYPE_CHECKING
 import click
 import msgspec
 
-from fusee.admin.messages import CallResult, SendCall
 from fusee.api.completion_values import encode_error, encode_value
 from fusee.api.requests import CompleteRequest, HeartbeatRequest
-from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
 from fusee.cli.target.caller import Target, target_options
@@ -75,14 +73,11 @@ def _send(
 ) -> None:
     """Send a request to the engine, and print the operation's address and its new state."""
 
-    def without_owner() -> CallResult:
-        raise CommandFailed(
-            ExitCode.UNAVAILABLE,
-            f"no process has {target.directory} open, and only a running engine accepts a token:"
-            f" start your application, or `fusee dev MODULE:ATTR --dir {target.directory}`",
-        )
-
-    target.change(SendCall(request), CallResult, without_owner, _REPEAT)
+    no_engine = (
+        f"no process has {target.directory} open, and only a running engine accepts a token:"
+        f" start your application, or `fusee dev MODULE:ATTR --dir {target.directory}`"
+    )
+    target.call(request, no_engine=no_engine, advice=_REPEAT)
     key = request.token.key
     if output == JSON:
         print_json({"operation": key, "state": state})

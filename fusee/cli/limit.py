@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import uuid
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, TypeVar
 
 import click
 
-from fusee.admin.messages import CallResult, SendCall
 from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest
 from fusee.base.limits import LIMIT_SIZE_MAX
-from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import NAME, output_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv
 from fusee.cli.target.caller import Target, target_options
@@ -79,19 +77,12 @@ def reset(name: str, target: Target, output: str) -> None:
 
 
 def _call(target: Target, request: Request[T]) -> T:
-    def without_owner() -> CallResult:
-        raise CommandFailed(
-            ExitCode.UNAVAILABLE,
-            f"no process has {target.directory} open, and only a running engine knows its limits:"
-            f" start your application, or `fusee dev MODULE:ATTR --dir {target.directory}`",
-        )
-
-    call = SendCall(cast("Any", request))
-    if request.identity:
-        answer = target.change(call, CallResult, without_owner, "check with `fusee limit list`")
-    else:
-        answer = target.ask(call, CallResult, without_owner)
-    return request.result_of(answer.answer)
+    no_engine = (
+        f"no process has {target.directory} open, and only a running engine knows its limits:"
+        f" start your application, or `fusee dev MODULE:ATTR --dir {target.directory}`"
+    )
+    advice = "check with `fusee limit list`" if request.changes else ""
+    return target.call(request, no_engine=no_engine, advice=advice)
 
 
 def _print(limits: list[LimitInfo], output: str) -> None:

@@ -5,9 +5,8 @@ from __future__ import annotations
 import click
 
 from fusee.api.requests import EndRestorePauseRequest
-from fusee.cli.backup.engine_calls import call
 from fusee.cli.backup.now import now
-from fusee.cli.backup.output import print_fields
+from fusee.cli.backup.output import no_engine_text, print_fields
 from fusee.cli.backup.restore import restore
 from fusee.cli.backup.status import status
 from fusee.cli.backup.verify import verify
@@ -29,7 +28,7 @@ def resume(target: Target, output: str) -> None:
     Make sure first that the original engine is stopped for good, or both will call the same steps.
     Repeating the command is harmless.
     """
-    request = EndRestorePauseRequest()
-    was_paused = request.result_of(call(target, request))
+    no_engine = no_engine_text(target.directory)
+    was_paused = target.call(EndRestorePauseRequest(), no_engine=no_engine, is_repeatable=True)
     text = "resumed: runs continue now" if was_paused else "the engine is not paused"
     print_fields(output, {"was_paused": was_paused}, text)

@@ -6,8 +6,8 @@ import time
 
 import click
 
-from fusee.cli.backup.engine_calls import ask_report
-from fusee.cli.backup.output import print_fields, size_of
+from fusee.api.requests import BackupRequest
+from fusee.cli.backup.output import no_engine_text, print_fields, size_of
 from fusee.cli.backup.progress import progress_bars
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import Seconds, output_option
@@ -30,11 +30,13 @@ POLL_S = 0.2
 @output_option
 def now(wait_s: float, target: Target, output: str) -> None:
     """Make the primary upload a new base, and wait until all that is committed is backed up."""
-    first = ask_report(target)
+    no_engine = no_engine_text(target.directory)
+    first = target.call(BackupRequest(), no_engine=no_engine)
+    request = BackupRequest(base_since_us=first.now_us)
     deadline = time.monotonic() + wait_s
     with progress_bars("uploading") as progress:
         while True:
-            report = ask_report(target, base_since_us=first.now_us)
+            report = target.call(request, no_engine=no_engine, is_repeatable=True)
             if not report.url:
                 text = "the engine has no backup configured: set backup.url, and restart it"
                 raise CommandFailed(ExitCode.REFUSED, text)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import TYPE_CHECKING
 
 import click
@@ -29,6 +30,11 @@ def print_fields(output: str, fields: Mapping[str, object], text: str) -> None:
 def time_of(ts_us: int) -> str | None:
     """Return a group time in the form that `--to-time` takes, or None for 0."""
     return instant(ts_us).isoformat().replace("+00:00", "Z") if ts_us else None
+
+
+def no_engine_text(directory: Path) -> str:
+    """Return the message of a backup command that needs a running engine and finds none."""
+    return f"no engine has {directory} open; start it, and run this command again"
 
 
 def size_of(size_bytes: int) -> str:

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING
 
 import click
 
+from fusee.api.requests import BackupRequest
 from fusee.base.errors import FuseeError
-from fusee.cli.backup.engine_calls import ask_report
 from fusee.cli.backup.location import Location, location_options
-from fusee.cli.backup.output import print_fields, size_of, time_of
+from fusee.cli.backup.output import no_engine_text, print_fields, size_of, time_of
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import output_option
 from fusee.cli.output import print_note, print_warning
@@ -70,7 +70,7 @@ def status(location: Location, target: Target, output: str) -> None:
 def _report_of(target: Target) -> ArchiveReport | None:
     """Return the primary's report, or None: this command must work when the engines are lost."""
     try:
-        return ask_report(target)
+        return target.call(BackupRequest(), no_engine=no_engine_text(target.directory))
     except (CommandFailed, FuseeError, OSError) as error:
         print_note(f"the lag is unknown, because no engine has answered: {error}")
         return None

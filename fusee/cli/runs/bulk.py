@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 import click
 import msgspec
 
-from fusee.admin.messages import AskCount, CountReply, RefusalKind
+from fusee.admin.messages import RefusalKind
+from fusee.api.requests import CountRunsRequest
 from fusee.base.durations import seconds
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
 from fusee.cli.options import SECONDS_MAX
@@ -112,13 +113,9 @@ def for_each(
     one running run, so that run is checked against the query again, while `act` gets the listed
     run. If the two are not in the same chain, the engine refuses.
     """
-
-    def without_owner() -> CountReply:
-        text = f"no process has {target.directory} open: start your application"
-        raise CommandFailed(ExitCode.UNAVAILABLE, text)
-
+    no_engine = f"no process has {target.directory} open: start your application"
     in_any_order = msgspec.structs.replace(parsed(bulk.query), order=None)
-    total = target.ask(AskCount(text_of(in_any_order)), CountReply, without_owner).count.total
+    total = target.call(CountRunsRequest(text_of(in_any_order)), no_engine=no_engine).total
     if not total:
         return 0
     if not bulk.is_agreed and not sys.stdin.isatty():

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import click
 
-from fusee.admin.messages import AskInfo, CallResult, OwnerInfo, RefusalKind, SendCall
+from fusee.admin.messages import RefusalKind
 from fusee.api.encryption import REASON_DROPPED
 from fusee.api.requests import ControlRequest
 from fusee.cli.exit_codes import CommandFailed
@@ -17,7 +17,6 @@ from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
 from fusee.cli.runs.list import combined
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import target_options
-from fusee.cli.target.temporary_engine import call_files
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.wire.worker_messages import NO_WORKER
 
@@ -121,9 +120,7 @@ def _send(
 ) -> ControlResult:
     request = ControlRequest(workflow_id, ordinal, verb.name, reason, os.urandom(16))
     try:
-        reply = target.change(
-            SendCall(request), CallResult, lambda: call_files(target.directory, request), _ADVICE
-        )
+        return target.call(request, advice=_ADVICE)
     except CommandFailed as failure:
         lacks_key = reason and failure.kind == RefusalKind.KEY_MISSING
         if not lacks_key or not (NO_WORKER in failure.message or _has_no_worker(target)):
@@ -131,12 +128,11 @@ def _send(
         result = _send(target, verb, "", workflow_id, ordinal)
         print_note(f"{visible(workflow_id)}/{result.ordinal}: {REASON_DROPPED}")
         return result
-    return request.result_of(reply.answer)
 
 
 def _has_no_worker(target: Target) -> bool:
     """Return whether the target is a server that must record the request itself (SV-17)."""
-    info = target.ask(AskInfo(), OwnerInfo, lambda: None)
+    info = target.info()
     report = None if info is None else info.workers
     return report is not None and all(worker.is_leaving for worker in report.workers)
 

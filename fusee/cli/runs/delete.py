@@ -7,18 +7,17 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.messages import DeleteReply, DeleteRun
+from fusee.api.requests import DeleteRequest
 from fusee.cli.options import RUN_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
 from fusee.cli.runs.list import parsed
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
-from fusee.cli.target.temporary_engine import delete_files
 from fusee.search.expressions import Compare, Not, QueryField, narrowed, text_of
 
 if TYPE_CHECKING:
-    pass
+    from fusee.engine.commands.delete import Deleted
 
 _ADVICE = (
     "the run may or may not have been deleted. Repeat the command with ID/N; it reports a run that"
@@ -57,8 +56,8 @@ def delete(
     gone: list[tuple[str, str, bool]] = []
 
     def act(text: str) -> None:
-        name, answer = resolve_and_ask(target, text, ordinal, functools.partial(_delete, target))
-        gone.append((name, str(answer.deleted.ordinal), answer.deleted.was_there))
+        name, deleted = resolve_and_ask(target, text, ordinal, functools.partial(_delete, target))
+        gone.append((name, str(deleted.ordinal), deleted.was_there))
 
     try:
         if len(names) == 1:
@@ -70,11 +69,8 @@ def delete(
             _print(gone, output)
 
 
-def _delete(target: Target, name: str, ordinal: int | None) -> tuple[str, DeleteReply]:
-    request = DeleteRun(name, ordinal)
-    return name, target.change(
-        request, DeleteReply, lambda: delete_files(target.directory, request), _ADVICE
-    )
+def _delete(target: Target, name: str, ordinal: int | None) -> tuple[str, Deleted]:
+    return name, target.call(DeleteRequest(name, ordinal), advice=_ADVICE)
 
 
 def _delete_all(target: Target, bulk: BulkOptions, output: str) -> None:

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import click
 import msgspec
 
-from fusee.admin.messages import AskCount, AskRuns, CountReply, RunListReply
+from fusee.api.requests import CountRunsRequest, ListRunsRequest
 from fusee.base.errors import BadQuery
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -29,9 +27,7 @@ from fusee.cli.output import (
 )
 from fusee.cli.output import timestamp as shown_time
 from fusee.cli.target.caller import Target, target_options
-from fusee.cli.target.offline import OfflineSearch
 from fusee.engine.reports.describe import RunListRow, RunStatus
-from fusee.engine.reports.list_types import ListRequest
 from fusee.search.expressions import (
     Compare,
     Condition,
@@ -62,28 +58,18 @@ class RunListPrinter:
     """Reads a list of runs page by page, from the engine or from the files."""
 
     def __init__(self, target: Target, query: str, keys: dict[str, int] | None = None) -> None:
-        """`keys` is passed on to `ListRequest`."""
+        """`keys` is passed on to `ListRunsRequest`."""
         self._keys = keys or {}
         self._target = target
         self._query = query
-        self._files = OfflineSearch(target.directory)
-        self.is_live = True
         self.cursor: str | None = None
-
-    @property
-    def reports(self) -> tuple[str, ...]:
-        """Warnings for the operator about the files that were read."""
-        return self._files.reports
 
     def rows(self, limit: int | None, cursor: str | None = None) -> Iterator[RunListRow]:
         """Yield at most `limit` runs. Afterwards `self.cursor` points to the next page."""
         self.cursor = cursor
         while limit is None or limit > 0:
             size = PAGE_RUNS_MAX if limit is None else min(limit, PAGE_RUNS_MAX)
-            wanted = ListRequest(self._query, size, self.cursor, self._keys)
-            otherwise = functools.partial(self._files.find, wanted)
-            found = self._target.ask(AskRuns(wanted), RunListReply, otherwise)
-            self.is_live = isinstance(found, RunListReply)
+            found = self._target.call(ListRunsRequest(self._query, size, self.cursor, self._keys))
             self.cursor = found.cursor
             yield from found.rows
             if limit is not None:
@@ -146,14 +132,12 @@ def list_(
     listing = RunListPrinter(target, combined(query, status, workflow))
     rows = list(listing.rows(limit, cursor))
     if output == JSON:
-        source = "owner" if listing.is_live else "files"
         runs = [{**msgspec.to_builtins(row), "attributes": _attributes(row)} for row in rows]
-        print_json({"source": source, "runs": runs, "cursor": listing.cursor})
+        print_json({"source": target.source, "runs": runs, "cursor": listing.cursor})
     else:
-        cells = [_cells(row, output, listing.is_live) for row in rows]
+        cells = [_cells(row, output, target.source == "owner") for row in rows]
         (print_tsv if output == TSV else print_table)(HEADER, cells)
-    if not listing.is_live:
-        print_files_notes(target.directory, listing.reports)
+    print_files_notes(target)
     if listing.cursor is not None:
         print_note(f"there are more runs; continue with --cursor {listing.cursor}")
 
@@ -165,9 +149,7 @@ def list_(
 def count(query: str, target: Target, output: str) -> None:
     """Count runs. `--query "GROUP BY status"` prints one count per status."""
     group = parsed(query).group
-    files = OfflineSearch(target.directory)
-    found = target.ask(AskCount(query), CountReply, lambda: files.count(query))
-    counted = found.count if isinstance(found, CountReply) else found
+    counted = target.call(CountRunsRequest(query))
     name = group.name if group else "runs"
     groups = sorted(counted.groups.items(), key=lambda item: (-item[1], item[0] or ""))
     if output == JSON:
@@ -181,8 +163,7 @@ def count(query: str, target: Target, output: str) -> None:
             print_tsv((name.upper(), "RUNS"), cells)
         else:
             print_table((name.upper(), "RUNS"), cells, numbers=("RUNS",))
-    if not isinstance(found, CountReply):
-        print_files_notes(target.directory, files.reports)
+    print_files_notes(target)
 
 
 # ---------------------------------------------------------------- queries
@@ -237,11 +218,13 @@ def _iso(at: Any) -> str:
     return "" if at is None else at.isoformat()
 
 
-def print_files_notes(directory: Path, reports: tuple[str, ...]) -> None:
-    """Print a note that the answer was read from the files, and any warnings about them."""
+def print_files_notes(target: Target) -> None:
+    """If the last answer was read from the files, say so, and print any warnings about them."""
+    if target.source != "files" or target.offline is None:
+        return
     print_note(
-        f"no process has {directory} open; read from its files, which do not show whether a run is"
-        " held"
+        f"no process has {target.directory} open; read from its files, which do not show whether a"
+        " run is held"
     )
-    for report in reports:
+    for report in target.offline.reports:
         print_note(report)

@@ -5,8 +5,7 @@ from __future__ import annotations
 import click
 import msgspec
 
-from fusee.admin.messages import AskQuery, QueryReply
-from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.api.requests import QueryRequest
 from fusee.cli.options import (
     NAME,
     output_option,
@@ -43,16 +42,12 @@ def query(
     JSON is the query's input; @FILE reads it from a file, and - from stdin.
     """
 
-    def without_owner() -> QueryReply:
-        raise CommandFailed(
-            ExitCode.UNAVAILABLE,
-            f"no process has {target.directory} open, and a query is answered by the workflow's"
-            f" code: start your application, or `fusee dev MODULE:ATTR --dir {target.directory}`",
-        )
-
-    request = AskQuery(workflow_id, name, payload_of(value), ordinal)
-    answer = target.ask(request, QueryReply, without_owner)
-    payload = plain_payload(answer.payload) or b"null"
+    no_engine = (
+        f"no process has {target.directory} open, and a query is answered by the workflow's"
+        f" code: start your application, or `fusee dev MODULE:ATTR --dir {target.directory}`"
+    )
+    request = QueryRequest(workflow_id, ordinal, name, payload_of(value))
+    payload = plain_payload(target.call(request, no_engine=no_engine)) or b"null"
     if output == TSV:
         print_json_cell(payload)
     else:

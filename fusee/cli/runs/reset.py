@@ -5,13 +5,12 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import redirect_stdout
-from typing import TYPE_CHECKING, TypeVar, cast, get_args
+from typing import TYPE_CHECKING, get_args
 
 import click
 import msgspec
 from msgspec.structs import replace
 
-from fusee.admin.messages import CallResult, SendCall
 from fusee.api.requests import EVERY_POSITION, NewestRequest, ResetRequest, RetryRequest
 from fusee.cli.options import NAME, RUN_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
@@ -19,7 +18,6 @@ from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.runs.list import parsed
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
-from fusee.cli.target.temporary_engine import call_files
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.search.expressions import narrowed, text_of
@@ -27,9 +25,7 @@ from fusee.search.expressions import narrowed, text_of
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.api.requests import ClientRequest, Request
 
-R = TypeVar("R")
 Done = list[tuple[str, ResetResult]]
 
 _ADVICE = "the request may or may not be durable. Check with `fusee runs show` before you repeat it"
@@ -103,7 +99,7 @@ def reset(
         )
         if query is None and not (repeat_effects or dry_run) and sys.stdin.isatty():
             request = _confirmed(target, request)
-        done.append((workflow_id, _call(target, request)))
+        done.append((workflow_id, target.call(request, advice=_ADVICE)))
 
     bulk = None if query is None else BulkOptions(query, pause_s, is_agreed or dry_run)
     try:
@@ -143,7 +139,7 @@ def retry(
 
     def act(workflow_id: str, number: int) -> None:
         request = RetryRequest(workflow_id, number, os.urandom(16), number)
-        done.append((workflow_id, _call(target, request)))
+        done.append((workflow_id, target.call(request, advice=_ADVICE)))
 
     bulk = None
     if query is not None:
@@ -201,25 +197,12 @@ def _apply(
 
 
 def _newest(target: Target, workflow_id: str) -> int:
-    return _ask(target, NewestRequest(workflow_id))
-
-
-def _ask(target: Target, request: Request[R]) -> R:
-    message = SendCall(cast("ClientRequest", request))
-    reply = target.ask(message, CallResult, lambda: call_files(target.directory, request))
-    return request.result_of(reply.answer)
-
-
-def _call(target: Target, request: ResetRequest | RetryRequest) -> ResetResult:
-    reply = target.change(
-        SendCall(request), CallResult, lambda: call_files(target.directory, request), _ADVICE
-    )
-    return request.result_of(reply.answer)
+    return target.call(NewestRequest(workflow_id))
 
 
 def _confirmed(target: Target, request: ResetRequest) -> ResetRequest:
     """Ask the user about the effects that a reset repeats; the answer covers no later ones."""
-    plan = _ask(target, replace(request, is_dry_run=True))
+    plan = target.call(replace(request, is_dry_run=True))
     if not plan.repeated:
         return request
     for line in _repeated_lines(plan):

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
 
-from fusee.admin.messages import AskRun, RunReply
 from fusee.base.escapes import escape_message
 from fusee.cli.options import (
     output_option,
@@ -28,7 +28,6 @@ from fusee.cli.output import (
 from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
-from fusee.cli.target.offline import show_files
 from fusee.engine.reports.describe import text_of
 
 if TYPE_CHECKING:
@@ -60,24 +59,12 @@ def show(
 ) -> None:
     """Show a run (ID or ID/N): its status, its result, and the operations that it waits for."""
     full_inputs = with_journal and output in (JSON, TSV)
-    found = resolve_and_ask(
-        target,
-        workflow_id,
-        ordinal,
-        lambda name, number: target.ask(
-            AskRun(name, number, full_inputs, with_result=True),
-            RunReply,
-            lambda: show_files(target.directory, name, number, full_inputs=full_inputs),
-        ),
-    )
-    shown = found if isinstance(found, RunReply) else found.answer
+    ask = partial(target.show, full_inputs=full_inputs, with_result=True)
+    shown = resolve_and_ask(target, workflow_id, ordinal, ask)
     info, journal = shown.info, shown.journal
     result = None if shown.result is None else result_json(shown.result)
     if output == JSON:
-        document: dict[str, Any] = {
-            "source": "owner" if isinstance(found, RunReply) else "files",
-            "run": info,
-        }
+        document: dict[str, Any] = {"source": target.source, "run": info}
         if result is not None:
             document["result"] = msgspec.Raw(result)
         print_json({**document, "journal": journal} if with_journal else document)
@@ -88,8 +75,7 @@ def show(
         print_tsv(("FIELD", "VALUE"), [*rows, ("result", PayloadCell(_field(result)))])
     else:
         print_run(info, journal if with_journal else None, result)
-    if not isinstance(found, RunReply):
-        print_files_notes(target.directory, found.reports)
+    print_files_notes(target)
 
 
 def _field(value: Any) -> str:

@@ -10,13 +10,7 @@ import uuid
 
 import click
 
-from fusee.admin.messages import (
-    CallResult,
-    SendCall,
-    SendSignal,
-    SignalAck,
-)
-from fusee.api.requests import ShowRequest
+from fusee.api.requests import ShowRequest, SignalRequest
 from fusee.cli.exit_codes import CommandFailed, failure_of
 from fusee.cli.options import (
     NAME,
@@ -36,7 +30,6 @@ from fusee.cli.output import (
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.runs.list import combined
 from fusee.cli.target.caller import Target, target_options
-from fusee.cli.target.temporary_engine import signal_files
 from fusee.cli.values import payload_of
 from fusee.engine.reports.describe import RunInfo
 
@@ -84,8 +77,8 @@ def signal(
     unique = signal_id or uuid.uuid4().hex
     if query is None:
         workflow_id = RUN_ID.convert(given["id"], None, ctx)
-        answer = _send(target, SendSignal(workflow_id, name, payload, unique, ordinal), warns=True)
-        _print_signalled(answer, unique, output)
+        request = SignalRequest(workflow_id, ordinal, name, payload, unique)
+        _print_signalled(_send(target, request, warns=True), unique, output)
         return
     if ordinal is not None:
         ctx.fail("--run names a run of one ID; with --query write run = 2")
@@ -94,7 +87,7 @@ def signal(
     def send(run: tuple[str, int]) -> None:
         nonlocal sent
         # Warn about the first run only. That shows a typo early enough for Ctrl-C.
-        _send(target, SendSignal(run[0], name, payload, unique, run[1]), warns=sent == 0)
+        _send(target, SignalRequest(*run, name, payload, unique), warns=sent == 0)
         sent += 1
 
     done = for_each(
@@ -113,41 +106,36 @@ def signal(
         click.echo(f"signalled {done} runs (durable)")
 
 
-def _print_signalled(answer: SignalAck, unique: str, output: str) -> None:
+def _print_signalled(value_differs: bool, unique: str, output: str) -> None:
     if output == JSON:
-        print_json({"signalled": True, "id": unique, "value_differs": answer.value_differs})
+        print_json({"signalled": True, "id": unique, "value_differs": value_differs})
     elif output == TSV:
         print_tsv(("SIGNALLED", "ID"), [("durable", unique)])
     else:
         click.echo("signalled (durable)")
-    if answer.value_differs:
+    if value_differs:
         print_note(
             f"signal {unique} was already sent with another value or name; the first is kept, and"
             " this one is dropped"
         )
 
 
-def _send(target: Target, request: SendSignal, *, warns: bool) -> SignalAck:
-    """Send a signal. With `warns`, also warn if the run leaves it unread."""
+def _send(target: Target, request: SignalRequest, *, warns: bool) -> bool:
+    """Send a signal, and return its result. With `warns`, warn if the run leaves it unread."""
     advice = (
         f"the signal may or may not be durable. Repeat it with --id {request.signal_id}: the run"
         " will receive it only once"
     )
-    offline: list[RunInfo] = []
-    answer = target.change(
-        request, SignalAck, lambda: signal_files(target.directory, request, offline.append), advice
-    )
-    if warns and (info := offline[0] if offline else _describe_newest_run(target, request.id)):
-        _warn_if_unread(info, request.signal_id)
-    return answer
+    value_differs = target.call(request, advice=advice)
+    if warns and (info := _describe_newest_run(target, request.workflow_id)):
+        _warn_if_unread(info, request.identity)
+    return value_differs
 
 
 def _describe_newest_run(target: Target, workflow_id: str) -> RunInfo | None:
-    """Ask the engine about a run. Return None if it cannot say: the signal is durable anyway."""
-    show = ShowRequest(workflow_id, None)
+    """Describe a run. Return None if that fails: the signal is durable anyway."""
     try:
-        answered = target.ask(SendCall(show), CallResult, lambda: None)
-        return None if answered is None else show.result_of(answered.answer)[0]
+        return target.call(ShowRequest(workflow_id, None))[0]
     except Exception as error:
         if not isinstance(error, CommandFailed) and failure_of(error) is None:
             raise

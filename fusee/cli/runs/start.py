@@ -4,11 +4,10 @@ from __future__ import annotations
 
 import re
 import uuid
-from typing import TYPE_CHECKING, NoReturn, get_args
+from typing import TYPE_CHECKING, get_args
 
 import click
 
-from fusee.admin.messages import AskInfo, CallResult, OwnerInfo, SendCall
 from fusee.api.requests import StartRequest
 from fusee.base.checksum import hash128
 from fusee.cli.exit_codes import CommandFailed, ExitCode
@@ -18,7 +17,6 @@ from fusee.cli.runs.start_options import run_options
 from fusee.cli.target.caller import target_options
 from fusee.cli.values import payload_of
 from fusee.engine.commands.start import OnConflict, Reuse
-from fusee.wire.calls import StartReply
 
 if TYPE_CHECKING:
     from fusee.api.run_options import RunOptions
@@ -72,13 +70,10 @@ def start(
     first checks it against the workflow's types.
     """
 
-    def no_owner() -> NoReturn:
-        raise CommandFailed(
-            ExitCode.UNAVAILABLE,
-            f"no process has {target.directory} open, and the workflow's code is needed to check"
-            " the arguments: start your application or `fusee run`, or name a replica with --seed",
-        )
-
+    no_engine = (
+        f"no process has {target.directory} open, and the workflow's code is needed to check"
+        " the arguments: start your application or `fusee run`, or name a replica with --seed"
+    )
     name, _, version = workflow.partition("@")
     unique = request_id or uuid.uuid4().hex
     request = StartRequest(
@@ -92,14 +87,14 @@ def start(
         options=options,
     )
     if options is not None:  # An engine of an earlier release would ignore them.
-        options.check_level(target.ask(AskInfo(), OwnerInfo, no_owner).format_level)
+        info = target.info(no_engine=no_engine)
+        assert info is not None
+        options.check_level(info.format_level)
     advice = f"repeat the command with --request-id {unique}, and at most one run starts"
     try:
-        answered = target.change(SendCall(request), CallResult, no_owner, advice)
+        began = target.call(request, no_engine=no_engine, advice=advice)
     except CommandFailed as failure:
         raise CommandFailed(ExitCode(failure.exit_code), _with_flags(failure.message)) from failure
-    began = answered.answer
-    assert isinstance(began, StartReply), began
     if output == JSON:
         print_json(
             {

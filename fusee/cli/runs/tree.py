@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.admin.messages import AskTree, TreeReply
 from fusee.cli.options import (
     output_option,
     run_argument,
@@ -17,7 +16,6 @@ from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.runs.watch import state_of
 from fusee.cli.target.caller import Target, target_options
-from fusee.cli.target.offline import tree_files
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -34,19 +32,10 @@ HEADER = ("DEPTH", "LINK", "ID", "RUN", "WORKFLOW", "STATUS", "WAITS FOR")
 @output_option
 def tree(workflow_id: str, ordinal: int | None, target: Target, output: str) -> None:
     """Show a run (ID or ID/N) with its parent, its children, its chain and whom it signalled."""
-    found = resolve_and_ask(
-        target,
-        workflow_id,
-        ordinal,
-        lambda name, number: target.ask(
-            AskTree(name, number), TreeReply, lambda: tree_files(target.directory, name, number)
-        ),
-    )
-    grown = (found if isinstance(found, TreeReply) else found.answer).tree
+    grown = resolve_and_ask(target, workflow_id, ordinal, target.tree)
     branches = grown.branches
     if output == JSON:
-        source = "owner" if isinstance(found, TreeReply) else "files"
-        print_json({"source": source, "branches": branches, "is_cut": grown.is_cut})
+        print_json({"source": target.source, "branches": branches, "is_cut": grown.is_cut})
     elif output == TSV:
         print_tsv(HEADER, [(str(b.depth), b.link, b.id, *_cells(b)) for b in branches])
     else:
@@ -55,8 +44,7 @@ def tree(workflow_id: str, ordinal: int | None, target: Target, output: str) -> 
             name = f"{branch.id}/{number}" if number else branch.id
             words = [branch.link, name, *cells]
             click.echo(lines + visible("  ".join(word for word in words if word)))
-    if not isinstance(found, TreeReply):
-        print_files_notes(target.directory, found.reports)
+    print_files_notes(target)
     if grown.is_cut:
         print_note(
             f"there are more than these {len(branches)} runs; run this command on one of them to"

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import uuid
-from typing import NoReturn
 
 import click
 import msgspec
 
-from fusee.admin.messages import CallResult, SendCall
 from fusee.api.requests import UpdateRequest, UpdateResultRequest
 from fusee.base.errors import UpdateRejected
 from fusee.base.escapes import escape_message
@@ -71,12 +69,9 @@ def update(
 def _send(
     target: Target, request: UpdateRequest | UpdateResultRequest, update_id: str
 ) -> UpdateReply:
-    def no_owner() -> NoReturn:
-        raise CommandFailed(
-            ExitCode.UNAVAILABLE,
-            f"no process has {target.directory} open, and an update is handled by the workflow's"
-            f" code: start your application, and repeat the command with --id {update_id}",
-        )
-
+    no_engine = (
+        f"no process has {target.directory} open, and an update is handled by the workflow's"
+        f" code: start your application, and repeat the command with --id {update_id}"
+    )
     advice = f"repeat the command with --id {update_id}, and the run handles the update only once"
-    return request.result_of(target.change(SendCall(request), CallResult, no_owner, advice).answer)
+    return target.call(request, no_engine=no_engine, advice=advice)

@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import time
 from functools import partial
-from pathlib import Path
 
 import click
 
-from fusee.admin.messages import AskRun, RunReply
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.options import (
     Seconds,
@@ -107,8 +105,11 @@ def _describe_next_retained(target: Target, name: str, ordinal: int) -> RunInfo 
 
 
 def _ask(target: Target, name: str, ordinal: int | None) -> RunInfo:
-    request = AskRun(name, ordinal, full_inputs=False)
-    return target.ask(request, RunReply, lambda: _fail_without_owner(target.directory)).info
+    no_engine = (
+        f"no process has {target.directory} open, so no run makes progress: start your application,"
+        " or look at the run with `fusee runs show`"
+    )
+    return target.show(name, ordinal, no_engine=no_engine).info
 
 
 def state_of(info: RunInfo) -> tuple[str, ...]:
@@ -124,11 +125,3 @@ def state_of(info: RunInfo) -> tuple[str, ...]:
 def _pending_text(op: PendingOperation) -> str:
     attempt = f", attempt {op.attempt}" if op.attempt > 1 else ""
     return f"{op.kind} '{op.name}' (position {op.position}{attempt})"
-
-
-def _fail_without_owner(directory: Path) -> RunReply:
-    raise CommandFailed(
-        ExitCode.UNAVAILABLE,
-        f"no process has {directory} open, so no run makes progress: start your application, or"
-        " look at the run with `fusee runs show`",
-    )

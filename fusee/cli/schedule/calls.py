@@ -5,27 +5,27 @@ from __future__ import annotations
 import uuid
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from msgspec.structs import astuple
-
-from fusee.admin.messages import CallResult, RefusalKind, SendCall
-from fusee.api.requests import ListRunsRequest, QueryRequest, UpdateRequest
-from fusee.base.errors import PayloadError, PayloadMismatch, RunNotFound
+from fusee.admin.messages import RefusalKind
+from fusee.base.errors import PayloadError, PayloadMismatch, RunNotFound, WorkflowFinished
 from fusee.base.escapes import escape_message
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.target.offline import OfflineSearch
 from fusee.client.schedules import ScheduleClient
-from fusee.engine.reports.list_types import ListRequest
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
-    from fusee.api.requests import ClientRequest, Request
+    from fusee.api.requests import Request
     from fusee.cli.target.caller import Target
 
 R = TypeVar("R")
 
 _ADVICE = "check with `fusee schedule show` before you repeat the command"
+_ERRORS: dict[str, type[Exception]] = {
+    RefusalKind.NOT_FOUND: RunNotFound,
+    RefusalKind.FINISHED: WorkflowFinished,
+}
+"""The refusals from which `ScheduleClient` learns that a schedule does not exist."""
 
 
 class _TargetCaller:
@@ -33,46 +33,46 @@ class _TargetCaller:
 
     format_level = NEWEST_LEVEL
 
-    def __init__(self, target: Target) -> None:
+    def __init__(self, target: Target, no_engine: str) -> None:
+        self._no_engine = no_engine
         self._target = target
+        target.translates = False  # Engines that need translation have no schedules.
+        self._has_changed = False
 
     async def call(self, request: Request[R]) -> R:
-        """Execute a request."""
-        target, message = self._target, SendCall(cast("ClientRequest", request))
-        read: Callable[[Any], R] = request.result_of
-
-        def no_owner() -> CallResult:
-            if isinstance(request, ListRunsRequest):
-                page = OfflineSearch(target.directory).find(ListRequest(*astuple(request)))
-                return CallResult(request.answer_of(page))
-            raise CommandFailed(
-                ExitCode.UNAVAILABLE,
-                f"no process has {target.directory} open, and this command needs a running engine:"
-                " start your application or `fusee run`, or name a replica with --seed",
-            )
-
+        """Execute a request. Raises `CommandFailed`, or an error that `ScheduleClient` handles."""
+        self._has_changed |= request.changes
         try:
-            if isinstance(request, ListRunsRequest | QueryRequest):
-                answer = target.ask(message, CallResult, no_owner)
-            else:
-                answer = target.change(message, CallResult, no_owner, _ADVICE)
-        except CommandFailed as failure:
-            is_missing = failure.kind == RefusalKind.NOT_FOUND or (
-                failure.kind == RefusalKind.FINISHED and isinstance(request, UpdateRequest)
+            return self._target.call(
+                request, no_engine=self._no_engine, advice=_ADVICE if self._has_changed else ""
             )
-            if is_missing and isinstance(request, QueryRequest | UpdateRequest):
-                raise RunNotFound(failure.message) from failure
+        except CommandFailed as failure:
+            if failure.kind in _ERRORS:
+                raise _ERRORS[failure.kind](failure.message) from failure
             raise
-        return read(answer.answer)
 
 
-def call(target: Target, make: Callable[[ScheduleClient], Coroutine[Any, Any, R]]) -> R:
+def call(
+    target: Target,
+    make: Callable[[ScheduleClient], Coroutine[Any, Any, R]],
+    *,
+    needs_engine: bool = True,
+) -> R:
     """Make one call. No event loop may run meanwhile, because a call to a group starts its own."""
-    coroutine = make(ScheduleClient(_TargetCaller(target), lambda: uuid.uuid4().hex))
+    no_engine = (
+        f"no process has {target.directory} open, and this command needs a running engine:"
+        " start your application or `fusee run`, or name a replica with --seed"
+    )
+    caller = _TargetCaller(target, no_engine if needs_engine else "")
+    coroutine = make(ScheduleClient(caller, lambda: uuid.uuid4().hex))
     try:
         coroutine.send(None)
     except StopIteration as done:
         return cast("R", done.value)
+    except (RunNotFound, WorkflowFinished) as error:
+        if isinstance(error.__cause__, CommandFailed):  # The client has not handled it.
+            raise error.__cause__ from None
+        raise
     except (ValueError, PayloadError, PayloadMismatch) as error:
         raise CommandFailed(ExitCode.REFUSED, escape_message(str(error))) from error
     raise AssertionError("the calls of a target block instead of suspending")

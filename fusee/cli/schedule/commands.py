@@ -45,7 +45,7 @@ def _report(output: str, text: str, **facts: object) -> None:
 @output_option
 def list_schedules(target: Target, output: str) -> None:
     """List all schedules."""
-    print_list(call(target, lambda client: client.rows()), output)
+    print_list(call(target, lambda client: client.rows(), needs_engine=False), output)
 
 
 @schedule.command()

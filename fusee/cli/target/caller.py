@@ -1,10 +1,13 @@
-"""Route a `fusee runs` request to a group, to the directory's owner, or to the files.
+"""`Target`, through which a command sends any request of `fusee.api`.
+
+A request goes to a group, to the directory's owner, or else to the directory's files.
 
 The owner is the process that has the directory open. A process may open or close the directory
 while a command runs. A request that fails for that reason has changed nothing, so the command
 retries it for a few seconds.
 
-The modules that reach a group are imported only for a group, because they bring asyncio and TLS.
+The modules that reach a group or the files are imported only when a request goes there, because
+they bring asyncio and TLS, or SQLite.
 """
 
 from __future__ import annotations
@@ -13,27 +16,34 @@ import functools
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast
 
 import msgspec
+from msgspec.structs import astuple
 
+from fusee.admin import messages
 from fusee.admin.encryption import ask_encrypted, needs_key
-from fusee.admin.messages import Answer, AskInfo, OwnerInfo, Refusal, RefusalKind, Request
+from fusee.admin.messages import Answer, OwnerInfo, Refusal, RefusalKind, RunReply
 from fusee.admin.socket.client import NoOwner, OwnerClient, OwnerLost
+from fusee.api import requests
 from fusee.api.encryption import KEY_NEEDED
 from fusee.base.errors import DirectoryLocked
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
 from fusee.cli.key_option import command_cipher, key_option
 from fusee.cli.options import optional_dir_option, require_directory, timeout_option
 from fusee.cli.seed_options import seeds_instead_of, with_seed_flags
+from fusee.engine.reports.list_types import ListRequest, RunPage
 from fusee.io.disk.directory import LockHolder, find_holder
 from fusee.offline.directory import DirectoryChanged, check_directory, read_superblock
 from fusee.record.encryption.cipher import Cipher
 
 if TYPE_CHECKING:
     from fusee.cli.target.group import GroupTarget
+    from fusee.cli.target.offline import OfflineCaller
+    from fusee.engine.reports.tree import RunTree
 
 A = TypeVar("A", bound=Answer)
+R = TypeVar("R")
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -44,14 +54,8 @@ _CLEAR_S = 1.0
 """How long a command that sends many requests relies on the answer that encryption is off."""
 
 
-class _ClearPeriod(msgspec.Struct):
-    """The time until which the engine is assumed to accept unencrypted data."""
-
-    until_s: float = 0.0
-
-
-class Target(msgspec.Struct, frozen=True):
-    """The directory or group that receives a request, and the request's timeout."""
+class Target(msgspec.Struct):
+    """The directory or group that receives a command's requests, and their timeout."""
 
     directory: Path
     timeout_s: float
@@ -59,11 +63,94 @@ class Target(msgspec.Struct, frozen=True):
     """If set, requests go to this group's replicas instead of the directory."""
     cipher: Cipher | None = None
     """If set, requests and answers are encrypted, and may have the data of encrypted runs."""
-    _clear: _ClearPeriod = msgspec.field(default_factory=_ClearPeriod)
+    translates: bool = True
+    """Whether a request goes as the message that engines of every release know, if it has one."""
+    offline: OfflineCaller | None = None
+    """Executes requests while the directory has no owner. The first such request creates it."""
+    source: Literal["owner", "files"] = "owner"
+    """Where the last request went. A group counts as the owner."""
+    _clear_until_s: float = 0.0
+    """The time until which the engine is assumed to accept unencrypted data."""
 
-    def ask(
+    def call(
         self,
-        request: Request,
+        request: requests.Request[R],
+        *,
+        no_engine: str = "",
+        advice: str = "",
+        is_repeatable: bool = False,
+    ) -> R:
+        """Execute a request, and return its result.
+
+        Args:
+            request: Any request that a client may send.
+            no_engine: The message with which the command fails if the directory has no owner.
+                Without it, the `OfflineCaller` executes the request, and it has no workflow code.
+            advice: What the user should do if the outcome is unknown. A request that changes
+                nothing may have advice too, if it is part of a change; it then fails like one.
+            is_repeatable: Let a change fail like a read, and try it at further replicas.
+
+        Raises:
+            CommandFailed: The engine refused the request, or a change failed. A read also raises
+                the errors that `failure_of` converts.
+        """
+        changes = not is_repeatable and (request.changes or bool(advice))
+        message, expected, result_of = _message_for(request, translates=self.translates)
+        try:
+            answer = self._ask(
+                message, expected, lambda: self._offline(no_engine).call(request), changes=changes
+            )
+        except Exception as error:
+            if not changes:
+                raise
+            failure = error if isinstance(error, CommandFailed) else failure_of(error, changes=True)
+            if failure is None:
+                raise
+            if failure.exit_code == ExitCode.UNKNOWN and advice:
+                failure = CommandFailed(ExitCode.UNKNOWN, f"{failure.message}; {advice}")
+            raise failure from error
+        return result_of(answer) if isinstance(answer, expected) else cast("R", answer)
+
+    def info(self, *, no_engine: str = "") -> OwnerInfo | None:
+        """Return the state of the engine. Without one, fail with `no_engine` or return None."""
+
+        def without_owner() -> None:
+            if no_engine:
+                raise CommandFailed(ExitCode.UNAVAILABLE, no_engine)
+
+        return self._ask(messages.AskInfo(), OwnerInfo, without_owner)
+
+    def show(
+        self,
+        workflow_id: str,
+        ordinal: int | None,
+        *,
+        full_inputs: bool = False,
+        with_result: bool = False,
+        no_engine: str = "",
+    ) -> RunReply:
+        """Describe a run and its operations. The engine combines two requests for the result."""
+        message = messages.AskRun(workflow_id, ordinal, full_inputs, with_result)
+        return self._ask(message, RunReply, lambda: self._offline(no_engine).show(message))
+
+    def tree(self, workflow_id: str, ordinal: int | None) -> RunTree:
+        """Return the tree of runs linked to a run. The engine makes one request for each run."""
+        message = messages.AskTree(workflow_id, ordinal)
+        return self._ask(message, messages.TreeReply, lambda: self._offline().tree(message)).tree
+
+    def _offline(self, no_engine: str = "") -> OfflineCaller:
+        if no_engine:
+            raise CommandFailed(ExitCode.UNAVAILABLE, no_engine)
+        if self.offline is None:
+            from fusee.cli.target.offline import OfflineCaller
+
+            self.offline = OfflineCaller(self.directory, self.cipher)
+        self.source = "files"
+        return self.offline
+
+    def _ask(
+        self,
+        request: messages.Request,
         expected: type[A],
         otherwise: Callable[[], T],
         *,
@@ -77,6 +164,7 @@ class Target(msgspec.Struct, frozen=True):
         check_directory(self.directory)
         deadline = time.monotonic() + min(SETTLE_S, self.timeout_s)
         while True:
+            self.source = "owner"
             try:
                 answer = ask_encrypted(self.cipher, request, self._ask_owner)
                 if not isinstance(answer, Refusal):
@@ -95,33 +183,19 @@ class Target(msgspec.Struct, frozen=True):
                             raise
             time.sleep(_RETRY_S)
 
-    def change(
-        self, request: Request, expected: type[A], otherwise: Callable[[], A], advice: str
-    ) -> A:
-        """Send a request that writes. If its outcome is unknown, add `advice` to the error."""
-        try:
-            return self.ask(request, expected, otherwise, changes=True)
-        except Exception as error:
-            failure = error if isinstance(error, CommandFailed) else failure_of(error, changes=True)
-            if failure is None:
-                raise
-            if failure.exit_code == ExitCode.UNKNOWN:
-                failure = CommandFailed(ExitCode.UNKNOWN, f"{failure.message}; {advice}")
-            raise failure from error
-
     def _check_unencrypted(self) -> None:
         """Fail if the engine uses encryption, before any data is sent to it in clear (EN-6)."""
-        if time.monotonic() < self._clear.until_s:
+        if time.monotonic() < self._clear_until_s:
             return
         try:
-            info = self.ask(AskInfo(), OwnerInfo, lambda: None)
+            info = self.info()
         except OwnerLost as error:  # The request itself has not been sent.
             raise OwnerLost(str(error), was_sent=False) from None
         if info is None:
             return
         if info.is_confidential:
             raise failure_of_refusal(Refusal(RefusalKind.KEY_MISSING, KEY_NEEDED), changes=False)
-        self._clear.until_s = time.monotonic() + _CLEAR_S
+        self._clear_until_s = time.monotonic() + _CLEAR_S
 
     def _without_owner(self, otherwise: Callable[[], T]) -> T:
         """Call `otherwise`. If it needs an engine and the directory is a replica's, name --seed."""
@@ -138,7 +212,7 @@ class Target(msgspec.Struct, frozen=True):
                 f" its group: use --seed {seeds} instead of --dir",
             ) from error
 
-    def _ask_group(self, group: GroupTarget, request: Request, changes: bool) -> Answer:
+    def _ask_group(self, group: GroupTarget, request: messages.Request, changes: bool) -> Answer:
         from fusee.cli.target.replicas import ask_replicas
 
         answer = ask_encrypted(
@@ -148,7 +222,7 @@ class Target(msgspec.Struct, frozen=True):
             raise failure_of_refusal(answer, changes=changes)
         return answer
 
-    def _ask_owner(self, request: Request) -> Answer:
+    def _ask_owner(self, request: messages.Request) -> Answer:
         with OwnerClient.connect(self.directory, self.timeout_s) as owner:
             return owner.ask(request)
 
@@ -178,6 +252,34 @@ def target_options(command: F) -> F:
         return command(*args, target=target, **kwargs)
 
     return cast("F", optional_dir_option(timeout_option(key_option(with_seed_flags(run)))))
+
+
+def _message_for(
+    request: requests.Request[Any], *, translates: bool
+) -> tuple[messages.Request, type[Answer], Callable[[Any], Any]]:
+    """Return the message for a request, its type of answer, and a function that reads the result.
+
+    `SendCall` carries any request, but engines of the first release do not know it. They have a
+    message of its own for each of these calls, and later releases still accept those.
+    """
+    match request if translates else None:
+        case requests.ListRunsRequest():
+            runs = messages.AskRuns(ListRequest(*astuple(request)))
+            return runs, messages.RunListReply, lambda reply: RunPage(reply.rows, reply.cursor)
+        case requests.CountRunsRequest(query, keys) if not keys:
+            return messages.AskCount(query), messages.CountReply, lambda reply: reply.count
+        case requests.SignalRequest(workflow_id, ordinal, name, payload, str(signal_id), since=0):
+            signal = messages.SendSignal(workflow_id, name, payload, signal_id, ordinal)
+            return signal, messages.SignalAck, lambda reply: reply.value_differs
+        case requests.QueryRequest(workflow_id, ordinal, name, payload):
+            asked = messages.AskQuery(workflow_id, name, payload, ordinal)
+            return asked, messages.QueryReply, lambda reply: reply.payload
+        case requests.DeleteRequest(workflow_id, ordinal):
+            delete = messages.DeleteRun(workflow_id, ordinal)
+            return delete, messages.DeleteReply, lambda reply: reply.deleted
+        case _:
+            call = messages.SendCall(request)
+            return call, messages.CallResult, lambda reply: request.result_of(reply.answer)
 
 
 def _checked(answer: Answer, expected: type[A]) -> A:

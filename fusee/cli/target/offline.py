@@ -1,113 +1,154 @@
-"""Answer the questions of `fusee runs` from the files, when no process has the directory open."""
+"""Execute a command's requests on a directory that no process has open."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
-from pathlib import Path
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-import msgspec
+from msgspec.structs import astuple
 
-from fusee.admin.messages import (
-    RunReply,
-    TreeReply,
-)
-from fusee.cli.key_option import command_cipher
+from fusee.admin.messages import RunReply, TreeReply
+from fusee.api import requests
 from fusee.engine.lookup import not_found
 from fusee.engine.reports.describe import RunStatus, describe, journal
-from fusee.engine.reports.list_types import ListRequest, RunCount, RunPage
+from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reports.tree import grow
 from fusee.engine.run_state import records_of
 from fusee.journal.history import build_history
-from fusee.offline.runs import OfflineDirectory, OfflineRuns
+from fusee.offline.directory import read_superblock
+from fusee.offline.runs import OfflineDirectory
 from fusee.store.search.executor import SearchExecutor
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+    from pathlib import Path
+
+    from fusee.admin.messages import AskRun, AskTree
+    from fusee.engine.reports.describe import JournalEntry, RunInfo
+    from fusee.engine.reports.journal_reader import JournalReader
+    from fusee.engine.reports.page_types import JournalPage
     from fusee.engine.run_state import FinishedRun, RunState
     from fusee.engine.run_table import RunTable
+    from fusee.offline.runs import OfflineRuns
+    from fusee.record.encryption.cipher import Cipher
 
-A = TypeVar("A")
-
-
-class FromFiles(msgspec.Struct, Generic[A], frozen=True):
-    """An answer that was read from the files, with warnings about them for the operator."""
-
-    answer: A
-    reports: tuple[str, ...]
+R = TypeVar("R")
 
 
-class OfflineSearch:
-    """Lists and counts the runs of a closed directory.
+class OfflineCaller:
+    """Answers from the files what they can answer, and opens a temporary engine for the rest.
 
-    Only a running engine knows which runs are held.
+    It reads the directory once, and again after any engine has opened it. The files do not show
+    which runs are held. Use it from one thread.
     """
 
-    def __init__(self, directory: Path) -> None:
-        self._directory = OfflineDirectory(directory)
+    def __init__(self, directory: Path, cipher: Cipher | None) -> None:
+        self.directory = directory
+        self._cipher = cipher
+        self._files = OfflineDirectory(directory, cipher)
+        self._version: tuple[bytes, int] | None = None
+        self._journals: JournalReader | None = None
         self.reports: tuple[str, ...] = ()
-        """Warnings for the operator about the files."""
+        """Warnings for the operator about the files that were last read."""
 
-    def find(self, wanted: ListRequest) -> RunPage:
-        """Return one page of a list. Raises `BadQuery`."""
-        return self._ask(lambda finder: finder.find(wanted, {}, time.time_ns() // 1000))
+    def call(self, request: requests.Request[R]) -> R:
+        """Execute a request that needs no workflow code. Raises the errors of an engine."""
+        read = self._reader_of(request)
+        return self.call_engine(request) if read is None else cast("R", self._read(read))
 
-    def count(self, query: str) -> RunCount:
-        """Count runs. Raises `BadQuery`."""
-        return self._ask(
-            lambda finder: finder.count(ListRequest(query), {}, time.time_ns() // 1000)
-        )
+    def call_engine(self, request: requests.Request[R]) -> R:
+        """Execute a request that the files cannot answer."""
+        from fusee.cli.target.temporary_engine import call_once  # It imports the whole engine.
 
-    def _ask(self, ask: Callable[[SearchExecutor], A]) -> A:
-        def find(found: OfflineRuns) -> A:
-            self.reports = found.reports
-            return ask(SearchExecutor(found.store.connection))
+        return call_once(self.directory, self._cipher, request)
 
-        return self._directory.ask(find)
+    def show(self, message: AskRun) -> RunReply:
+        """Describe a run and its operations. Raises `RunNotFound`."""
 
+        def read(runs: OfflineRuns) -> RunReply:
+            run = _find(runs.table, message.id, message.ordinal)
+            info = describe(run)
+            has_result = message.with_result and info.status == RunStatus.COMPLETED
+            closed = build_history(records_of(run)).closed if has_result else None
+            result = None if closed is None else closed.payload
+            return RunReply(info, journal(run, full_inputs=message.full_inputs), result)
 
-def show_files(
-    directory: Path, workflow_id: str, ordinal: int | None, *, full_inputs: bool
-) -> FromFiles[RunReply]:
-    """Describe a run of a closed directory. Raises `RunNotFound`."""
+        return self._read(read)
 
-    def show(table: RunTable, run: RunState | FinishedRun) -> RunReply:
-        info = describe(run)
-        is_completed = info.status == RunStatus.COMPLETED
-        closed = build_history(records_of(run)).closed if is_completed else None
-        result = None if closed is None else closed.payload
-        return RunReply(info, journal(run, full_inputs=full_inputs), result)
+    def tree(self, message: AskTree) -> TreeReply:
+        """Return the tree of runs linked to a run. Raises `RunNotFound`."""
 
-    return _read_run(directory, workflow_id, ordinal, show)
+        def read(runs: OfflineRuns) -> TreeReply:
+            table = runs.table
+            growing = grow(describe(_find(table, message.id, message.ordinal)))
+            try:
+                wanted = next(growing)
+                while True:
+                    run = table.find(*wanted)
+                    wanted = growing.send(None if run is None else describe(run))
+            except StopIteration as grown:
+                return TreeReply(grown.value)
 
+        return self._read(read)
 
-def tree_files(directory: Path, workflow_id: str, ordinal: int | None) -> FromFiles[TreeReply]:
-    """Return the tree of runs linked to a run of a closed directory. Raises `RunNotFound`."""
-    return _read_run(directory, workflow_id, ordinal, _build_tree)
+    def _reader_of(self, request: requests.Request[Any]) -> Callable[[OfflineRuns], object] | None:
+        """Return the function that answers a request from the files, if there is one."""
+        now_us = time.time_ns() // 1000
+        match request:
+            case requests.ListRunsRequest():
+                return lambda runs: _search(runs).find(ListRequest(*astuple(request)), {}, now_us)
+            case requests.CountRunsRequest(query, keys):
+                return lambda runs: _search(runs).count(ListRequest(query, keys=keys), {}, now_us)
+            case requests.StatusCountsRequest(query, up_to):
+                return lambda runs: _search(runs).count_statuses(query, up_to, {}, now_us)
+            case requests.ShowRequest() as show:
+                return lambda runs: _describe(runs.table, show)
+            case requests.JournalPageRequest() as page:
+                return lambda runs: self._page(runs.table, page, now_us)
+            case _:
+                return None
 
+    def _read(self, read: Callable[[OfflineRuns], R]) -> R:
+        superblock = read_superblock(self.directory)
+        version = superblock.group_id, superblock.boot_count
+        if version != self._version:
+            self._files = OfflineDirectory(self.directory, self._cipher)
+            self._version, self._journals = version, None
 
-def _read_run(
-    directory: Path,
-    workflow_id: str,
-    ordinal: int | None,
-    read: Callable[[RunTable, RunState | FinishedRun], A],
-) -> FromFiles[A]:
-    def ask(found: OfflineRuns) -> FromFiles[A]:
-        table = found.table
-        run = table.find(workflow_id, ordinal)
+        def read_and_report(runs: OfflineRuns) -> R:
+            self.reports = runs.reports
+            return read(runs)
+
+        return self._files.ask(read_and_report)
+
+    def _page(
+        self, table: RunTable, request: requests.JournalPageRequest, now_us: int
+    ) -> JournalPage:
+        from fusee.engine.reports.journal_reader import JournalReader  # Only the web UI needs it.
+
+        if self._journals is None:
+            self._journals = JournalReader()
+        journals = self._journals
+        run = journals.find(table, request.workflow_id, request.ordinal, hides_data=False)
         if run is None:
-            raise not_found(table, workflow_id, ordinal)
-        return FromFiles(read(table, run), found.reports)
+            raise not_found(table, request.workflow_id, request.ordinal)
+        while not journals.advance(run, hides_data=False):
+            pass
+        return journals.page(run, request.first, request.limit, None, now_us, hides_data=False)
 
-    return OfflineDirectory(directory, command_cipher()).ask(ask)
+
+def _search(runs: OfflineRuns) -> SearchExecutor:
+    return SearchExecutor(runs.store.connection)
 
 
-def _build_tree(table: RunTable, root: RunState | FinishedRun) -> TreeReply:
-    growing = grow(describe(root))
-    try:
-        wanted = next(growing)
-        while True:
-            run = table.find(*wanted)
-            wanted = growing.send(None if run is None else describe(run))
-    except StopIteration as grown:
-        return TreeReply(grown.value)
+def _find(table: RunTable, workflow_id: str, ordinal: int | None) -> RunState | FinishedRun:
+    run = table.find(workflow_id, ordinal)
+    if run is None:
+        raise not_found(table, workflow_id, ordinal)
+    return run
+
+
+def _describe(table: RunTable, request: requests.ShowRequest) -> tuple[RunInfo, list[JournalEntry]]:
+    run = _find(table, request.workflow_id, request.ordinal)
+    entries = journal(run, full_inputs=request.full_inputs) if request.with_journal else []
+    return describe(run), entries

@@ -4,63 +4,26 @@ from __future__ import annotations
 
 import asyncio
 import functools
-from collections.abc import Awaitable, Callable
-from contextlib import suppress
-from pathlib import Path
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
-from fusee.admin.messages import (
-    CallResult,
-    DeleteReply,
-    DeleteRun,
-    SendSignal,
-    SignalAck,
-)
-from fusee.api.requests import Caller, DeleteRequest, Request, ShowRequest, SignalRequest
-from fusee.base.errors import RunNotFound
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.key_option import command_cipher
 from fusee.embed.engine import Engine
-from fusee.engine.reports.describe import RunInfo
 from fusee.offline.directory import read_superblock
 from fusee.runtime.backends.standalone import open_directory_backend
 from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 
-A = TypeVar("A")
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from fusee.api.requests import Request
+    from fusee.record.encryption.cipher import Cipher
+
+R = TypeVar("R")
 
 
-def signal_files(
-    directory: Path, request: SendSignal, on_described: Callable[[RunInfo], object]
-) -> SignalAck:
-    """Open the directory without any code, append a signal, describe its run, close it."""
-
-    async def send(client: Caller) -> bool:
-        value_differs = await client.call(
-            SignalRequest(
-                request.id, request.ordinal, request.name, request.payload, request.signal_id
-            )
-        )
-        with suppress(RunNotFound):  # A repeated signal is acknowledged by an earlier run, too.
-            on_described((await client.call(ShowRequest(request.id, None)))[0])
-        return value_differs
-
-    return SignalAck(_with_temporary_engine(directory, send))
-
-
-def delete_files(directory: Path, request: DeleteRun) -> DeleteReply:
-    """Open the directory without any code, delete a run, close it."""
-    delete = DeleteRequest(request.id, request.ordinal)
-    return DeleteReply(_with_temporary_engine(directory, lambda client: client.call(delete)))
-
-
-def call_files(directory: Path, request: Request[A]) -> CallResult:
+def call_once(directory: Path, cipher: Cipher | None, request: Request[R]) -> R:
     """Open the directory without any code, execute a request that needs none, and close it."""
-    result = _with_temporary_engine(directory, lambda client: client.call(request))
-    return CallResult(request.answer_of(result))
-
-
-def _with_temporary_engine(directory: Path, act: Callable[[Caller], Awaitable[A]]) -> A:
     if read_superblock(directory).is_of_group:
         raise CommandFailed(
             ExitCode.REFUSED,
@@ -73,11 +36,11 @@ def _with_temporary_engine(directory: Path, act: Callable[[Caller], Awaitable[A]
         Registry(()),
         EngineConfig(defer_encryption=True),  # A command never turns encryption on.
         has_admin=False,
-        cipher=command_cipher(),
+        cipher=cipher,
     )
 
-    async def carry() -> A:
+    async def carry() -> R:
         async with engine:
-            return await act(engine.runtime.client)
+            return await engine.runtime.client.call(request)
 
     return asyncio.run(carry())

@@ -8,17 +8,20 @@ from typing import TYPE_CHECKING, NoReturn, TypeVar
 
 from msgspec.structs import replace
 
-from fusee.admin.messages import AskInfo, CallResult, OwnerInfo, RefusalKind, SendCall
+from fusee.admin.messages import OwnerInfo, RefusalKind
 from fusee.base import errors
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
-from fusee.cli.ui.files import ClosedDirectory
+from fusee.cli.target.offline import OfflineCaller
 from fusee.offline.directory import read_superblock
 from fusee.web.target import GroupAddress
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from fusee.api.requests import Request
     from fusee.cli.target.caller import Target
+    from fusee.record.encryption.cipher import Cipher
 
 R = TypeVar("R")
 
@@ -31,22 +34,41 @@ _ERRORS: dict[str, type[errors.FuseeError]] = {
 }
 
 
+class _ReadOnlyFiles(OfflineCaller):
+    """Reads a closed directory on a thread of its own, and never opens an engine on it."""
+
+    def __init__(self, directory: Path, cipher: Cipher | None) -> None:
+        super().__init__(directory, cipher)
+        self.thread = ThreadPoolExecutor(1, "fusee-ui-files")
+
+    def call(self, request: Request[R]) -> R:
+        """See `OfflineCaller.call`. Any thread may call this."""
+        return self.thread.submit(super().call, request).result()
+
+    def call_engine(self, request: Request[R]) -> NoReturn:
+        """Raise `EngineStopped`."""
+        raise errors.EngineStopped(
+            f"no process has {self.directory} open, and this needs a running engine"
+        )
+
+
 class CommandTarget:
     """Implements `WebTarget` with the blocking calls of a command's `Target`."""
 
     def __init__(self, target: Target, *, decrypts: bool) -> None:
-        self._target = target
         # An engine leaves the encrypted data out of its answers to a caller that has no key.
-        self._reading_target = target if decrypts else replace(target, cipher=None)
-        self._files = ClosedDirectory(target.directory, self._reading_target.cipher)
+        cipher = target.cipher if decrypts else None
+        self._files = _ReadOnlyFiles(target.directory, cipher)
+        # Engines that need translation cannot serve the pages anyway.
+        self._target = replace(target, translates=False, offline=self._files)
+        self._reading_target = replace(self._target, cipher=cipher)
         self._threads = ThreadPoolExecutor(CALLS_MAX, "fusee-ui")
-        self._file_thread = ThreadPoolExecutor(1, "fusee-ui-files")
         self.format_level = INITIAL_LEVEL
         """The level that the engine has last reported."""
 
     def close(self) -> None:
         """Start no further requests."""
-        for threads in (self._threads, self._file_thread):
+        for threads in (self._threads, self._files.thread):
             threads.shutdown(wait=False, cancel_futures=True)
 
     def group(self) -> GroupAddress | None:
@@ -67,7 +89,7 @@ class CommandTarget:
 
     def _info(self) -> OwnerInfo | None:
         try:
-            return self._reading_target.ask(AskInfo(), OwnerInfo, lambda: None)
+            return self._reading_target.info()
         except Exception as error:
             _raise_as_engine(error, "")
 
@@ -76,22 +98,14 @@ class CommandTarget:
         return await asyncio.get_running_loop().run_in_executor(self._threads, self._call, request)
 
     def _call(self, request: Request[R]) -> R:
-        changes = bool(request.identity)
         target = self._target if request.is_write_only else self._reading_target
-
-        def from_files() -> CallResult:
-            result = self._file_thread.submit(self._files.answer, request).result()
-            return CallResult(request.answer_of(result))
-
         try:
             if self.format_level < NEWEST_LEVEL:
-                info = target.ask(AskInfo(), OwnerInfo, lambda: None)
+                info = target.info()
                 self.format_level = max(self.format_level, info.format_level if info else 0)
-            message = SendCall(request)
-            answer = target.ask(message, CallResult, from_files, changes=changes)
+            return target.call(request)
         except Exception as error:
             _raise_as_engine(error, request.identity)
-        return request.result_of(answer.answer)
 
 
 def _raise_as_engine(error: Exception, request_id: str) -> NoReturn:
