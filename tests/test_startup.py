@@ -98,6 +98,7 @@ NOT_FOR_A_LIST = (
     "fusee.client",
     "fusee.embed",
     "fusee.executor",
+    "fusee.io.encryption",
     "fusee.loop",
     "fusee.node",
     "fusee.runtime.lifecycle",

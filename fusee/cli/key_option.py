@@ -1,4 +1,7 @@
-"""The option `--key-file`, which gives a command the keys of payload encryption."""
+"""The option `--key-file`, which gives a command the keys of payload encryption.
+
+The module that reads keys is imported only if there is a key file, so that commands start sooner.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,6 @@ import click
 from fusee.base.errors import ConfigError
 from fusee.cli.host_config import config_defaults
 from fusee.cli.output import print_warning
-from fusee.io.encryption.keys import cipher_of, read_key_file
 
 if TYPE_CHECKING:
     from fusee.record.encryption.cipher import Cipher
@@ -50,7 +52,7 @@ def command_keys() -> list[bytes]:
     if _KEYS not in meta:
         path = key_file()
         try:
-            meta[_KEYS] = [] if path is None else read_key_file(path)
+            meta[_KEYS] = [] if path is None else _read_keys(path)
         except ConfigError as error:
             if _FILE in meta:
                 raise
@@ -63,4 +65,14 @@ def command_keys() -> list[bytes]:
 def command_cipher() -> Cipher | None:
     """Return the cipher of `command_keys`, or None if there are no keys."""
     keys = command_keys()
-    return cipher_of(keys) if keys else None
+    if not keys:
+        return None
+    from fusee.io.encryption.keys import cipher_of
+
+    return cipher_of(keys)
+
+
+def _read_keys(path: Path) -> list[bytes]:
+    from fusee.io.encryption.keys import read_key_file
+
+    return read_key_file(path)
