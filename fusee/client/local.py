@@ -173,7 +173,7 @@ class LocalDispatcher:
     def _answer(self, future: asyncio.Future[Any], value: object) -> None:
         if not future.done():
             future.set_result(value)
-            self.core.has_answered = True
+            self.core.wakeup.has_answered = True
 
     async def _wait_for(self, future: asyncio.Future[T]) -> T:
         self._waiters.add(future)

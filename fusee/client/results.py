@@ -85,7 +85,7 @@ class UnobservedFailures:
         self._failures: dict[str, str] = {}
         """A description of the failure, by run key."""
         self._timer: asyncio.TimerHandle | None = None
-        core.on_unobserved_failure = self._note
+        core.observe_failures(self._note)
 
     def _note(self, failure: tuple[str, str]) -> None:
         run_key, how = failure

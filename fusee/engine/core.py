@@ -3,6 +3,8 @@
 `Core` also has the primitives that change this state: append records, queue a run, arm a timer. It
 calls no other part of the engine. Those are functions that take a `Core`, and `scheduler` drives
 them. `wake` tells the runtime that there is work to do.
+
+Only `fusee.engine` assigns the fields of `Core`. Other packages pass arguments or call methods.
 """
 
 from __future__ import annotations
@@ -46,6 +48,10 @@ WARNING = 30
 
 def _discard_lines(lines: list[tuple[int, str]]) -> None:
     """Discard log lines."""
+
+
+def _stay_idle() -> None:
+    """Do nothing: without a pump, the owner of the core runs the turns itself."""
 
 
 def _ignore_failure(failure: tuple[str, str]) -> None:
@@ -97,6 +103,21 @@ class MessageQueue(Protocol):
         ...
 
 
+class Wakeup:
+    """What decides when the pump iterates next. The pump resets both flags.
+
+    They are attributes and not methods, because each step uses them.
+    """
+
+    __slots__ = ("has_answered", "is_awake")
+
+    def __init__(self) -> None:
+        self.is_awake = False
+        """The pump is running turns or is about to, so `Core.wake` is not needed."""
+        self.has_answered = False
+        """A caller has got its answer in this iteration, and needs the event loop (SP-2)."""
+
+
 class Core:
     """The engine's state. One per process and directory, owned by one thread."""
 
@@ -108,10 +129,8 @@ class Core:
         "draining",
         "encryption",
         "gate",
-        "has_answered",
         "held_until_us",
         "holds_logged",
-        "is_awake",
         "is_paused",
         "journal_limits",
         "leaked_tasks",
@@ -135,6 +154,7 @@ class Core:
         "table",
         "timers",
         "wake",
+        "wakeup",
         "watch",
     )
 
@@ -145,18 +165,21 @@ class Core:
         table: RunTable,
         steps: StepExecutor,
         load_program: Callable[[RunState, Machine], Program | Hold],
-        wake: Callable[[], None],
         random: RandomSource,
         say: Callable[[list[tuple[int, str]]], None] = _discard_lines,
         journal_limits: JournalLimits = USUAL_LIMITS,
+        child_limits: ChildLimits | None = None,
+        permits: PermitTable[StepTask] | None = None,
         defers_encryption: bool = False,
     ) -> None:
         self.journal_limits = journal_limits
-        self.child_limits = ChildLimits()
+        self.child_limits = child_limits or ChildLimits()
         self.log = log
         self.steps = steps
         self.load_program = load_program
-        self.wake = wake
+        self.wake: Callable[[], None] = _stay_idle
+        """Asks the pump for an iteration."""
+        self.wakeup = Wakeup()
         self.random = random
         """The source of the jitter in retry delays."""
         self.say = say
@@ -187,15 +210,11 @@ class Core:
         """The engine is closing. No change of role ends `draining` any more."""
         self.is_paused = False
         """The directory was restored. No turn runs and no timer fires until a resume (AR-8)."""
-        self.is_awake = False
-        """The runtime is running turns or is about to, so `wake` is not needed."""
-        self.has_answered = False
-        """A caller got its answer since the runtime last reset this, and needs the event loop."""
         self.watch = TurnMonitor()
         self.crash_guard: CrashGuard | None = None
         """Set from the start of a reign until its inherited runs have proved harmless."""
         self.storage_full = False
-        self.permits: PermitTable[StepTask] | None = None
+        self.permits = permits
         """The executor's table of limits; None if the engine runs no steps."""
         self.reign_began_us = 0
         """When this engine began to run workflows: at its opening, or as the primary."""
@@ -206,6 +225,64 @@ class Core:
         """Programs that were removed from their runs and still have to be unwound."""
         self.leaked_tasks = 0
         """How many workflow tasks have refused to unwind. Their memory is leaked."""
+
+    # ------------------------------------------------------------ wiring
+
+    def attach_pump(self, wake: Callable[[], None]) -> None:
+        """Call `wake` whenever there is work for the pump."""
+        self.wake = wake
+
+    def restrict_to(self, shards: set[int], steps: StepExecutor) -> None:
+        """Execute only the runs of `shards`, which the worker keeps up to date, through `steps`."""
+        self.shards, self.steps = shards, steps
+
+    def replace_permits(self, permits: PermitTable[StepTask] | None) -> None:
+        """Take permits from another table: a worker's remote one, or that of a server's reign."""
+        self.permits = permits
+
+    def measure(self, meter: Meter) -> None:
+        """Count the work from now on."""
+        self.meter = meter
+
+    def observe_appends(self, observer: Callable[[RunState, Sequence[AnyRecord]], None]) -> None:
+        """Show each appended group of records to the only observer of appends."""
+        self.on_append = observer
+
+    def observe_holds(self, observer: Callable[[RunState], None]) -> None:
+        """Show each run that is held to the only observer of holds."""
+        self.on_hold = observer
+
+    def observe_failures(self, observer: Callable[[tuple[str, str]], object]) -> None:
+        """Pass the key and the error of each run that fails while no caller waits for it."""
+        self.on_unobserved_failure = observer
+
+    # ------------------------------------------------------------ what the engine may do
+
+    def begin_reign(self) -> None:
+        """Open the gate for a new reign, and run turns again unless the engine is closing."""
+        self.gate.begin_reign(self.log.committed)
+        self.draining = self.closing
+
+    def note_reign_start(self) -> None:
+        """Record that this engine runs workflows from now on."""
+        self.reign_began_us = self.log.now_us()
+
+    def end_reign(self) -> None:
+        """Run no turn and release no output until the next reign."""
+        self.draining = True
+        self.gate.end_reign()
+
+    def drain(self) -> None:
+        """Stop running turns and starting steps, permanently."""
+        self.closing = self.draining = True
+
+    def note_pause(self, is_paused: bool) -> None:
+        """Record whether the directory is paused after a restore (AR-8)."""
+        self.is_paused = is_paused
+
+    def note_space(self, is_low: bool) -> None:
+        """Refuse new runs while the disk is nearly full."""
+        self.storage_full = is_low
 
     # ------------------------------------------------------------ primitives
 
@@ -283,7 +360,7 @@ class Core:
         if not run.queued and not self.draining:
             run.queued = True
             self.ready.append(run)
-            if not self.is_awake:
+            if not self.wakeup.is_awake:
                 self.wake()
 
     def queue_when_known(self, run: RunState, miss: IndexMiss) -> None:
@@ -309,10 +386,6 @@ class Core:
         """
         shards = self.shards
         return shards is None or shard_of(workflow_id, self.table.shard_count) in shards
-
-    def drain(self) -> None:
-        """Stop running turns and starting steps, permanently."""
-        self.closing = self.draining = True
 
     def compact(self, run: RunState) -> None:
         """Replace a run whose end is committed by its compact form."""

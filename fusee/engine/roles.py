@@ -63,8 +63,7 @@ class Roles:
         """The reign that begins once all earlier batches are applied."""
         self._taken_op: int | None = None
         """The applied op of the last run store that another replica sent."""
-        core.draining = True
-        core.gate.end_reign()
+        core.end_reign()
 
     @property
     def folded_op(self) -> OpNumber:
@@ -168,8 +167,7 @@ class Roles:
             pass
         self._awaited = None
         self.leads = True
-        core.gate.begin_reign(self._log.committed)
-        core.draining = False
+        core.begin_reign()
         self._scheduler.begin_reign(dues)
         dues.end()
 
@@ -177,8 +175,7 @@ class Roles:
         """Become a backup: undo the undecided groups, and stop all code and step functions."""
         core = self._core
         self.leads = self.is_leaving = False
-        core.draining = True
-        core.gate.end_reign()
+        core.end_reign()
         self._scheduler.end_reign()
         if core.meter is not None:
             core.meter.end_reign()

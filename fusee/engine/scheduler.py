@@ -173,8 +173,8 @@ class RunScheduler:
         begin_encryption(self.core)
         load_limits(self.core)
         load_rates(self.core, partial(append_hidden, self.core, RATES_ID), hashes_keys=True)
-        self.core.reign_began_us = self.core.log.now_us()
-        self.core.crash_guard = CrashLoopGuard(self.core, may_blame=not self.has_injected_crashes)
+        self.core.note_reign_start()
+        CrashLoopGuard(self.core, may_blame=not self.has_injected_crashes).install()
         # Only a standalone engine reads its active runs from the store after this point.
         finish_copies(self.core, also_when_recalled=dues is None)
         self.takeover = TakeoverReplay(self.core, self.parking, self._loader, dues)

@@ -127,11 +127,11 @@ class StepRunner:
         """Connect the runner to the engine that it reports to."""
         self._core = core
         self._log = core.log
-        core.permits = self.permits
 
     def replace_permits(self, create: TableFactory[T]) -> T:
         """Use another table of permits from the start: a worker's is on its server (SV-11)."""
-        self._core.permits = self.permits = table = self._limiter.replace_table(create)
+        self.permits = table = self._limiter.replace_table(create)
+        self._core.replace_permits(table)
         return table
 
     def admit_by_lag(self, measure: MeasureLag) -> None:

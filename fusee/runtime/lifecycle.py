@@ -182,11 +182,11 @@ class Runtime:
             ).load,
             say=emit,
             random=environment.random,
-            wake=lambda: None,  # The pump, once there is one.
+            permits=self.runner.permits,
             journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
+            child_limits=ChildLimits(self.config.open_children, self.config.child_depth),
             defers_encryption=self.config.defer_encryption,
         )
-        self.core.child_limits = ChildLimits(self.config.open_children, self.config.child_depth)
         self.core.table.codec.cipher = self.cipher
         self.scheduler = RunScheduler(self.core, RunningLoop)
         self.scheduler.has_injected_crashes = environment.has_injected_crashes
@@ -229,15 +229,10 @@ class Runtime:
             turns_max=environment.turns_max,
             after_iteration=self._after_iteration,
         )
-        self.core.wake = self.pump.wake
         self.ticks = TickScheduler(
             self.loop, backend.node, partial(self.pump.guarded, self._tick_services)
         )
         backend.node.listen(self.core.gate.open, self.pump.wake, self._on_stop)
-
-    def note_space(self, is_low: bool) -> None:
-        """Refuse new runs while the disk is nearly full."""
-        self.core.storage_full = is_low
 
     def _after_iteration(self) -> None:
         """After each iteration: schedule the next tick, and resume work that waited for room."""

@@ -72,7 +72,8 @@ class MetricsService(Service):
 
     def start(self) -> None:
         runtime = self._runtime
-        runtime.core.meter = runtime.runner.meter = self._meter
+        runtime.core.measure(self._meter)
+        runtime.runner.meter = self._meter
         runtime.backend.measure(self._measurements)
         if runtime.backend.device is not None:
             self._measurements.calibrated_write_s = runtime.backend.device.flush_ns / 1e9

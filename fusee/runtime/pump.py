@@ -96,17 +96,18 @@ class Pump:
         self.turns_max = turns_max
         """How many turns the next iteration may take."""
         self._after_iteration = after_iteration
-        self._scheduled = False
+        self._wakeup = scheduler.core.wakeup
         self._closed = False
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_us = 0
         self._seal: asyncio.TimerHandle | None = None
         self._sealed_at_batch = 0
+        scheduler.core.attach_pump(self.wake)
 
     def wake(self) -> None:
         """Schedule an iteration, unless one is scheduled. Not thread-safe."""
-        if not self._scheduled and not self._closed:
-            self._scheduled = self._core.is_awake = True
+        if not self._wakeup.is_awake and not self._closed:
+            self._wakeup.is_awake = True
             self._loop.call_soon(self._run)
 
     def run_after(self, callback: Callable[[*Args], None], *args: *Args) -> None:
@@ -116,17 +117,17 @@ class Pump:
         answered a caller, the iteration waits for that pass, so that the caller's next request
         joins its batch (SP-2). Call this only from the loop, never from inside the engine.
         """
-        if self._scheduled:
+        if self._wakeup.is_awake:
             callback(*args)
             return
-        self._scheduled = self._core.is_awake = True
-        self._core.has_answered = False
+        self._wakeup.is_awake = True
+        self._wakeup.has_answered = False
         try:
             callback(*args)
         except BaseException:
             self._loop.call_soon(self._run)
             raise
-        if self._core.has_answered:
+        if self._wakeup.has_answered:
             self._loop.call_soon(self._run)
         else:
             self._run()
@@ -161,7 +162,7 @@ class Pump:
         scheduler = self._scheduler
         ready, timers, due = core.ready, core.timers, scheduler.parking.due
         turns_left = self.turns_max
-        core.has_answered = False
+        self._wakeup.has_answered = False
         while True:
             if timers.live or due:
                 scheduler.fire_timers(self.turns_max)
@@ -188,13 +189,13 @@ class Pump:
             else:
                 # Only whole rounds, and only while no caller and no step waits for the loop.
                 turns_left -= WRITE_TURNS
-                is_awaited = core.has_answered or self._steps_in_flight
+                is_awaited = self._wakeup.has_answered or self._steps_in_flight
                 has_next_round = (
                     flushed and 0 < len(ready) <= turns_left and not (is_awaited or node.busy)
                 )
             if not has_next_round or core.draining:
                 break
-        core.is_awake = self._scheduled = False
+        self._wakeup.is_awake = False
         if timers.live and not core.is_paused:
             self._arm_timer()
         if (
@@ -239,7 +240,7 @@ class Pump:
     def _seal_due(self) -> None:
         """Seal when nothing was written since the delay began; else begin a new delay."""
         self._seal = None
-        if self._closed or self._scheduled:
+        if self._closed or self._wakeup.is_awake:
             return  # The last iteration of a busy period sets the timer again.
         node = self._node
         was_idle = not node.busy and node.batches_written == self._sealed_at_batch

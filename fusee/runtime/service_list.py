@@ -155,7 +155,7 @@ class TelemetryService(Service):
 
     def start(self) -> None:
         self._runtime.client = self._caller
-        self._runtime.core.on_append = self._runs.on_append
+        self._runtime.core.observe_appends(self._runs.on_append)
         self._runtime.runner.prepare_context = self._prepare_context
 
     def tick(self) -> None:

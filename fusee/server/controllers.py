@@ -97,16 +97,14 @@ class ServerRoles(Roles):
 
     def _lead(self) -> None:
         self._awaited, self.leads = None, True
-        self._core.gate.begin_reign(self._log.committed)
-        self._core.draining = False
+        self._core.begin_reign()
         self._dues.end()
         self._fold.dues = None  # The workers have the timers.
         self._coordinator.begin_reign(self._fold, self._log.confirm)
 
     def _lose(self) -> list[StepOutcome]:
         self.leads = self.is_leaving = False
-        self._core.draining = True
-        self._core.gate.end_reign()
+        self._core.end_reign()
         self._coordinator.end_reign()
         self._log.take_undecided()  # None of them is in the table, so there is nothing to undo.
         self._fold.op = OpNumber(self._log.committed_op)

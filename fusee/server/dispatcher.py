@@ -21,7 +21,7 @@ from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.forwarding import value_of
 from fusee.client.local import LocalDispatcher
 from fusee.engine.commands.limits import permits_of
-from fusee.engine.commands.restore_pause import PAUSE_ID, means_paused, resume_groups
+from fusee.engine.commands.restore_pause import PAUSE_ID, end_pause, means_paused, resume_groups
 from fusee.engine.encryption import has_marker
 from fusee.record.encryption.turns import unreadable_in
 from fusee.record.kinds import Status
@@ -230,14 +230,10 @@ class ServerDispatcher(LocalDispatcher):
         last_ordinal = log.last_ordinal(PAUSE_ID)
         if means_paused(last_ordinal):
             self._guarded(log.append_own, PAUSE_ID, resume_groups(last_ordinal, core.log.now_us()))
-        core.gate.when(core.log.appended, self._end_pause, None)
+        core.gate.when(core.log.appended, end_pause, core)
         await self.committed(core.log.appended)
         await self._confirmed()
         return means_paused(last_ordinal)
-
-    def _end_pause(self, _: None) -> None:
-        self.core.is_paused = False
-        self.core.wake()
 
 
 def _with_version(reign: Reign, request: requests.Request[Any]) -> requests.Request[Any]:

@@ -78,13 +78,14 @@ class PermitService:
         """The workers that had leases in the previous reign, and have not declared permits yet."""
         if self._undeclared:
             self._table.withhold(leases.inherited_until_ns - self._monotonic_ns())
-        self._idle_table, core.permits = core.permits, cast("PermitTable[Any]", self._table)
+        self._idle_table = core.permits
+        core.replace_permits(cast("PermitTable[Any]", self._table))
         load_limits(core)
         load_rates(core, self._append_rates, hashes_keys=False)
 
     def close(self) -> None:
         """End the reign."""
-        self._core.permits = self._idle_table
+        self._core.replace_permits(self._idle_table)
         self._table.use_store(None)
         if self._timer is not None:
             self._timer.cancel()

@@ -220,10 +220,10 @@ class WorkerController:
     def _on_state(self, state: messages.ServerState) -> None:
         core = self._core
         self._log.on_state(state)
-        core.storage_full = state.is_storage_full
+        core.note_space(state.is_storage_full)
         if state.is_paused and not core.is_paused and self._takes_shards:
             LOGGER.warning("%s", PAUSED_TEXT)
-        core.is_paused = state.is_paused
+        core.note_pause(state.is_paused)
         core.encryption.follow_server(has_marker=state.is_encrypted, key_id=state.key_id)
 
     def _on_grant(self, grant: messages.Grant) -> None:

@@ -26,7 +26,7 @@ class HoldReporter:
         self._link = link
         self._log = log
         self._reported: dict[RunState, None] = {}
-        core.on_hold = self._on_hold
+        core.observe_holds(self._on_hold)
 
     def _on_hold(self, run: RunState) -> None:
         self.changed[run] = None

@@ -58,9 +58,7 @@ class MessageSender:
         self._bytes_in_flight = 0
         self._has_room = asyncio.Event()
         self._quiet_until_s = 0.0
-        self._outbox = core.remote = RemoteOutbox(
-            core, self._activate, lambda: scheduler.takeover is not None
-        )
+        self._outbox = RemoteOutbox(core, self._activate, lambda: scheduler.takeover is not None)
 
     def drop(self, shards: Container[int]) -> None:
         """Stop sending for shards that this worker gives up. Their next owner sends the rest."""

@@ -87,7 +87,7 @@ class WorkerRouter(RetryingCaller):
         future = self._pending.get(answer.number)
         if future is not None and not future.done():
             future.set_result(answer.reply)
-            self._local.core.has_answered = True
+            self._local.core.wakeup.has_answered = True
 
     def on_retry(self, retry: Retry) -> None:
         """Send a call again. The server holds it until its shard has an owner."""

@@ -95,7 +95,7 @@ class ShardOwner:
         self._index = index
         self._detached = detached
         self._stragglers = stragglers
-        self.remote = core.steps = RemoteStragglers(runtime, link)
+        self.remote = RemoteStragglers(runtime, link)
         self._on_removed = on_removed
         self._on_gone = on_gone
         self._parker = runtime.scheduler.parking = RemoteParker(core, index)
@@ -105,12 +105,11 @@ class ShardOwner:
         self._guard: CrashLoopGuard | None = None
         self._releases: dict[int, _Release] = {}
         self._reclaim_timer: asyncio.TimerHandle | None = None
-        core.shards = index.shards
+        core.restrict_to(index.shards, self.remote)
         core.table.on_recalled = self._on_recalled
         core.table.on_released = self._on_left_memory
         core.table.on_dropped = index.forget
-        core.draining = True
-        core.gate.end_reign()
+        core.end_reign()
 
     def after_iteration(self) -> None:
         """Continue the releases, and unwind some of the code that has left the table."""
@@ -129,10 +128,8 @@ class ShardOwner:
 
     def begin_session(self, lease_s: float) -> None:
         """Prepare for grants. Shards that are not back after `lease_s` have another owner."""
-        core = self._core
-        core.gate.begin_reign(self._log.committed)
-        core.draining = core.closing
-        core.reign_began_us = self._log.now_us()
+        self._core.begin_reign()
+        self._core.note_reign_start()
         self._stragglers.begin_session()
         self._reclaim_timer = self._loop.call_later(lease_s, self._guarded, self._end_reclaiming)
 
@@ -150,7 +147,8 @@ class ShardOwner:
         self._log.now_us()
         if self._guard is None or core.crash_guard is None:
             may_blame = not scheduler.has_injected_crashes
-            core.crash_guard = self._guard = CrashLoopGuard(core, may_blame=may_blame)
+            self._guard = CrashLoopGuard(core, may_blame=may_blame)
+            self._guard.install()
         self._guard.begin_takeover()
         self.remote.add(grant.stragglers, leases)
         self._index.add_shards(leases)
@@ -222,10 +220,11 @@ class ShardOwner:
             return
         runs = self._remove(wanted)
         self.remote.release(wanted, runs)
-        if core.closing:
-            core.crash_guard = None  # The runtime has ended the trials that it should end.
-        elif self._guard is not None and core.crash_guard is not None:
-            self._guard.forget(runs)
+        if self._guard is not None and core.crash_guard is not None:
+            if core.closing:
+                self._guard.uninstall()  # The runtime has ended the trials that it should end.
+            else:
+                self._guard.forget(runs)
         self._withdraw(runs)
         for shard in sorted(wanted):
             release = self._releases[shard] = _Release(grace_s)
@@ -314,8 +313,7 @@ class ShardOwner:
         """Forget all runs. Their functions go on, and their outcomes are kept (SV-5)."""
         core = self._core
         undecided = self._log.end_session()
-        core.draining = True
-        core.gate.end_reign()
+        core.end_reign()
         self._scheduler.end_reign()
         if core.meter is not None:
             core.meter.end_reign()

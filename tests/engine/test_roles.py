@@ -97,7 +97,6 @@ def core_of(replica: InMemoryReplica, table: RunTable | None = None) -> Core:
         table=table or RunTable(SHARD_COUNT),
         steps=NoSteps(),
         load_program=lambda run, machine: pytest.fail("no turn runs"),
-        wake=lambda: None,
         random=Random(0),
     )
 

@@ -21,7 +21,7 @@ class FillsTheDisk:
         self._engine = engine
 
     def on_started(self, workflow_id, ordinal):
-        self._engine.runtime.note_space(True)
+        self._engine.runtime.core.note_space(True)
 
 
 @in_loop

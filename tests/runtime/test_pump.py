@@ -77,7 +77,7 @@ def test_a_reported_commit_is_followed_by_an_iteration_at_once_unless_it_answers
         pump, core = engine.runtime.pump, engine.runtime.core
         await spin()
         before = pump.iterations
-        pump.run_after(setattr, core, "has_answered", answers)
+        pump.run_after(setattr, core.wakeup, "has_answered", answers)
         in_the_callback = pump.iterations - before
         await spin()
         return in_the_callback, pump.iterations - before

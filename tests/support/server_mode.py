@@ -134,7 +134,11 @@ class ServedWorld(World):
     server: Server
 
     def is_busy(self) -> bool:
-        return super().is_busy() or self.pipes.in_transit > 0 or self.server.runtime.pump._scheduled
+        return (
+            super().is_busy()
+            or self.pipes.in_transit > 0
+            or self.server.runtime.core.wakeup.is_awake
+        )
 
     def record(self, message: object) -> None:
         if isinstance(message, Append):

@@ -73,7 +73,7 @@ def _groups(ordinal: int, at_us: int) -> list[bytes]:
 def resume(core: Core) -> tuple[bool, Ticket]:
     """End the pause when the returned ticket commits. Also return whether there was a pause."""
     if not means_paused(core.table.last_ordinal(PAUSE_ID)):
-        core.gate.when(core.log.appended, _end_pause, core)
+        core.gate.when(core.log.appended, end_pause, core)
         return False, core.log.appended
     started, closed = _records(core.log.now_us())
     run = core.table.add(PAUSE_ID, started)
@@ -81,11 +81,12 @@ def resume(core: Core) -> tuple[bool, Ticket]:
     ticket = core.append_together([(run, [started], STARTS), (run, [closed], CLOSES)])
     core.gate.when(ticket, core.compact, run)
     _, ticket = delete(core, PAUSE_ID, run.ordinal)
-    core.gate.when(ticket, _end_pause, core)
+    core.gate.when(ticket, end_pause, core)
     return True, ticket
 
 
-def _end_pause(core: Core) -> None:
+def end_pause(core: Core) -> None:
+    """Run turns and timers again, because the resume is committed."""
     core.is_paused = False
     core.wake()
 

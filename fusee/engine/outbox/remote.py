@@ -72,7 +72,11 @@ class RemoteOutbox:
     def __init__(
         self, core: Core, activate: Callable[[Channel], object], is_inheriting: Callable[[], bool]
     ) -> None:
-        """`activate` must arrange that `prepare` and then `finish` are called later."""
+        """Take all messages of `core` from now on.
+
+        `activate` must arrange that `prepare` and then `finish` are called later.
+        """
+        core.remote = self
         self._core = core
         self._activate = activate
         self.is_inheriting = is_inheriting

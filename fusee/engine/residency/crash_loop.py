@@ -184,6 +184,14 @@ class CrashLoopGuard:
             self._acquit(run)
         self._advance()
 
+    def install(self) -> None:
+        """Guard the core's runs, until the inherited ones have proved harmless."""
+        self._core.crash_guard = self
+
+    def uninstall(self) -> None:
+        """Stop guarding at once, and leave the trials as they are."""
+        self._core.crash_guard = None
+
     def begin_takeover(self) -> None:
         """Expect more inherited runs, because a worker has gained a shard."""
         self._is_takeover = True

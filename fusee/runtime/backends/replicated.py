@@ -236,7 +236,7 @@ class ReplicatedBackend:
             runtime.ticks.make_due()
             runtime.pump.wake()
 
-        self._space.listen(runtime.note_space)
+        self._space.listen(runtime.core.note_space)
         self.store.on_new = tick_soon
         run_after: Callable[..., None] = runtime.pump.run_after
         self.thread.attach(partial(run_after, self.node.on_snapshot))

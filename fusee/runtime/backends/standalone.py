@@ -137,7 +137,7 @@ class StandaloneBackend(msgspec.Struct):
         if self.submitter is not None:
             self.submitter.report_through(runtime.pump.run_after)
         if self.log is not None and (origin := self.log.superblock.origin) is not None:
-            runtime.core.is_paused = origin.cause == RESTORED  # In case its store is unreadable.
+            runtime.core.note_pause(origin.cause == RESTORED)  # In case its store is unreadable.
 
     def set_format_level(self, level: int) -> None:
         """Store another format level, and use it from now on. Raises `EngineStopped`."""
@@ -226,7 +226,7 @@ class LogMaintenanceService(Service):
             runtime.environment,
             runtime.wake_loop,
             runtime.backend.node.stop,
-            runtime.note_space,
+            runtime.core.note_space,
         )
         runtime.check_space = self._upkeep.tick
 

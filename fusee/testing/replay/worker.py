@@ -98,7 +98,6 @@ class Replay:
             table=table,
             steps=NoSteps(),
             load_program=self._loaded,
-            wake=_nothing,
             random=Random(0),
         )
         self._scheduler = RunScheduler(self._core, RunningLoop)
@@ -192,10 +191,6 @@ def workflow_at(module: str, qualname: str) -> Workflow[Any, Any]:
         ):
             return found
     raise LookupError(f"module {module} has no workflow {qualname}")
-
-
-def _nothing() -> None:
-    """Ignore a wake-up; the replay drives the turns itself."""
 
 
 def _ignore_wake(_: object) -> None:
