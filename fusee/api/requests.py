@@ -23,6 +23,7 @@ from typing import (
     Self,
     TypeVar,
     Union,
+    cast,
     get_args,
 )
 
@@ -1007,7 +1008,7 @@ class StatusCountsRequest(Request[StatusCounts], frozen=True, tag="status-counts
     )
 
 
-REQUESTS: tuple[type[Request[Any]], ...] = tuple(Request.__subclasses__())
+REQUESTS: tuple[type[Request[Any]], ...] = tuple(cast("Any", Request).__subclasses__())
 """Every type of request. A new one belongs above this line."""
 
 

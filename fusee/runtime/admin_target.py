@@ -94,11 +94,12 @@ class OwnerTarget:
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""
-        if isinstance(request, StartRequest):
-            checked = check_start(self._known_code(), request, is_plain_json=True, executor=None)
+        sent = cast("object", request)  # Narrowing `request` itself would lose its result type.
+        if isinstance(sent, StartRequest):
+            checked = check_start(self._known_code(), sent, is_plain_json=True, executor=None)
             request = cast("Request[R]", await checked)
-        elif isinstance(request, CheckStartRequest) and (code := self._known_code()) is not None:
-            return cast("R", await check_arguments(code, request))
+        elif isinstance(sent, CheckStartRequest) and (code := self._known_code()) is not None:
+            return cast("R", await check_arguments(code, sent))
         return await self._runtime.client.call(request)
 
     async def answer(self, body: bytes) -> bytes:
