@@ -9,24 +9,15 @@ from fusee.cli.lazy_group import LazyGroup
 MODULES = {
     "cancel": "fusee.cli.runs.control",
     "count": "fusee.cli.runs.list",
-    "delete": "fusee.cli.runs.delete",
     "list": "fusee.cli.runs.list:list_",
     "pause": "fusee.cli.runs.control",
-    "query": "fusee.cli.runs.query",
-    "reset": "fusee.cli.runs.reset",
     "resume": "fusee.cli.runs.control",
     "retry": "fusee.cli.runs.reset",
-    "show": "fusee.cli.runs.show",
-    "signal": "fusee.cli.runs.signal",
-    "start": "fusee.cli.runs.start",
     "terminate": "fusee.cli.runs.control",
-    "tree": "fusee.cli.runs.tree",
-    "update": "fusee.cli.runs.update",
-    "watch": "fusee.cli.runs.watch",
 }
-"""The module of each subcommand."""
+"""The module of each subcommand that does not have its module's name."""
 
 
-@click.group(cls=LazyGroup, homes=MODULES)
+@click.group(cls=LazyGroup, homes=MODULES, package="fusee.cli.runs")
 def runs() -> None:
     """Start, inspect, signal, query and delete runs."""
