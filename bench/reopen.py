@@ -130,7 +130,7 @@ def remove_store(engine: Engine) -> None:
     service = next(one for one in runtime.services if isinstance(one, RunStoreService))
     service.close()
     runtime.services.remove(service)
-    runtime.feeder = None
+    runtime._services.store = None
     runtime.core.table.switch_store(NothingStored())
 
 

@@ -66,6 +66,7 @@ if TYPE_CHECKING:
     from fusee.admin.health.asgi import HealthApp
     from fusee.admin.health.server import HealthServer
     from fusee.record.encryption.cipher import Cipher
+    from fusee.runtime.admin_target import OwnerTarget
     from fusee.runtime.backends.bootstrap import PendingOpen
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.health import HealthMonitor
@@ -81,6 +82,12 @@ AsgiApp = Callable[
 
 _NO_TRACE_CONTEXT: dict[str, str] = {}
 """All starts share this dict. Telemetry replaces it, and nothing changes it."""
+
+
+def _command_target(runtime: Runtime) -> OwnerTarget:
+    from fusee.runtime.admin_target import OwnerTarget  # A late import (LI-1).
+
+    return OwnerTarget(runtime)
 
 
 class _OpenState:
@@ -307,6 +314,7 @@ class Engine(OpenableEngine):
             self._registry,
             self.config,
             self._environment,
+            command_target=_command_target,
             has_admin=self._has_admin,
             cipher=self._cipher,
         )

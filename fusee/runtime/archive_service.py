@@ -22,10 +22,14 @@ from fusee.runtime.service import Service
 
 if TYPE_CHECKING:
     import asyncio
+    from collections.abc import Callable
 
     from fusee.api.archive_report import ArchiveReport
+    from fusee.io.host.environment import Environment
+    from fusee.io.host.wakeup import Wake
+    from fusee.runtime.backends.interface import Backend, Controller
     from fusee.runtime.config import BackupConfig
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.store_sync.feeder import RunStoreService
     from fusee.store.location import DatabaseLocation
 
 LOGGER = logger("fusee.backup")
@@ -60,20 +64,41 @@ class ArchiveService(Service):
     _group_id: bytes
     _timer: asyncio.TimerHandle
 
-    def __init__(self, runtime: Runtime, config: BackupConfig) -> None:
+    def __init__(
+        self,
+        config: BackupConfig,
+        backend: Backend,
+        controller: Controller,
+        store: RunStoreService,
+        *,
+        loop: asyncio.AbstractEventLoop,
+        wake_loop: Wake,
+        environment: Environment,
+        guarded: Callable[[Callable[[], None]], None],
+        is_ours: Callable[[], bool],
+    ) -> None:
         check_installed()
-        self._runtime = runtime
-        self._node = runtime.backend.node
+        self._node = backend.node
+        self._hold = backend.archive_hold
+        self._controller = controller
+        self._store = store
+        self._loop = loop
+        self._wake_loop = wake_loop
+        self._environment = environment
+        self._guarded = guarded
+        self._is_ours = is_ours
         self._address = address_of(config)
-        self._measurements = ArchiveMeasurements()
+        self.measurements = ArchiveMeasurements()
+        self.error = ""
+        """The last error that has not been overcome."""
         self._catch_up: asyncio.TimerHandle | None = None
         self._unreadable: tuple[int, float] | None = None
         """The op that could not be read, and since when."""
         self._behind_us: int | None = None
         """The time of the oldest committed batch that is not archived, as far as it is known."""
-        self._sound_s = runtime.loop.time()
+        self._sound_s = self._loop.time()
         """When the archiver last had no error."""
-        self._progress = 0, runtime.loop.time()
+        self._progress = 0, self._loop.time()
         """The uploaded bytes, and when they last grew or nothing waited for a segment."""
         self._is_closed = False
         self._config = config
@@ -81,12 +106,10 @@ class ArchiveService(Service):
     # ------------------------------------------------------------ Service
 
     def start(self) -> None:
-        runtime, config = self._runtime, self._config
-        assert runtime.feeder is not None, "the run store's service has started"
-        state = runtime.feeder.stored.index.state
+        config, hold = self._config, self._hold
+        state = self._store.feeder.stored.index.state
         self._group_id = state.group_id
         self._buffer = BatchBuffer(state.applied_op)
-        hold = runtime.backend.archive_hold
         hold.bytes_max = config.backlog_bytes
         policy = ArchivePolicy(
             seconds(config.interval), seconds(config.base_interval), seconds(config.retention)
@@ -98,14 +121,13 @@ class ArchiveService(Service):
             self,
             self._buffer,
             hold,
-            self._measurements,
-            runtime.environment,
+            self.measurements,
+            self._environment,
         )
         self._publish_view()
         self._archiver.start()
-        runtime.archive_measurements = self._measurements
-        runtime.local.report_archive = self._report
-        self._timer = runtime.loop.call_later(TIMER_S, self._on_timer)
+        self._controller.local.report_archive = self._report
+        self._timer = self._loop.call_later(TIMER_S, self._on_timer)
 
     def tick(self) -> None:
         """Copy the newly committed batches while the node still has them in memory."""
@@ -118,16 +140,16 @@ class ArchiveService(Service):
         if not has_led:
             self._archiver.wake()
         if self._fill() and self._catch_up is None:
-            self._catch_up = self._runtime.loop.call_later(CATCH_UP_S, self._continue_catch_up)
+            self._catch_up = self._loop.call_later(CATCH_UP_S, self._continue_catch_up)
 
     def close(self) -> None:
         """Upload the last batches, but wait only `CLOSE_S` for the object store."""
-        archiver, clock = self._archiver, self._runtime.environment.clock
+        archiver, clock = self._archiver, self._environment.clock
         self._is_closed = True
         self._timer.cancel()
         if self._catch_up is not None:
             self._catch_up.cancel()
-        if not self._runtime.is_ours():
+        if not self._is_ours():
             return
         deadline_ns = clock.monotonic_ns() + int(CLOSE_S * 1e9)
         self._publish_view()
@@ -149,20 +171,19 @@ class ArchiveService(Service):
 
     def store(self) -> DatabaseLocation:
         """See `ArchiveSource.store`."""
-        assert self._runtime.feeder is not None
-        return self._runtime.feeder.stored.place
+        return self._store.feeder.stored.place
 
     def request_batches(self) -> None:
         """See `ArchiveSource.request_batches`."""
-        self._runtime.wake_loop(self._update)
+        self._wake_loop(self._update)
 
     # ------------------------------------------------------------ batches
 
     def _publish_view(self) -> None:
         node = self._node
-        leads = self._runtime.controller.leads
+        leads = self._controller.leads
         # Not `node.now_us()`: on a backup it would move the group's time by the local clock.
-        now_us = max(node.recent_us, self._runtime.environment.clock.wall_us())
+        now_us = max(node.recent_us, self._environment.clock.wall_us())
         self.view = EngineView(leads, node.committed_op, node.format_level, now_us)
 
     def _fill(self) -> bool:
@@ -171,7 +192,7 @@ class ArchiveService(Service):
         op = buffer.next_op
         if op > committed_op or op == buffer.lost_op or not buffer.has_room:
             return False
-        if op <= self._runtime.backend.archive_hold.begin_op():
+        if op <= self._hold.begin_op():
             self._give_up(op)
             return False
         is_cached = committed_op - op < CACHED_BATCHES_MAX
@@ -191,7 +212,7 @@ class ArchiveService(Service):
         return buffer.next_op <= committed_op
 
     def _note_unreadable(self, op: int) -> None:
-        now_s = self._runtime.loop.time()
+        now_s = self._loop.time()
         if self._unreadable is None or self._unreadable[0] != op:
             self._unreadable = op, now_s
         elif now_s - self._unreadable[1] > UNREADABLE_S:
@@ -204,25 +225,25 @@ class ArchiveService(Service):
 
     def _continue_catch_up(self) -> None:
         self._catch_up = None
-        self._runtime.pump.guarded(self.tick)
+        self._guarded(self.tick)
 
     # ------------------------------------------------------------ reporting
 
     def _on_timer(self) -> None:
-        self._timer = self._runtime.loop.call_later(TIMER_S, self._on_timer)
+        self._timer = self._loop.call_later(TIMER_S, self._on_timer)
         self._update()
 
     def _update(self) -> None:
         """Tick, which an idle engine does not do by itself, and read the gauges."""
-        self._runtime.pump.guarded(self.tick)
-        measurements, head = self._measurements, self._archiver.head
+        self._guarded(self.tick)
+        measurements, head = self.measurements, self._archiver.head
         measurements.lag_s = self._lag_s() if self.view.leads else None
         if not self.view.leads:
             self._behind_us = None
         measurements.failing_s = self._failing_s()
         if (loss_us := self._archiver.loss_us) is not None:
             measurements.loss_age_s = max(0.0, (self.view.now_us - loss_us) / 1e6)
-        self._runtime.archive_error = self._archiver.error[0]
+        self.error = self._archiver.error[0]
         if head is not None:
             measurements.archived_op = head.end.op
             measurements.base_s = head.bases[-1].begun_us / 1e6
@@ -234,8 +255,8 @@ class ArchiveService(Service):
         """Also count a lack of progress: a store that hangs causes an error only after minutes."""
         archiver, measurements, now_s = (
             self._archiver,
-            self._measurements,
-            self._runtime.loop.time(),
+            self.measurements,
+            self._loop.time(),
         )
         if not archiver.error[0]:
             self._sound_s = now_s

@@ -21,7 +21,7 @@ from fusee.sdk.source import callback_site, innermost_site, turn_stack
 if TYPE_CHECKING:
     from types import FrameType
 
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.engine.turn_monitor import TurnMonitor
 
 _BEGIN_CODE = StepRunner._begin_async.__code__  # pyright: ignore[reportPrivateUsage]
 
@@ -38,19 +38,20 @@ class Blocker(NamedTuple):
     stack: str
 
 
-def find_blocker(runtime: Runtime, thread_id: int) -> Blocker:
+def find_blocker(
+    watch: TurnMonitor, runner: StepRunner, loop: asyncio.AbstractEventLoop, thread_id: int
+) -> Blocker:
     """Return what the thread of an engine's loop is executing."""
     frame = sys._current_frames().get(thread_id)
     where, stack = callback_site(frame)
     if not where:
         where, stack = innermost_site(frame), turn_stack(frame)
     at = f" at {where}" if where else ""
-    watch = runtime.core.watch
     number, run = watch.number, watch.run
     attempt = _attempt_on_stack(frame)
     if attempt is None and run is not None:
         return Blocker(number, run.workflow_id, run.ordinal, f"the workflow's code{at}", stack)
-    if (attempt := attempt or _attempt_of_task(runtime)) is not None:
+    if (attempt := attempt or _attempt_of_task(runner, loop)) is not None:
         task = attempt.task
         return Blocker(attempt, task.workflow_id, task.ordinal, f"step '{task.name}'{at}", stack)
     return Blocker(None, "", 0, f"code outside any run{at}", stack)
@@ -68,12 +69,12 @@ def _attempt_on_stack(frame: FrameType | None) -> Attempt | None:
     return None
 
 
-def _attempt_of_task(runtime: Runtime) -> Attempt | None:
+def _attempt_of_task(runner: StepRunner, loop: asyncio.AbstractEventLoop) -> Attempt | None:
     """Return the attempt that has created the current task, unless its function has ended."""
     # `Task.get_context` needs Python 3.12, and a task refers to no other context.
-    for referent in gc.get_referents(asyncio.current_task(runtime.loop)):
+    for referent in gc.get_referents(asyncio.current_task(loop)):
         if (attempt := _attempt_in(referent)) is not None:
-            return attempt if attempt.task in runtime.runner.in_flight else None
+            return attempt if attempt.task in runner.in_flight else None
     return None
 
 

@@ -17,7 +17,6 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import EngineStopped, NotPrimary
 from fusee.base.logging import logger
 from fusee.base.remote_versions import RemoteVersions
-from fusee.client.local import LocalDispatcher
 from fusee.engine.commit_log import Stopped
 from fusee.engine.core import Core
 from fusee.engine.inbox import record_inbox
@@ -37,8 +36,9 @@ from fusee.loop.ordered import check_ordered_set
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.failure.recorded import repr_of, text_of
 from fusee.runtime.loader import Loader
+from fusee.runtime.parts import EngineParts
 from fusee.runtime.pump import FlushCoalescer, Pump
-from fusee.runtime.service_list import metrics_service, services_of
+from fusee.runtime.service_list import ServiceList
 from fusee.runtime.tick_scheduler import TickScheduler
 from fusee.sdk.registry import Registry
 from fusee.sdk.run_log import emit
@@ -50,8 +50,10 @@ if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
     from fusee.io.host.environment import Environment
     from fusee.record.encryption.cipher import Cipher
-    from fusee.runtime.backends.interface import Backend, Controller, EngineNode
+    from fusee.runtime.backends.interface import Backend, Controller
     from fusee.runtime.config import EngineConfig
+    from fusee.runtime.engine_node import EngineNode
+    from fusee.runtime.parts import CommandTarget
     from fusee.runtime.service import Service
     from fusee.runtime.store_sync.feeder import StoreFeeder
 
@@ -81,6 +83,7 @@ class Runtime:
     runner: StepRunner
     backend: Backend
     controller: Controller
+    _services: ServiceList
 
     def __init__(
         self,
@@ -90,6 +93,7 @@ class Runtime:
         config: EngineConfig,
         environment: Environment,
         *,
+        command_target: Callable[[Runtime], CommandTarget],
         has_admin: bool,
         cipher: Cipher | None = None,
     ) -> None:
@@ -99,23 +103,13 @@ class Runtime:
         self.registry = registry
         self.config = config
         self.environment = environment
-        self.has_admin = has_admin
+        self._command_target = command_target
+        self._has_admin = has_admin
         self.stopped: BaseException | None = None
         self._assemble = assemble
-        self.feeder: StoreFeeder | None = None
-        self.services: list[Service] = []
-        """The services that have started, in that order."""
         self.remote_versions = RemoteVersions()
         """On a worker, the workflow versions that only other workers have."""
-        self.wants_metrics = False
-        self.measurements: Measurements | None = None
-        """What the engine has measured; None until it is open and has a health endpoint."""
-        self.check_space: Callable[[], None] = lambda: None
-        """Brings `core.storage_full` up to date, which an idle standalone engine does not do."""
-        self.archive_error = ""
-        """The backup's last error that has not been overcome. The health port does not show it."""
-        self.archive_measurements: ArchiveMeasurements | None = None
-        """The state of the backup; None if there is none."""
+        self._wants_metrics = False
         self._closed = False
         self._generation = fork.generation
         self._end: asyncio.Future[None] = loop.create_future()
@@ -132,12 +126,11 @@ class Runtime:
         try:
             for report in self.backend.reports:
                 LOGGER.warning("%s", report)
-            self._wire()
+            parts = self._wire()
             release = self._finish
-            for service in services_of(self):
-                service.start()
-                self.services.append(service)
-            self.backend.start(self)
+            self._services.start(has_admin=self._has_admin, has_metrics=self._wants_metrics)
+            self.client = self._services.client
+            self.backend.start(parts)
             self.pump.wake()
         except BaseException:
             release()  # `__aexit__` does not run when `__aenter__` fails.
@@ -146,15 +139,13 @@ class Runtime:
 
     def enable_metrics(self) -> None:
         """Record metrics from now on, or from when the engine opens. Idempotent."""
-        if self.wants_metrics:
+        if self._wants_metrics:
             return
-        self.wants_metrics = True
+        self._wants_metrics = True
         if self.was_opened and not self._closed:
-            service = metrics_service(self)
-            service.start()
-            self.services.append(service)
+            self._services.start_metrics()
 
-    def _wire(self) -> None:
+    def _wire(self) -> EngineParts:
         backend, loop, environment = self.backend, self.loop, self.environment
         threads = environment.make_threads(self.config.sync_threads, self.wake_loop)
         self._threads = threads
@@ -193,27 +184,30 @@ class Runtime:
         self.runner.bind(self.core)
         self.runner.permits.register(self.registry.limits)
         self._wire_pump()
-        self.controller = backend.create_controller(self)
+        parts = self._collect_parts()
+        self.controller = backend.create_controller(parts)
         self.local, self.client = self.controller.local, self.controller.router
+        self._services = ServiceList(parts, backend, self.controller)
+        return parts
 
-    def create_dispatcher(
-        self,
-        check_usable: Callable[[], None],
-        confirm: Callable[[Callable[[bool], object]], None] | None = None,
-    ) -> LocalDispatcher:
-        """Return a dispatcher for this engine's core; `LocalDispatcher` explains the arguments."""
-        dispatcher = LocalDispatcher(
-            self.core,
-            self.loop,
-            check_usable,
-            LOGGER.warning,
-            self.backend.node.stop,
-            self.environment.entropy,
-            confirm,
-            python=self.environment.python,
+    def _collect_parts(self) -> EngineParts:
+        return EngineParts(
+            loop=self.loop,
+            wake_loop=self.wake_loop,
+            config=self.config,
+            environment=self.environment,
+            registry=self.registry,
+            remote_versions=self.remote_versions,
+            node=self.backend.node,
+            core=self.core,
+            scheduler=self.scheduler,
+            runner=self.runner,
+            pump=self.pump,
+            ticks=self.ticks,
+            check_usable=self.check_usable,
+            is_ours=self.is_ours,
+            create_command_target=partial(self._command_target, self),
         )
-        dispatcher.versions_of = self.registry.versions
-        return dispatcher
 
     def _wire_pump(self) -> None:
         backend, environment = self.backend, self.environment
@@ -244,7 +238,7 @@ class Runtime:
             self.local.wake_if_room()
 
     def _tick_services(self) -> None:
-        for service in self.services:
+        for service in self._services.started:
             service.tick()
 
     def check_usable(self) -> None:
@@ -260,6 +254,41 @@ class Runtime:
             if in_workflow_code():
                 refuse("a call of an engine", "move it into ctx.step(...), or use ctx.external(id)")
             raise RuntimeError("the engine belongs to another event loop; call it there")
+
+    # ------------------------------------------------------------ what the services know
+
+    @property
+    def services(self) -> list[Service]:
+        """The services that have started, in that order."""
+        return self._services.started
+
+    @property
+    def feeder(self) -> StoreFeeder | None:
+        """The feeder of the run store; None if the engine has no store."""
+        store = self._services.store
+        return None if store is None else store.feeder
+
+    @property
+    def measurements(self) -> Measurements | None:
+        """What the engine has measured; None unless it has a health endpoint."""
+        metrics = self._services.metrics
+        return None if metrics is None else metrics.measurements
+
+    @property
+    def archive_measurements(self) -> ArchiveMeasurements | None:
+        """The state of the backup; None if there is none."""
+        archive = self._services.archive
+        return None if archive is None else archive.measurements
+
+    @property
+    def archive_error(self) -> str:
+        """The backup's last error that has not been overcome. The health port does not show it."""
+        archive = self._services.archive
+        return "" if archive is None else archive.error
+
+    def check_space(self) -> None:
+        """Bring `core.storage_full` up to date, which an idle standalone engine does not do."""
+        self._services.check_space()
 
     # ------------------------------------------------------------ stopping
 

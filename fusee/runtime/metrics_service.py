@@ -30,10 +30,15 @@ from fusee.runtime.backends.interface import WorkerHost
 from fusee.runtime.service import Service
 
 if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
     from pathlib import Path
 
+    from fusee.engine.core import Core
     from fusee.engine.permits import LimitInfo
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.executor.runner import StepRunner
+    from fusee.io.host.environment import Environment
+    from fusee.runtime.backends.interface import Backend
+    from fusee.runtime.store_sync.feeder import RunStoreService
 
 TIMER_S = 0.25
 DISK_EVERY_S = 10.0
@@ -54,37 +59,50 @@ class MetricsService(Service):
 
     _timer: asyncio.TimerHandle
 
-    def __init__(self, runtime: Runtime) -> None:
-        self._runtime = runtime
-        self._measurements = Measurements(name for name, _ in runtime.registry.code)
-        self._meter = Meter(
-            self._measurements, runtime.core.gate, runtime.environment.clock.monotonic_ns
-        )
-        self._sampled_op = runtime.core.log.committed_op
+    def __init__(
+        self,
+        core: Core,
+        runner: StepRunner,
+        backend: Backend,
+        store: RunStoreService | None,
+        *,
+        loop: asyncio.AbstractEventLoop,
+        environment: Environment,
+        workflows: Iterable[str],
+        check_space: Callable[[], None],
+    ) -> None:
+        self._core = core
+        self._runner = runner
+        self._backend = backend
+        self._store = store
+        self._loop = loop
+        self._environment = environment
+        self._check_space = check_space
+        self.measurements = Measurements(workflows)
+        self._meter = Meter(self.measurements, core.gate, environment.clock.monotonic_ns)
+        self._sampled_op = core.log.committed_op
         self._disk_due_s = self._held_due_s = 0.0
         self._is_reading_disk = False
         self._held_task: asyncio.Task[None] | None = None
         self._held_counted_at: tuple[int, int, int] | None = None
         """The reign, the number of holds and the commit when held runs were last counted."""
-        self._server = runtime.backend if isinstance(runtime.backend, WorkerHost) else None
+        self._server = backend if isinstance(backend, WorkerHost) else None
         self._counted_code = self._worker_code()
         """The code of a server's workers at that count. A parked run is held once it is gone."""
 
     def start(self) -> None:
-        runtime = self._runtime
-        runtime.core.measure(self._meter)
-        runtime.runner.meter = self._meter
-        runtime.backend.measure(self._measurements)
-        if runtime.backend.device is not None:
-            self._measurements.calibrated_write_s = runtime.backend.device.flush_ns / 1e9
-        if runtime.cipher is not None:
-            self._measurements.key_ids = runtime.cipher.key_ids
-        runtime.measurements = self._measurements
+        self._core.measure(self._meter)
+        self._runner.meter = self._meter
+        self._backend.measure(self.measurements)
+        if self._backend.device is not None:
+            self.measurements.calibrated_write_s = self._backend.device.flush_ns / 1e9
+        if (cipher := self._core.table.codec.cipher) is not None:
+            self.measurements.key_ids = cipher.key_ids
         self._set_timer()
 
     def tick(self) -> None:
         """Count what has committed, and read the gauges."""
-        core, measurements = self._runtime.core, self._measurements
+        core, measurements = self._core, self.measurements
         self._meter.count_committed()
         measurements.applied_op = core.table.index.applied_op
         measurements.is_encrypted = has_marker(core)
@@ -111,40 +129,39 @@ class MetricsService(Service):
 
     def _sample_batch(self) -> None:
         """Measure the newest committed batch, which the node still has in memory."""
-        node = self._runtime.backend.node
+        node = self._backend.node
         if node.committed_op == self._sampled_op or not node.batches_written:
             return
         self._sampled_op = node.committed_op
         for batch in node.read(node.committed_op, 0):
             if batch.kind == BatchKind.DATA:
                 groups = sum(len(decode_section(section)) for _, section in sections(batch))
-                self._measurements.batch_groups.observe(groups)
-                self._measurements.batch_bytes.observe(len(batch.data))
+                self.measurements.batch_groups.observe(groups)
+                self.measurements.batch_bytes.observe(len(batch.data))
 
     # ------------------------------------------------------------ the timer
 
     def _set_timer(self) -> None:
-        loop = self._runtime.loop
+        loop = self._loop
         self._timer = loop.call_later(TIMER_S, self._on_timer, loop.time() + TIMER_S)
 
     def _on_timer(self, due_s: float) -> None:
-        runtime = self._runtime
         if self._server is not None:
-            self._measurements.workers = self._server.report_workers()
-        now_s = runtime.loop.time()
-        self._measurements.loop_lag.observe(max(0.0, now_s - due_s))
+            self.measurements.workers = self._server.report_workers()
+        now_s = self._loop.time()
+        self.measurements.loop_lag.observe(max(0.0, now_s - due_s))
         self._set_timer()
         self.tick()
-        if runtime.core.closing:
+        if self._core.closing:
             return
-        runtime.check_space()
+        self._check_space()
         if now_s >= self._held_due_s and self._held_task is None and self._may_held_differ():
-            self._held_task = runtime.loop.create_task(self._update_held(), name="fusee-held-runs")
-        directory = runtime.backend.directory
+            self._held_task = self._loop.create_task(self._update_held(), name="fusee-held-runs")
+        directory = self._backend.directory
         if directory is not None and now_s >= self._disk_due_s and not self._is_reading_disk:
             self._disk_due_s, self._is_reading_disk = now_s + DISK_EVERY_S, True
             try:
-                runtime.environment.start_short_job(
+                self._environment.start_short_job(
                     partial(self._read_disk, directory.path), "fusee-usage"
                 )
             except RuntimeError:  # The system cannot start a thread now.
@@ -159,7 +176,7 @@ class MetricsService(Service):
                 for name in os.listdir(directory)
                 if segment_number(name) is not None or spare_number(name) is not None
             )
-            self._measurements.disk = DiskUsage(usage.total, usage.free, log_bytes)
+            self.measurements.disk = DiskUsage(usage.total, usage.free, log_bytes)
         self._is_reading_disk = False
 
     # ------------------------------------------------------------ held runs
@@ -169,8 +186,8 @@ class MetricsService(Service):
 
     def _may_held_differ(self) -> bool:
         """A primary without held runs counts them once, and then only after it holds a run."""
-        log, held = self._runtime.core.log, self._measurements.held_runs
-        if self._runtime.core.gate.shut:
+        log, held = self._core.log, self.measurements.held_runs
+        if self._core.gate.shut:
             return False
         if held is None or self._held_counted_at is None:
             return True
@@ -182,14 +199,14 @@ class MetricsService(Service):
         return bool(held) and committed_op != log.committed_op
 
     async def _update_held(self) -> None:
-        core, loop = self._runtime.core, self._runtime.loop
+        core, loop = self._core, self._loop
         began_s, reign = loop.time(), core.log.reign
         counted_at = reign, self._meter.hold_count, core.log.committed_op
         code = self._worker_code()
         try:
             held = await self._count_held()
             if core.log.reign == reign and not core.gate.shut:
-                self._measurements.held_runs = held
+                self.measurements.held_runs = held
                 self._held_counted_at, self._counted_code = counted_at, code
         except (FuseeError, RuntimeError, sqlite3.Error, StillWorking):
             pass  # The store is busy, unreadable or closed, or there is no thread: try again later.
@@ -200,16 +217,16 @@ class MetricsService(Service):
 
     async def _count_held(self) -> dict[tuple[str, str], int]:
         """Count by workflow and reason. Only the run store knows the parked runs without code."""
-        runtime, label_of = self._runtime, self._measurements.label_of
+        label_of = self.measurements.label_of
         held: Counter[tuple[str, str]] = Counter()
-        if runtime.feeder is not None:
-            without_code = await runtime.feeder.search.count(_WITHOUT_CODE)
+        if self._store is not None:
+            without_code = await self._store.feeder.search.count(_WITHOUT_CODE)
             for workflow, count in without_code.groups.items():
                 held[label_of(workflow or ""), NO_CODE] += count
         in_memory = Counter(
             # The reason "hold_on:KeyError" names a class, which is no bounded label.
             (label_of(run.facts().workflow), run.held.reason.partition(":")[0])
-            for run in runtime.core.table.open_runs()
+            for run in self._core.table.open_runs()
             if run.held is not None
         )
         # The store has the no-code runs in memory too, but only once their start has committed.

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.engine.scheduler import RunScheduler
-    from fusee.runtime.backends.interface import EngineNode
+    from fusee.runtime.engine_node import EngineNode
 
 Args = TypeVarTuple("Args")
 

@@ -1,12 +1,13 @@
 """The list of an open engine's services, and the small services that have no module of their own.
 
-To add a part that lives as long as the engine, write a `Service` and add it to `services_of`. A
+To add a part that lives as long as the engine, write a `Service` and add it to `ServiceList`. A
 service that only one kind of backend needs goes into that backend's `create_services`.
 """
 
 from __future__ import annotations
 
 import sys
+from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.durations import seconds
@@ -14,49 +15,118 @@ from fusee.base.errors import EngineError
 from fusee.base.logging import logger
 from fusee.runtime.late_imports import LateImportService, missing_modules
 from fusee.runtime.service import Service
+from fusee.runtime.store_sync.feeder import RunStoreService
 from fusee.runtime.watchdog import Watchdog
 from fusee.sdk.current import CURRENT
 from fusee.telemetry import has_provider
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
     from pathlib import Path
 
     from fusee.admin.handler import AdminTarget
     from fusee.admin.socket.server import AdminServer
+    from fusee.api.requests import Caller
+    from fusee.engine.core import Core
+    from fusee.engine.turn_monitor import TurnMonitor
     from fusee.executor.attempt import Attempt
     from fusee.executor.runner import StepRunner
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.io.host.environment import Environment
+    from fusee.io.host.wakeup import Wake
+    from fusee.runtime.archive_service import ArchiveService
+    from fusee.runtime.backends.interface import Backend, Controller
+    from fusee.runtime.config import BackupConfig
+    from fusee.runtime.metrics_service import MetricsService
+    from fusee.runtime.parts import EngineParts
 
 LOGGER = logger("fusee.admin")
 
 
-def services_of(runtime: Runtime) -> list[Service]:
-    """Return the services of an engine whose core is wired, in the order in which they start."""
-    backend, config = runtime.backend, runtime.config
-    services = [WorkerProcessService(runtime.runner), *backend.create_services(runtime)]
-    if config.backup is not None:
+class ServiceList:
+    """Creates and starts the services of an engine, and gives each the parts that it uses."""
+
+    def __init__(self, parts: EngineParts, backend: Backend, controller: Controller) -> None:
+        self._parts = parts
+        self._backend = backend
+        self._controller = controller
+        self.started: list[Service] = []
+        self.client: Caller = controller.router
+        """Takes the application's calls. Telemetry wraps it."""
+        self.store: RunStoreService | None = None
+        self.archive: ArchiveService | None = None
+        self.metrics: MetricsService | None = None
+
+    def start(self, *, has_admin: bool, has_metrics: bool) -> None:
+        """Start all services in order. If one raises, `started` has those before it."""
+        parts, backend, config = self._parts, self._backend, self._parts.config
+        own = backend.create_services(parts, self._controller.local)
+        self.store = next((one for one in own if isinstance(one, RunStoreService)), None)
+        services = [WorkerProcessService(parts.runner), *own]
+        if config.backup is not None:
+            services.append(self._create_archive(config.backup))
+        if config.blocked_after is not None:
+            watch, after_s = parts.core.watch, seconds(config.blocked_after)
+            services.append(WatchdogService(watch, parts.environment, after_s, parts.wake_loop))
+        if backend.directory is not None and has_admin:
+            services.append(AdminSocketService(backend.directory.path, parts.create_command_target))
+        if has_metrics:
+            services.append(self._create_metrics())
+        if config.telemetry and has_provider():
+            services.append(telemetry := TelemetryService(parts.core, parts.runner, self.client))
+            self.client = telemetry.caller
+        if missing_modules():
+            services.append(LateImportService(parts.loop))
+        for service in services:
+            self._start(service)
+
+    def start_metrics(self) -> None:
+        """Measure an engine that has opened without metrics."""
+        self._start(self._create_metrics())
+
+    def check_space(self) -> None:
+        """See `Service.check_space`."""
+        for service in self.started:
+            service.check_space()
+
+    def _start(self, service: Service) -> None:
+        service.start()
+        self.started.append(service)
+
+    def _create_archive(self, config: BackupConfig) -> Service:
         # Imported here because most engines have no backup.
         from fusee.runtime.archive_service import ArchiveService
 
-        services.append(ArchiveService(runtime, config.backup))
-    if config.blocked_after is not None:
-        services.append(WatchdogService(runtime, seconds(config.blocked_after)))
-    if backend.directory is not None and runtime.has_admin:
-        services.append(AdminSocketService(runtime, backend.directory.path))
-    if runtime.wants_metrics:
-        services.append(metrics_service(runtime))
-    if config.telemetry and has_provider():
-        services.append(TelemetryService(runtime))
-    if missing_modules():
-        services.append(LateImportService(runtime.loop))
-    return services
+        assert self.store is not None, "an engine with a backup has a run store"
+        parts = self._parts
+        self.archive = ArchiveService(
+            config,
+            self._backend,
+            self._controller,
+            self.store,
+            loop=parts.loop,
+            wake_loop=parts.wake_loop,
+            environment=parts.environment,
+            guarded=parts.pump.guarded,
+            is_ours=parts.is_ours,
+        )
+        return self.archive
 
+    def _create_metrics(self) -> Service:
+        # Imported here because most engines have no metrics.
+        from fusee.runtime.metrics_service import MetricsService
 
-def metrics_service(runtime: Runtime) -> Service:
-    """Return the service that measures an engine. Most engines never import it."""
-    from fusee.runtime.metrics_service import MetricsService
-
-    return MetricsService(runtime)
+        parts = self._parts
+        self.metrics = MetricsService(
+            parts.core,
+            parts.runner,
+            self._backend,
+            self.store,
+            loop=parts.loop,
+            environment=parts.environment,
+            workflows=[name for name, _ in parts.registry.code],
+            check_space=self.check_space,
+        )
+        return self.metrics
 
 
 class WorkerProcessService(Service):
@@ -80,15 +150,13 @@ class WatchdogService(Service):
 
     _watchdog: Watchdog
 
-    def __init__(self, runtime: Runtime, blocked_after_s: float) -> None:
-        self._runtime = runtime
-        self._blocked_after_s = blocked_after_s
+    def __init__(
+        self, watch: TurnMonitor, environment: Environment, blocked_after_s: float, wake: Wake
+    ) -> None:
+        self._create = partial(Watchdog, watch, environment, blocked_after_s, wake)
 
     def start(self) -> None:
-        runtime = self._runtime
-        self._watchdog = Watchdog(
-            runtime.core.watch, runtime.environment, self._blocked_after_s, runtime.wake_loop
-        )
+        self._watchdog = self._create()
 
     def close(self) -> None:
         self._watchdog.close()
@@ -97,8 +165,8 @@ class WatchdogService(Service):
 class AdminSocketService(Service):
     """Answers the `fusee` command at `owner.sock`."""
 
-    def __init__(self, runtime: Runtime, directory: Path) -> None:
-        self._runtime = runtime
+    def __init__(self, directory: Path, make_target: Callable[[], AdminTarget]) -> None:
+        self._make_target = make_target
         self._directory = directory
         self._server: AdminServer | None = None
 
@@ -123,11 +191,6 @@ class AdminSocketService(Service):
             return
         self._server = server
 
-    def _make_target(self) -> AdminTarget:
-        from fusee.runtime.admin_target import OwnerTarget  # A late import (LI-1).
-
-        return OwnerTarget(self._runtime)
-
     def close(self) -> None:
         """Remove the socket before the lock is released, when the next owner may create its own."""
         if self._server is not None:
@@ -141,7 +204,7 @@ class AdminSocketService(Service):
 class TelemetryService(Service):
     """Reports calls, step attempts and runs to the application's OpenTelemetry provider."""
 
-    def __init__(self, runtime: Runtime) -> None:
+    def __init__(self, core: Core, runner: StepRunner, client: Caller) -> None:
         # Imported here: these modules need OpenTelemetry, which is an extra.
         from fusee.telemetry.propagators import load_propagators
 
@@ -149,17 +212,18 @@ class TelemetryService(Service):
         from fusee.telemetry.calls import TracingCaller
         from fusee.telemetry.runs import RunTelemetry
 
-        self._runtime = runtime
-        self._caller = TracingCaller(runtime.client)
-        self._runs = RunTelemetry(runtime.core.gate)
+        self._core = core
+        self._runner = runner
+        self.caller = TracingCaller(client)
+        """Traces each call, and passes it to `client`."""
+        self._runs = RunTelemetry(core.gate)
 
     def start(self) -> None:
-        self._runtime.client = self._caller
-        self._runtime.core.observe_appends(self._runs.on_append)
-        self._runtime.runner.prepare_context = self._prepare_context
+        self._core.observe_appends(self._runs.on_append)
+        self._runner.prepare_context = self._prepare_context
 
     def tick(self) -> None:
-        if self._runtime.core.gate.shut:
+        if self._core.gate.shut:
             self._runs.drop_attempts()
 
     def _prepare_context(self, attempt: Attempt) -> None:

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable
 
-    from fusee.runtime.backends.interface import EngineNode
+    from fusee.runtime.engine_node import EngineNode
 
 DELAY_S = 0.05
 """A fifth of the shortest pause between two transactions of the run store (RS-26)."""

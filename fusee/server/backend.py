@@ -22,10 +22,12 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from fusee.base.clock import Clock
+    from fusee.client.local import LocalDispatcher
     from fusee.log.archive_hold import ArchiveHold
-    from fusee.runtime.backends.interface import Controller, EngineNode
+    from fusee.runtime.backends.interface import Controller
     from fusee.runtime.backends.replicated import ReplicatedBackend
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.engine_node import EngineNode
+    from fusee.runtime.parts import EngineParts
     from fusee.runtime.service import Service
     from fusee.runtime.store_sync.startup import OpenedStore
     from fusee.server.leases import LeaseTiming
@@ -82,28 +84,32 @@ class ServerBackend:
         assert self.inner.stored is not None, "a server has a run store"
         return self.inner.stored
 
-    def create_controller(self, runtime: Runtime) -> Controller:
+    def create_controller(self, parts: EngineParts) -> Controller:
         """See `Backend.create_controller`."""
         group_id, inner = self._stored.index.state.group_id, self.inner
         set_level = inner.set_format_level if isinstance(inner, StandaloneBackend) else None
-        self.coordinator = Coordinator(runtime, self._timing, group_id, set_level)
-        self._clock = runtime.environment.clock
-        if isinstance(self.inner, StandaloneBackend):
-            return StandaloneServerController(runtime, self.coordinator)
-        make = partial(GroupServerController, self.coordinator)
-        return self.inner.create_controller(runtime, make)
+        self.coordinator = Coordinator(parts, self._timing, group_id, set_level)
+        self._clock = parts.environment.clock
+        controller: Controller
+        if isinstance(inner, StandaloneBackend):
+            controller = StandaloneServerController(parts, self.coordinator)
+        else:
+            make = partial(GroupServerController, self.coordinator)
+            controller = inner.create_controller(parts, make)
+        self.coordinator.bind(controller.local)
+        return controller
 
-    def create_services(self, runtime: Runtime) -> list[Service]:
+    def create_services(self, parts: EngineParts, local: LocalDispatcher) -> list[Service]:
         """See `Backend.create_services`."""
-        return [*self.inner.create_services(runtime), *self._services]
+        return [*self.inner.create_services(parts, local), *self._services]
 
-    def start(self, runtime: Runtime) -> None:
+    def start(self, parts: EngineParts) -> None:
         """Take workers: at once if standalone, and otherwise when this server is the primary."""
         if isinstance(self.inner, StandaloneBackend):
-            self.inner.attach(runtime)
+            self.inner.attach(parts)
             self.coordinator.begin_reign(self._stored.recovery, None)
         else:
-            self.inner.start(runtime)
+            self.inner.start(parts)
 
     def worker_code(self) -> list[tuple[str, str]]:
         """See `WorkerHost.worker_code`."""

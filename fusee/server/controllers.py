@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.scheduler import RunScheduler
     from fusee.runtime.backends.roles import Membership
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.server.coordinator import Coordinator
     from fusee.wire.calls import StepOutcome
 
@@ -50,14 +50,12 @@ class StandaloneServerController:
 
     leads = True
 
-    def __init__(self, runtime: Runtime, coordinator: Coordinator) -> None:
-        self._core = runtime.core
+    def __init__(self, parts: EngineParts, coordinator: Coordinator) -> None:
+        self._core = parts.core
         self._coordinator = coordinator
         self.after_iteration = coordinator.after_iteration
-        self.local: LocalDispatcher = ServerDispatcher(
-            runtime, coordinator, runtime.check_usable, None
-        )
-        self.router = _StandaloneRouter(self.local, runtime.loop, runtime.check_usable)
+        self.local: LocalDispatcher = ServerDispatcher(parts, coordinator, parts.check_usable, None)
+        self.router = _StandaloneRouter(self.local, parts.loop, parts.check_usable)
 
     @property
     def folded_op(self) -> int:
@@ -115,19 +113,21 @@ class ServerRoles(Roles):
 class GroupServerController(RoleController):
     """The `Controller` of one server of a group."""
 
-    def __init__(self, coordinator: Coordinator, runtime: Runtime, membership: Membership) -> None:
+    def __init__(
+        self, coordinator: Coordinator, parts: EngineParts, membership: Membership
+    ) -> None:
         self._coordinator = coordinator
-        super().__init__(runtime, membership)
+        super().__init__(parts, membership)
 
-    def _create_dispatcher(self, runtime: Runtime, membership: Membership) -> LocalDispatcher:
+    def _create_dispatcher(self, parts: EngineParts, membership: Membership) -> LocalDispatcher:
         confirm = membership.log.confirm
-        return ServerDispatcher(runtime, self._coordinator, self._check_takes_calls, confirm)
+        return ServerDispatcher(parts, self._coordinator, self._check_takes_calls, confirm)
 
-    def _known_code(self, runtime: Runtime) -> None:
+    def _known_code(self, parts: EngineParts) -> None:
         """Only the workers have code, so they check the starts that backups forward."""
 
-    def _create_roles(self, runtime: Runtime, membership: Membership) -> Roles:
-        return ServerRoles(runtime.scheduler, membership.log, membership.fold, self._coordinator)
+    def _create_roles(self, parts: EngineParts, membership: Membership) -> Roles:
+        return ServerRoles(parts.scheduler, membership.log, membership.fold, self._coordinator)
 
     def after_iteration(self) -> None:
         """See `Controller.after_iteration`."""

@@ -38,8 +38,9 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable
 
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.projection.recovery import Recovery
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.server.leases import LeaseTiming
     from fusee.server.reign import Confirm
     from fusee.server.session import Peer, Transport
@@ -64,9 +65,11 @@ _CLOSING = SessionEnd(EndReason.CLOSING, "the server is closing")
 class Coordinator:
     """The sessions of one server. Use it on the server's loop."""
 
+    _local: LocalDispatcher
+
     def __init__(
         self,
-        runtime: Runtime,
+        parts: EngineParts,
         timing: LeaseTiming,
         group_id: bytes,
         set_level: Callable[[int], None] | None,
@@ -79,12 +82,12 @@ class Coordinator:
         self.refused = RefusalCounter()
         """How many connections were refused or cut off, by `EndReason`."""
         self.timing = timing
-        self._runtime = runtime
-        self._core = runtime.core
-        self._clock = runtime.environment.clock
+        self._parts = parts
+        self._core = parts.core
+        self._clock = parts.environment.clock
         self._group_id = group_id
         self._set_level = set_level
-        self._wake = runtime.pump.wake
+        self._wake = parts.pump.wake
         self._is_closed = False
         self._has_admitted = False
         self._unidentified: dict[Session, None] = {}
@@ -95,13 +98,17 @@ class Coordinator:
         self._tick_s = min(TICK_S_MAX, timing.lease_ns / 1e9 / TICKS_PER_LEASE)
         self._timer: asyncio.TimerHandle | None = None
 
+    def bind(self, local: LocalDispatcher) -> None:
+        """Execute the calls of workers with the server's dispatcher, which is created later."""
+        self._local = local
+
     # ------------------------------------------------------------ the server's role
 
     def begin_reign(self, fold: Recovery, confirm: Confirm | None) -> None:
         """Take workers, because the run table has every committed batch and this server leads."""
         assert self.reign is None, "one reign ends before the next begins"
         if not self._is_closed:
-            self.reign = Reign(self._runtime, fold, self.timing, confirm)
+            self.reign = Reign(self._parts, self._local, fold, self.timing, confirm)
             self._state = self.reign.state()
             self._set_timer()
 
@@ -210,7 +217,7 @@ class Coordinator:
         try:
             work(session)
         except Exception as error:
-            self._runtime.backend.node.stop(error)
+            self._parts.node.stop(error)
 
     # ------------------------------------------------------------ reading
 
@@ -408,13 +415,13 @@ class Coordinator:
         is_needed = self.reign is not None or bool(self._unidentified)
         if self._timer is None and is_needed and not self._is_closed:
             due_ns = self._clock.monotonic_ns() + int(self._tick_s * 1e9)
-            self._timer = self._runtime.loop.call_later(self._tick_s, self._on_timer, due_ns)
+            self._timer = self._parts.loop.call_later(self._tick_s, self._on_timer, due_ns)
 
     def _on_timer(self, due_ns: int) -> None:
         self._timer = None
         # After a pause of its own, the server first reads what has arrived in the meantime.
         is_late = self._clock.monotonic_ns() - due_ns > self.timing.lease_ns // 4
-        self._runtime.pump.guarded(self._excuse_all if is_late else self._check_timeouts)
+        self._parts.pump.guarded(self._excuse_all if is_late else self._check_timeouts)
         self._set_timer()
 
     def _excuse_all(self) -> None:

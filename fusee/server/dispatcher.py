@@ -40,7 +40,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.commands.control import ControlResult
     from fusee.engine.permits import LimitInfo
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.server.coordinator import Coordinator
     from fusee.server.reign import Confirm, Reign
 
@@ -63,18 +63,18 @@ class ServerDispatcher(LocalDispatcher):
 
     def __init__(
         self,
-        runtime: Runtime,
+        parts: EngineParts,
         coordinator: Coordinator,
         check_usable: Callable[[], None],
         confirm: Confirm | None,
     ) -> None:
-        environment = runtime.environment
+        environment = parts.environment
         super().__init__(
-            runtime.core,
-            runtime.loop,
+            parts.core,
+            parts.loop,
             check_usable,
             LOGGER.warning,
-            runtime.backend.node.stop,
+            parts.node.stop,
             environment.entropy,
             confirm,
             python=environment.python,

@@ -25,12 +25,13 @@ from fusee.wire.worker_messages import EndReason, PermitsGranted
 
 if TYPE_CHECKING:
     import asyncio
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from fusee.api.requests import ChangeLimitRequest
+    from fusee.base.clock import Clock
     from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
     from fusee.record.kinds import LimitRule, LimitsChanged, RatesUsed
-    from fusee.runtime.lifecycle import Runtime
     from fusee.server.leases import LeaseTable, LeaseTiming
     from fusee.server.session import Session
     from fusee.server.shared_log import SharedLog
@@ -55,13 +56,22 @@ class PermitService:
     """The permits of one reign."""
 
     def __init__(
-        self, runtime: Runtime, log: SharedLog, leases: LeaseTable, timing: LeaseTiming
+        self,
+        core: Core,
+        log: SharedLog,
+        leases: LeaseTable,
+        timing: LeaseTiming,
+        *,
+        loop: asyncio.AbstractEventLoop,
+        clock: Clock,
+        guarded: Callable[[Callable[[], None]], None],
     ) -> None:
-        self._core = core = runtime.core
-        self._runtime = runtime
+        self._core = core
+        self._loop = loop
+        self._guarded = guarded
         self._log = log
         self._timing = timing
-        self._monotonic_ns = runtime.environment.clock.monotonic_ns
+        self._monotonic_ns = clock.monotonic_ns
         self._table: PermitTable[_Waiter] = PermitTable(
             self._monotonic_ns, self._on_grant, self._call_at, lambda rule, first: None
         )
@@ -212,8 +222,8 @@ class PermitService:
                 return
             self._timer.cancel()
         delay_s = max((due_ns - self._monotonic_ns()) / 1e9, DELAY_S_MIN)
-        on_timer = partial(self._runtime.pump.guarded, self._on_timer)
-        self._timer, self._timer_due_ns = self._runtime.loop.call_later(delay_s, on_timer), due_ns
+        on_timer = partial(self._guarded, self._on_timer)
+        self._timer, self._timer_due_ns = self._loop.call_later(delay_s, on_timer), due_ns
 
     def _on_timer(self) -> None:
         self._timer = None

@@ -54,7 +54,7 @@ if TYPE_CHECKING:
     from fusee.client.local import LocalDispatcher
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_table import RunTable
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.server.leases import LeaseTiming
     from fusee.server.session import Session
     from fusee.wire.calls import CallReply
@@ -83,21 +83,35 @@ class Reign:
     """
 
     def __init__(
-        self, runtime: Runtime, fold: Recovery, timing: LeaseTiming, confirm: Confirm | None
+        self,
+        parts: EngineParts,
+        local: LocalDispatcher,
+        fold: Recovery,
+        timing: LeaseTiming,
+        confirm: Confirm | None,
     ) -> None:
         """`confirm` asks a quorum whether this server still leads; None if it is standalone."""
-        core, clock = runtime.core, runtime.environment.clock
-        self._runtime = runtime
+        core, clock = parts.core, parts.environment.clock
+        self._local = local
+        self._loop = parts.loop
         self._core = core
         self._clock = clock
         self._confirm = confirm
         load_pause(core)
-        self._census = CodeCensus(runtime.loop, self._query_open_code, self._request_plan)
-        self.log = SharedLog(core, fold, self._census.note_start, runtime.backend.node.stop)
+        self._census = CodeCensus(parts.loop, self._query_open_code, self._request_plan)
+        self.log = SharedLog(core, fold, self._census.note_start, parts.node.stop)
         self.leases = LeaseTable(core, self.log, self._census, clock, timing, self)
         self.outages = Outages(self.leases, clock, timing)
         self.router = CallRouter(core.table, self.log, self.leases, clock)
-        self.permits = PermitService(runtime, self.log, self.leases, timing)
+        self.permits = PermitService(
+            core,
+            self.log,
+            self.leases,
+            timing,
+            loop=parts.loop,
+            clock=clock,
+            guarded=parts.pump.guarded,
+        )
         self.is_encrypted = has_marker(core)
         """Whether the encryption marker is committed, or precedes every further append."""
         self.key = KeyInUse(core.table, clock)
@@ -215,8 +229,8 @@ class Reign:
         self.leases.request_plan()
 
     def _query_open_code(self) -> Awaitable[list[tuple[int, str, str]]]:
-        assert self._runtime.local.search is not None, "a server has a run store"
-        return self._runtime.local.search.open_code()
+        assert self._local.search is not None, "a server has a run store"
+        return self._local.search.open_code()
 
     def preferred_version(self, workflow: str) -> str:
         """Return the version that the newest worker with a workflow prefers; empty without one."""
@@ -239,7 +253,7 @@ class Reign:
 
     def _publish_code(self) -> None:
         """Let lists show a run as held if no worker has its code, unless there is no worker."""
-        workers, search = self.leases.workers.values(), self._runtime.local.search
+        workers, search = self.leases.workers.values(), self._local.search
         code = self.worker_code = sorted({one for w in workers for one in w.code})
         announce_code(workers)
         if search is not None:
@@ -327,11 +341,11 @@ class Reign:
             return
 
         async def execute() -> None:
-            end = await execute_call(self._runtime.local, request or call.request)
+            end = await execute_call(self._local, request or call.request)
             if call.cancel is not None:
                 self.router.finish(call, end)
 
-        call.cancel = self._runtime.loop.create_task(execute(), name="fusee-call").cancel
+        call.cancel = self._loop.create_task(execute(), name="fusee-call").cancel
 
     def _on_forget(self, session: Session, message: messages.Forget) -> None:
         with suppress(KeyError):  # The answer may be on its way.

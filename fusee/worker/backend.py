@@ -36,6 +36,8 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
+    from fusee.client.local import LocalDispatcher
+    from fusee.engine.scheduler import RunScheduler
     from fusee.io.disk.directory import Directory
     from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
@@ -43,7 +45,8 @@ if TYPE_CHECKING:
     from fusee.record.encryption.cipher import Cipher
     from fusee.runtime.backends.standalone import OpenProgress
     from fusee.runtime.config import EngineConfig
-    from fusee.runtime.lifecycle import OpenBackend, Runtime
+    from fusee.runtime.lifecycle import OpenBackend
+    from fusee.runtime.parts import EngineParts
     from fusee.sdk.registry import Registry
     from fusee.worker.transport import Connector
 
@@ -131,22 +134,49 @@ class WorkerBackend:
         self._controller: WorkerController | None = None
         self._has_started = False
 
-    def create_controller(self, runtime: Runtime) -> WorkerController:
+    def create_controller(self, parts: EngineParts) -> WorkerController:
         """See `Backend.create_controller`."""
-        self._controller = WorkerController(runtime, self.link, self.node, self.index, self._hello)
+        self._controller = WorkerController(parts, self.link, self.node, self.index, self._hello)
         return self._controller
 
-    def create_services(self, runtime: Runtime) -> list[Service]:
+    def create_services(self, parts: EngineParts, local: LocalDispatcher) -> list[Service]:
         """See `Backend.create_services`."""
         assert self._controller is not None
+        eviction = partial(
+            EvictionScanner,
+            parts.scheduler,
+            parts.loop,
+            parts.environment,
+            parts.config.memory_bytes,
+            lambda: None,
+        )
+        clock = parts.environment.clock
         services: list[Service] = [
-            WorkerService(runtime, self._controller, self.link, self._opening)
+            WorkerService(
+                parts.scheduler,
+                self.node,
+                self._controller,
+                self.link,
+                self._opening,
+                clock,
+                eviction,
+            )
         ]
         if self._hello.takes_shards:
-            services.append(HangMonitor(runtime, self.link, self._hello.worker_id))
+            monitor = HangMonitor(
+                parts.core,
+                parts.runner,
+                self.link,
+                self._hello.worker_id,
+                loop=parts.loop,
+                wake_loop=parts.wake_loop,
+                environment=parts.environment,
+                exit_after=parts.config.worker.exit_after,
+            )
+            services.append(monitor)
         return services
 
-    def start(self, runtime: Runtime) -> None:
+    def start(self, parts: EngineParts) -> None:
         """Pass the link's events to the engine. Runs resume when the server grants their shards."""
         assert self._controller is not None
         self.link.start(self._controller)
@@ -177,29 +207,30 @@ class WorkerService(Service):
 
     def __init__(
         self,
-        runtime: Runtime,
+        scheduler: RunScheduler,
+        log: RemoteCommitLog,
         controller: WorkerController,
         link: ServerLink,
         opening: OpenProgress,
+        clock: Clock,
+        create_eviction: Callable[[], EvictionScanner],
     ) -> None:
-        self._runtime = runtime
+        self._scheduler = scheduler
+        self._log = log
+        self._clock = clock
+        self._create_eviction = create_eviction
         self._controller = controller
         self._link = link
         self._opening = opening
         self._seen_ticket = 0
 
     def start(self) -> None:
-        runtime = self._runtime
-        memory_bytes = runtime.config.memory_bytes
-        self.eviction = EvictionScanner(
-            runtime.scheduler, runtime.loop, runtime.environment, memory_bytes, lambda: None
-        )
+        self.eviction = self._create_eviction()
 
     def tick(self) -> None:
-        runtime = self._runtime
-        log = runtime.backend.node
-        runtime.core.table.release_finished()
-        runtime.scheduler.parking.release_stored()
+        log = self._log
+        self._scheduler.core.table.release_finished()
+        self._scheduler.parking.release_stored()
         if log.committed != self._seen_ticket:
             self._seen_ticket = log.committed
             self.eviction.schedule()
@@ -207,7 +238,7 @@ class WorkerService(Service):
         self._controller.holds.check()
         self._opening.group_id = self._link.group_id
         if self._opening.tls is not None:
-            self._opening.tls.tick(runtime.environment.clock.wall_us() / 1e6)
+            self._opening.tls.tick(self._clock.wall_us() / 1e6)
 
     def close(self) -> None:
         self.eviction.close()

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from fusee.base.errors import EngineStopped
     from fusee.client.local import LocalDispatcher
     from fusee.engine.step_task import StepTask
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.worker.commit_log import RemoteCommitLog
     from fusee.worker.link import ServerLink
     from fusee.worker.run_index import RemoteIndex
@@ -44,29 +44,29 @@ class WorkerController:
 
     def __init__(
         self,
-        runtime: Runtime,
+        parts: EngineParts,
         link: ServerLink,
         log: RemoteCommitLog,
         index: RemoteIndex,
         hello: messages.WorkerHello,
     ) -> None:
-        self._runtime = runtime
-        self._core = core = runtime.core
+        self._parts = parts
+        self._core = core = parts.core
         self._link = link
         self._log = log
         self._index = index
         self._takes_shards = hello.takes_shards
         self._generation = fork.generation
-        local = WorkerDispatcher(runtime, link, self._check_usable)
+        local = WorkerDispatcher(parts, link, self._check_usable)
         self.local: LocalDispatcher = local
-        self.router = router = WorkerRouter(local, link, runtime.loop, self._check_usable)
-        self._detached = DetachedSteps(core, runtime.runner, router.forward_outcomes, runtime.loop)
+        self.router = router = WorkerRouter(local, link, parts.loop, self._check_usable)
+        self._detached = DetachedSteps(core, parts.runner, router.forward_outcomes, parts.loop)
         self._messages = MessageSender(
-            runtime.scheduler, runtime.loop, router.call, local.with_runs, runtime.backend.node.stop
+            parts.scheduler, parts.loop, router.call, local.with_runs, parts.node.stop
         )
-        self._stragglers = OwnStragglers(runtime, link, router.send_outcomes)
+        self._stragglers = OwnStragglers(core, parts.runner, parts.loop, link, router.send_outcomes)
         self.shards = ShardOwner(
-            runtime,
+            parts,
             link,
             log,
             index,
@@ -76,17 +76,17 @@ class WorkerController:
             local.end_calls,
         )
         self.holds = HoldReporter(core, link, log)
-        self._routed = routed = RoutedCallHandler(runtime, local, router, link, index, hello.name)
-        self._permits: RemotePermits[StepTask] = runtime.runner.replace_permits(
+        self._routed = routed = RoutedCallHandler(parts, local, router, link, index, hello.name)
+        self._permits: RemotePermits[StepTask] = parts.runner.replace_permits(
             lambda on_grant, on_conflict: RemotePermits(link.send, on_grant, on_conflict)
         )
-        self._permits.register(runtime.registry.limits)
+        self._permits.register(parts.registry.limits)
         core.table.is_encrypted = False
         self._handlers: dict[type, Callable[[Any], None]] = {
             messages.Committed: self._on_committed,
             messages.HeartbeatAck: self._on_ack,
             messages.ServerState: self._on_state,
-            messages.RemoteCode: lambda said: runtime.remote_versions.replace(said.versions),
+            messages.RemoteCode: lambda said: parts.remote_versions.replace(said.versions),
             messages.PermitsGranted: self._permits.on_granted,
             messages.Grant: self._on_grant,
             messages.Hangs: self._on_hangs,
@@ -116,7 +116,7 @@ class WorkerController:
                 "this engine was opened before os.fork(), and its connection belongs to the parent"
                 " process; open an engine in each process, after the fork"
             )
-        self._runtime.check_usable()
+        self._parts.check_usable()
 
     # ------------------------------------------------------------ Controller
 
@@ -141,8 +141,8 @@ class WorkerController:
         if self.is_forked:
             return
         self._link.stay_disconnected()
-        self._runtime.pump.guarded(self._leave)
-        await self._runtime.runner.idle(drain_s)
+        self._parts.pump.guarded(self._leave)
+        await self._parts.runner.idle(drain_s)
 
     async def send_outcomes(self, timeout_s: float) -> None:
         """See `Controller.send_outcomes`. A blocked loop uses up only one part of the time."""
@@ -170,12 +170,12 @@ class WorkerController:
 
     def run(self, work: Callable[[], None]) -> None:
         """See `SessionListener.run`. An iteration of the pump follows at once."""
-        pump = self._runtime.pump
+        pump = self._parts.pump
         pump.run_after(pump.guarded, work)
 
     def on_session(self, welcome: messages.WorkerWelcome) -> None:
         """See `SessionListener.on_session`."""
-        self._runtime.pump.guarded(partial(self._begin_session, welcome))
+        self._parts.pump.guarded(partial(self._begin_session, welcome))
 
     def _begin_session(self, welcome: messages.WorkerWelcome) -> None:
         assert welcome.shard_count == SHARD_COUNT, "one version of the protocol has one count"
@@ -183,7 +183,7 @@ class WorkerController:
         self._index.applied_op = self._log.committed_op
         self.shards.begin_session(welcome.lease_ms / 1000)
         self._on_state(welcome.state)
-        self._runtime.remote_versions.replace(())
+        self._parts.remote_versions.replace(())
         if self._takes_shards:
             self._permits.begin_session()
         self.router.retry_waiting()
@@ -215,7 +215,7 @@ class WorkerController:
 
     def _on_found(self, answer: Any) -> None:
         self._index.on_answer(answer)
-        self._runtime.scheduler.advance_takeover()
+        self._parts.scheduler.advance_takeover()
 
     def _on_state(self, state: messages.ServerState) -> None:
         core = self._core

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from fusee.engine.commands.delete import Deleted
     from fusee.engine.outbox.messages import Receipt
     from fusee.engine.reset_types import ResetResult
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.worker.link import ServerLink
 
 T = TypeVar("T")
@@ -43,20 +43,20 @@ class WorkerDispatcher(LocalDispatcher):
     """
 
     def __init__(
-        self, runtime: Runtime, link: ServerLink, check_usable: Callable[[], None]
+        self, parts: EngineParts, link: ServerLink, check_usable: Callable[[], None]
     ) -> None:
-        environment = runtime.environment
+        environment = parts.environment
         super().__init__(
-            runtime.core,
-            runtime.loop,
+            parts.core,
+            parts.loop,
             check_usable,
             LOGGER.warning,
-            runtime.backend.node.stop,
+            parts.node.stop,
             environment.entropy,
             link.confirm,
             python=environment.python,
         )
-        own, remote = runtime.registry.versions, runtime.remote_versions.versions
+        own, remote = parts.registry.versions, parts.remote_versions.versions
         self.versions_of = lambda workflow: [*own(workflow), *remote(workflow)]
         self._scopes: defaultdict[int, dict[asyncio.Timeout, None]] = defaultdict(dict)
         """By shard, a timeout without a deadline around each request, by which it can be ended."""

@@ -28,9 +28,12 @@ from fusee.wire.worker_messages import Blocked
 from fusee.worker.transport import ConnectFailed
 
 if TYPE_CHECKING:
-    from fusee.io.host.environment import PeriodicCheck
+    from fusee.engine.core import Core
+    from fusee.executor.runner import StepRunner
+    from fusee.io.host.environment import Environment, PeriodicCheck
+    from fusee.io.host.wakeup import Wake
     from fusee.runtime.blocker import Blocker
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.sdk.retry import Duration
     from fusee.worker.link import ServerLink
 
 LOGGER = logger("fusee.worker")
@@ -50,13 +53,26 @@ class HangMonitor(Service):
 
     _sampler: PeriodicCheck
 
-    def __init__(self, runtime: Runtime, link: ServerLink, worker_id: bytes) -> None:
-        self._runtime = runtime
+    def __init__(
+        self,
+        core: Core,
+        runner: StepRunner,
+        link: ServerLink,
+        worker_id: bytes,
+        *,
+        loop: asyncio.AbstractEventLoop,
+        wake_loop: Wake,
+        environment: Environment,
+        exit_after: Duration | None,
+    ) -> None:
+        self._core = core
+        self._runner = runner
+        self._loop = loop
+        self._environment = environment
         self._link = link
         self._worker_id = worker_id
         self._owner = threading.get_ident()
-        self._probe = LoopProbe(runtime.wake_loop, runtime.environment.clock)
-        exit_after = runtime.config.worker.exit_after
+        self._probe = LoopProbe(wake_loop, environment.clock)
         self._exit_after_s = None if exit_after is None else seconds(exit_after)
         self._lease_s = 0.0
         self._silent_samples = 0
@@ -77,22 +93,18 @@ class HangMonitor(Service):
             if self._lease_s:
                 self._sampler.close()
             self._lease_s = lease_s
-            self._sampler = self._runtime.environment.start_periodic_check(
+            self._sampler = self._environment.start_periodic_check(
                 self.sample, lease_s / SAMPLES_PER_LEASE, "fusee-hang-monitor"
             )
 
     def sample(self) -> None:
         """Take one sample. Runs in the monitor's thread."""
         # A loop that its application has stopped is not blocked.
-        if (
-            not self._probe.poll()
-            or not self._runtime.loop.is_running()
-            or is_debugged(self._owner)
-        ):
+        if not self._probe.poll() or not self._loop.is_running() or is_debugged(self._owner):
             self._silent_samples, self._work = 0, None
             return
         self._silent_samples += 1
-        blocker = find_blocker(self._runtime, self._owner)
+        blocker = find_blocker(self._core.watch, self._runner, self._loop, self._owner)
         self._work_samples = self._work_samples + 1 if blocker.work == self._work else 1
         self._work = blocker.work
         if self._work_samples < BLAME_SAMPLES:
@@ -115,7 +127,7 @@ class HangMonitor(Service):
 
     def _report(self, blocker: Blocker) -> None:
         """Tell the server. If that fails, the next sample repeats it."""
-        if self._runtime.core.log.format_level < FormatLevel.HANGS:
+        if self._core.log.format_level < FormatLevel.HANGS:
             return
         text = blocker.text[:TEXT_MAX]
         report = Blocked(self._worker_id, blocker.workflow_id, blocker.ordinal, text)

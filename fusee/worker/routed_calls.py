@@ -14,7 +14,6 @@ from fusee.base.limits import ROUTED_ANSWER_BYTES_MAX
 from fusee.client.encryption import encode_message
 from fusee.client.request_executor import RequestExecutor, error_reply
 from fusee.client.start_check import KnownCode, OtherWorkers, check_own_arguments
-from fusee.runtime.admin_target import OwnerTarget
 from fusee.wire.body import body_decoder
 from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import Answer, Retry
@@ -25,7 +24,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.api.requests import Caller, Request
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.wire.calls import CallReply
     from fusee.wire.worker_messages import AdminCall, Forget, RoutedCall
     from fusee.worker.dispatcher import WorkerDispatcher
@@ -40,20 +39,20 @@ class RoutedCallHandler(RequestExecutor):
 
     def __init__(
         self,
-        runtime: Runtime,
+        parts: EngineParts,
         local: WorkerDispatcher,
         router: Caller,
         link: ServerLink,
         index: RemoteIndex,
         name: str,
     ) -> None:
-        others = OtherWorkers(runtime.remote_versions, router)
-        accepts_unknown = runtime.config.accept_unknown_workflows
-        code = KnownCode(runtime.core, runtime.registry, accepts_unknown, others, local.with_runs)
+        others = OtherWorkers(parts.remote_versions, router)
+        accepts_unknown = parts.config.accept_unknown_workflows
+        code = KnownCode(parts.core, parts.registry, accepts_unknown, others, local.with_runs)
         super().__init__(local, code, f"the owner of this ID, worker {name}")
-        self._registry = runtime.registry
-        self._loop = runtime.loop
-        self._target = OwnerTarget(runtime)
+        self._registry = parts.registry
+        self._loop = parts.loop
+        self._target = parts.create_command_target()
         self._link = link
         self._index = index
         self._tasks: dict[int, asyncio.Task[None]] = {}

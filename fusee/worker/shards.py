@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
     from fusee.engine.run_state import RunState
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.wire.calls import StepOutcome
     from fusee.wire.worker_messages import Grant
     from fusee.worker.commit_log import RemoteCommitLog
@@ -72,7 +72,7 @@ class ShardOwner:
 
     def __init__(
         self,
-        runtime: Runtime,
+        parts: EngineParts,
         link: ServerLink,
         log: RemoteCommitLog,
         index: RemoteIndex,
@@ -85,21 +85,21 @@ class ShardOwner:
 
         `on_gone` is called with shards for which nothing more will commit here.
         """
-        self._core = core = runtime.core
-        self._scheduler = runtime.scheduler
-        self._runner = runtime.runner
-        self._loop = runtime.loop
-        self._guarded = runtime.pump.guarded
+        self._core = core = parts.core
+        self._scheduler = parts.scheduler
+        self._runner = parts.runner
+        self._loop = parts.loop
+        self._guarded = parts.pump.guarded
         self._link = link
         self._log = log
         self._index = index
         self._detached = detached
         self._stragglers = stragglers
-        self.remote = RemoteStragglers(runtime, link)
+        self.remote = RemoteStragglers(core, parts.runner, link)
         self._on_removed = on_removed
         self._on_gone = on_gone
-        self._parker = runtime.scheduler.parking = RemoteParker(core, index)
-        self._loader = ShardLoader(runtime.scheduler, index, self._parker, self._on_loaded)
+        self._parker = parts.scheduler.parking = RemoteParker(core, index)
+        self._loader = ShardLoader(parts.scheduler, index, self._parker, self._on_loaded)
         self._postponed: dict[int, float | None] = {}
         """The grace periods of the releases that wait for the loader."""
         self._guard: CrashLoopGuard | None = None

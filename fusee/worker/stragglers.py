@@ -45,7 +45,6 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
     from fusee.executor.runner import StepRunner
     from fusee.record.kinds import AttemptFailed
-    from fusee.runtime.lifecycle import Runtime
     from fusee.wire.calls import StepAttempt
     from fusee.worker.link import ServerLink
 
@@ -85,14 +84,16 @@ class OwnStragglers:
 
     def __init__(
         self,
-        runtime: Runtime,
+        core: Core,
+        runner: StepRunner,
+        loop: asyncio.AbstractEventLoop,
         link: ServerLink,
         send: Callable[[list[StepOutcome]], Awaitable[None]],
     ) -> None:
         """`send` makes one attempt to have the owner of a shard commit outcomes."""
-        self._core = runtime.core
-        self._runner = runtime.runner
-        self._loop = runtime.loop
+        self._core = core
+        self._runner = runner
+        self._loop = loop
         self._link = link
         self._send = send
         self._all: dict[Straggler, _Own] = {}
@@ -244,13 +245,13 @@ class RemoteStragglers:
     This is the engine's `StepExecutor`: it is the runner, except that it can cancel those too.
     """
 
-    def __init__(self, runtime: Runtime, link: ServerLink) -> None:
-        self._core: Core = runtime.core
-        self._runner: StepRunner = runtime.runner
+    def __init__(self, core: Core, runner: StepRunner, link: ServerLink) -> None:
+        self._core = core
+        self._runner = runner
         self._link = link
-        self.start = runtime.runner.start
-        self.withdraw = runtime.runner.withdraw
-        self.cut_off = runtime.runner.cut_off
+        self.start = runner.start
+        self.withdraw = runner.withdraw
+        self.cut_off = runner.cut_off
         self._by_run: defaultdict[tuple[str, int], dict[Straggler, bool]] = defaultdict(dict)
         """Whether the present session has heard of each. A new server may not know it yet."""
         self._to_stop: list[Straggler] = []

@@ -30,7 +30,7 @@ from fusee.runtime.backends.standalone import SEAL_SLOW_S, StandaloneBackend
 from fusee.runtime.config import EngineConfig
 from fusee.runtime.late_imports import import_late_modules
 from fusee.runtime.service import Service
-from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
+from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreLink
 from fusee.runtime.store_sync.startup import OpenedStore
 from fusee.sdk.registry import Registry
 from fusee.store.location import MemoryLocation
@@ -44,11 +44,12 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.base.ids import ShardId
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.commit_log import AtomicGroup
     from fusee.io.host.wakeup import Wake
     from fusee.log.batch import Batch
     from fusee.node.admin.handover import HandoverCallback
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.sdk.workflow import Workflow
 
 T = TypeVar("T")
@@ -397,29 +398,29 @@ class ScriptedBackend(StandaloneBackend, kw_only=True):
     membership: Membership
     controller: RoleController | None = None
 
-    def create_controller(self, runtime: Runtime) -> RoleController:
-        self.controller = RoleController(runtime, self.membership)
+    def create_controller(self, parts: EngineParts) -> RoleController:
+        self.controller = RoleController(parts, self.membership)
         return self.controller
 
-    def create_services(self, runtime: Runtime) -> list[Service]:
+    def create_services(self, parts: EngineParts, local: LocalDispatcher) -> list[Service]:
         assert self.controller is not None
-        services: list[Service] = [FollowerService(runtime, self.controller)]
-        if self.stored is not None:
-            link = StoreLink(self.controller.roles.storable_op)
-            services.append(RunStoreService(runtime, self.stored, link))
-        return services
+        if self.stored is None:
+            return [FollowerService(self.controller, None)]
+        link = StoreLink(self.controller.roles.storable_op)
+        store = RunStoreService(FeederParts.of(parts), local, self.directory, self.stored, link)
+        return [FollowerService(self.controller, store), store]
 
-    def start(self, runtime: Runtime) -> None:
+    def start(self, parts: EngineParts) -> None:
         """Resume no run: the engine does that when it becomes the primary."""
 
 
 class FollowerService(Service):
     """Folds the committed batches of the scripted group."""
 
-    def __init__(self, runtime: Runtime, controller: RoleController) -> None:
-        self._runtime = runtime
+    def __init__(self, controller: RoleController, store: RunStoreService | None) -> None:
+        self._store = store
         self._controller = controller
 
     def tick(self) -> None:
-        feeder = self._runtime.feeder
+        feeder = None if self._store is None else self._store.feeder
         self._controller.follow(is_slowed=feeder is not None and feeder.backpressure.is_slowed)

@@ -10,24 +10,20 @@ from __future__ import annotations
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
-from fusee.engine.commit_log import CommitLog
-
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
     from fusee.api.requests import Caller
     from fusee.base.errors import EngineStopped
-    from fusee.base.ids import OpNumber, Ticket
     from fusee.base.measurements import Measurements
     from fusee.base.worker_report import WorkerReport
     from fusee.client.local import LocalDispatcher
-    from fusee.engine.commit_log import Stopped
     from fusee.engine.run_table import RunTable
     from fusee.io.disk.directory import Directory
     from fusee.log.archive_hold import ArchiveHold
-    from fusee.log.batch import Batch
     from fusee.log.device import Device
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.engine_node import EngineNode
+    from fusee.runtime.parts import EngineParts
     from fusee.runtime.service import Service
     from fusee.vr.status import NodeStatus
 
@@ -85,15 +81,15 @@ class Backend(Protocol):
     yield_gil: Callable[[], None] | None
     """Lets a busy writer thread run; the pump calls it after each turn. None without one."""
 
-    def create_controller(self, runtime: Runtime) -> Controller:
-        """Return the controller of a runtime whose core, step runner and pump exist."""
+    def create_controller(self, parts: EngineParts) -> Controller:
+        """Return the controller of an engine whose core, step runner and pump exist."""
         ...
 
-    def create_services(self, runtime: Runtime) -> list[Service]:
+    def create_services(self, parts: EngineParts, local: LocalDispatcher) -> list[Service]:
         """Return the services that this backend needs, in the order in which they start."""
         ...
 
-    def start(self, runtime: Runtime) -> None:
+    def start(self, parts: EngineParts) -> None:
         """Begin to report commits to the runtime. Called after the services have started."""
         ...
 
@@ -169,84 +165,4 @@ class Controller(Protocol):
 
     def stop(self, error: EngineStopped) -> None:
         """Fail every waiting call with `error`."""
-        ...
-
-
-class EngineNode(CommitLog, Protocol):
-    """A commit log, plus the methods that the runtime needs to drive it from the event loop."""
-
-    @property
-    def stopped(self) -> Stopped | None:
-        """Why the log has stopped for good; None while it runs."""
-        ...
-
-    @property
-    def batches_written(self) -> int:
-        """A counter that grows with each flush."""
-        ...
-
-    @property
-    def bytes_flushed(self) -> int:
-        """The total size of all flushes."""
-        ...
-
-    @property
-    def is_instant(self) -> bool:
-        """Whether a flush completes at once and costs nothing."""
-        ...
-
-    @property
-    def busy(self) -> bool:
-        """Whether another thread is working on a flush, and may need the GIL."""
-        ...
-
-    @property
-    def can_flush(self) -> bool:
-        """Whether `flush` would do something now."""
-        ...
-
-    @property
-    def uncommitted(self) -> bool:
-        """Whether something appended is not committed yet."""
-        ...
-
-    @property
-    def needs_seal(self) -> bool:
-        """Whether no later frame yet proves that the last batch was written (S-7)."""
-        ...
-
-    def listen(
-        self,
-        on_commit: Callable[[Ticket], None],
-        on_room: Callable[[], None],
-        on_stop: Callable[[Stopped], None],
-    ) -> None:
-        """Set the callbacks for a commit, for the end of backpressure, and for a stop."""
-        ...
-
-    def read(self, from_op: OpNumber, bytes_max: int) -> Sequence[Batch]:
-        """Return committed batches from `from_op` on; at least one, if that one is in memory."""
-        ...
-
-    def slow(self, is_slowed: bool) -> None:
-        """Turn backpressure on new work on or off."""
-        ...
-
-    def flush(self) -> bool:
-        """Write or propose what was appended; return whether anything was sent."""
-        ...
-
-    def mark(self) -> bool:
-        """Append a mark, at which every run store deletes its expired runs (RS-9).
-
-        Returns False if that is not possible now: a write is in flight, or this is a backup.
-        """
-        ...
-
-    def seal_if_idle(self) -> bool:
-        """Write a seal if the log is idle and `needs_seal`; return whether one was written."""
-        ...
-
-    def stop(self, reason: BaseException | None) -> None:
-        """Stop the log for good: nothing more will commit."""
         ...

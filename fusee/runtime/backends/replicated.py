@@ -36,7 +36,6 @@ from fusee.node.history_file import HistoryFile
 from fusee.node.log_owner import ReplicaLogOwner
 from fusee.node.node_thread import NodeThread
 from fusee.node.replicated_commit_log import ReplicatedCommitLog
-from fusee.runtime.admin_target import OwnerTarget
 from fusee.runtime.backends.interface import BackendKind
 from fusee.runtime.backends.replica_store import ReplicaStore
 from fusee.runtime.backends.roles import Membership, RoleController
@@ -47,7 +46,7 @@ from fusee.runtime.backends.standalone import (
     keep_locked_if_buffered,
 )
 from fusee.runtime.service import Service
-from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
+from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreLink
 from fusee.store.stores import StoreFiles
 from fusee.vr.reconfig.members import is_replaced
 from fusee.vr.state import ProtocolTiming
@@ -59,6 +58,7 @@ if TYPE_CHECKING:
 
     from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.projection.fold import StoreState
     from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
@@ -67,7 +67,7 @@ if TYPE_CHECKING:
     from fusee.log.superblock import Superblock
     from fusee.node.admin.request_bridge import RequestBridge
     from fusee.runtime.cluster import Cluster
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import CommandTarget, EngineParts
     from fusee.runtime.store_sync.startup import OpenedStore
     from fusee.store.stores import Stores
     from fusee.vr.status import NodeStatus
@@ -204,8 +204,8 @@ class ReplicatedBackend:
 
     def create_controller(
         self,
-        runtime: Runtime,
-        make: Callable[[Runtime, Membership], RoleController] = RoleController,
+        parts: EngineParts,
+        make: Callable[[EngineParts, Membership], RoleController] = RoleController,
     ) -> RoleController:
         """See `Backend.create_controller`. A server passes its own controller as `make`."""
         timing = self.thread.timing or ProtocolTiming()
@@ -219,26 +219,26 @@ class ReplicatedBackend:
             self.thread.lag_probe.measure,
             withhold_permits_ns=timing.quorum_ns + timing.silence_ns,
         )
-        self._controller = make(runtime, membership)
+        self._controller = make(parts, membership)
         return self._controller
 
-    def create_services(self, runtime: Runtime) -> list[Service]:
+    def create_services(self, parts: EngineParts, local: LocalDispatcher) -> list[Service]:
         """Return the services that follow the group and answer operators over the network."""
         return [
-            ReplicaStoreService(runtime, self, self._controller),
-            RemoteRequestService(runtime, self.thread.requests),
+            ReplicaStoreService(FeederParts.of(parts), self, self._controller),
+            RemoteRequestService(self.thread.requests, parts.loop, parts.create_command_target()),
         ]
 
-    def start(self, runtime: Runtime) -> None:
+    def start(self, parts: EngineParts) -> None:
         """Pass the node's events to the engine. Runs resume when this replica becomes primary."""
 
         def tick_soon() -> None:
-            runtime.ticks.make_due()
-            runtime.pump.wake()
+            parts.ticks.make_due()
+            parts.pump.wake()
 
-        self._space.listen(runtime.core.note_space)
+        self._space.listen(parts.core.note_space)
         self.store.on_new = tick_soon
-        run_after: Callable[..., None] = runtime.pump.run_after
+        run_after: Callable[..., None] = parts.pump.run_after
         self.thread.attach(partial(run_after, self.node.on_snapshot))
 
     def link_to(self, stored: OpenedStore) -> StoreLink:
@@ -287,9 +287,10 @@ class ReplicaStoreService(RunStoreService):
     """Also folds committed batches on a backup, and switches to a store from another replica."""
 
     def __init__(
-        self, runtime: Runtime, backend: ReplicatedBackend, controller: RoleController
+        self, parts: FeederParts, backend: ReplicatedBackend, controller: RoleController
     ) -> None:
-        super().__init__(runtime, backend.stored, backend.link_to(backend.stored))
+        link = backend.link_to(backend.stored)
+        super().__init__(parts, controller.local, backend.directory, backend.stored, link)
         self._backend = backend
         self._controller = controller
 
@@ -306,12 +307,15 @@ class ReplicaStoreService(RunStoreService):
 class RemoteRequestService(Service):
     """Answers `fusee runs --seed`, whose requests arrive at the replica's port."""
 
-    def __init__(self, runtime: Runtime, bridge: RequestBridge) -> None:
-        self._runtime = runtime
+    def __init__(
+        self, bridge: RequestBridge, loop: asyncio.AbstractEventLoop, target: CommandTarget
+    ) -> None:
+        self._loop = loop
+        self._target = target
         self._bridge = bridge
 
     def start(self) -> None:
-        self._bridge.listen(self._runtime.loop, OwnerTarget(self._runtime).answer)
+        self._bridge.listen(self._loop, self._target.answer)
 
 
 def _stop_node(thread: NodeThread | None, directory: Directory | None) -> None:

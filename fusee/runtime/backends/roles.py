@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_index import RunIndex
     from fusee.executor.lag_admission import MeasureLag
     from fusee.node.admin.handover import HandoverCallback
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.parts import EngineParts
     from fusee.wire.calls import CallTransport
 
 LOGGER = logger("fusee")
@@ -55,31 +55,31 @@ class Membership:
 class RoleController:
     """The `Controller` of a replica: it follows the group, or leads it and executes the runs."""
 
-    def __init__(self, runtime: Runtime, membership: Membership) -> None:
-        core, loop, runner = runtime.core, runtime.loop, runtime.runner
-        self.local = self._create_dispatcher(runtime, membership)
-        self.roles = self._create_roles(runtime, membership)
+    def __init__(self, parts: EngineParts, membership: Membership) -> None:
+        core, loop, runner = parts.core, parts.loop, parts.runner
+        self.local = self._create_dispatcher(parts, membership)
+        self.roles = self._create_roles(parts, membership)
         self._core = core
         self._loop = loop
         self._runner = runner
         self._withhold_permits_ns = membership.withhold_permits_ns
-        self._ticks = runtime.ticks
-        self._wake = wake = runtime.pump.wake
-        self._check_usable = runtime.check_usable
+        self._ticks = parts.ticks
+        self._wake = wake = parts.pump.wake
+        self._check_usable = parts.check_usable
         self._is_store_going = membership.is_store_going
         self._damaged: RunIndex | None = None
         """A corrupt store. The engine stops following until it has been replaced (C-17)."""
         handler = ForwardedRequestHandler(
             self.local,
             lambda: self.roles.takes_calls,
-            self._known_code(runtime),
+            self._known_code(parts),
             membership.calls,
             replica=membership.name,
         )
         self.router = RequestRouter(
-            self.local, self.roles, membership.calls, handler, loop, runtime.check_usable
+            self.local, self.roles, membership.calls, handler, loop, parts.check_usable
         )
-        clock = runtime.environment.clock
+        clock = parts.environment.clock
         self.handover = Handover(self.local, self.roles, membership.log, runner, loop, clock)
         self.forwarder = OutcomeForwarder(core, self.roles, self.router.forward_outcomes, loop)
         if membership.measure_lag is not None:
@@ -87,14 +87,14 @@ class RoleController:
         membership.on_handover(self.handover.request_handover)
         membership.log.follow(self.change_role, lambda op: wake())
 
-    def _create_dispatcher(self, runtime: Runtime, membership: Membership) -> LocalDispatcher:
-        return runtime.create_dispatcher(self._check_takes_calls, membership.log.confirm)
+    def _create_dispatcher(self, parts: EngineParts, membership: Membership) -> LocalDispatcher:
+        return parts.create_dispatcher(self._check_takes_calls, membership.log.confirm)
 
-    def _known_code(self, runtime: Runtime) -> KnownCode | None:
-        return KnownCode(runtime.core, runtime.registry, runtime.config.accept_unknown_workflows)
+    def _known_code(self, parts: EngineParts) -> KnownCode | None:
+        return KnownCode(parts.core, parts.registry, parts.config.accept_unknown_workflows)
 
-    def _create_roles(self, runtime: Runtime, membership: Membership) -> Roles:
-        return Roles(runtime.scheduler, membership.log, membership.fold)
+    def _create_roles(self, parts: EngineParts, membership: Membership) -> Roles:
+        return Roles(parts.scheduler, membership.log, membership.fold)
 
     @property
     def leads(self) -> bool:

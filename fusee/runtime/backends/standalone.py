@@ -39,7 +39,7 @@ from fusee.node.local_node import LocalNode
 from fusee.node.memory_log import MemoryLog
 from fusee.runtime.backends.interface import BackendKind
 from fusee.runtime.service import Service
-from fusee.runtime.store_sync.feeder import RunStoreService, StoreLink
+from fusee.runtime.store_sync.feeder import FeederParts, RunStoreService, StoreLink
 from fusee.runtime.store_sync.startup import OpenedStore, open_with_store
 from fusee.store.location import FileLocation, MemoryLocation
 from fusee.store.validation import open_database
@@ -48,15 +48,17 @@ from fusee.vr.local import LocalState, ReplicaStatus, on_recovered, on_view_pers
 if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.base.measurements import Measurements
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.run_table import RunTable
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.net.tls import Tls
     from fusee.log.archive_hold import ArchiveHold
     from fusee.log.device import Device
     from fusee.log.segment import SegmentSizes
-    from fusee.runtime.backends.interface import Controller, EngineNode
+    from fusee.runtime.backends.interface import Controller
     from fusee.runtime.cluster import Cluster
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.engine_node import EngineNode
+    from fusee.runtime.parts import EngineParts
     from fusee.store.location import DatabaseLocation
 
 RunAside = Callable[[Callable[[], None], str], "BackgroundJob"]
@@ -113,31 +115,40 @@ class StandaloneBackend(msgspec.Struct):
         assert self.log is not None, "an engine in memory has no archive"
         return self.log.archive_hold
 
-    def create_controller(self, runtime: Runtime) -> Controller:
+    def create_controller(self, parts: EngineParts) -> Controller:
         """See `Backend.create_controller`."""
-        return StandaloneController(runtime)
+        return StandaloneController(parts)
 
-    def create_services(self, runtime: Runtime) -> list[Service]:
+    def create_services(self, parts: EngineParts, local: LocalDispatcher) -> list[Service]:
         """Return the services that feed the run store and maintain the log's files."""
         services: list[Service] = []
         if self.stored is not None:
             link = StoreLink(lambda: self.node.committed_op, on_savepoint=self._on_savepoint)
-            services.append(RunStoreService(runtime, self.stored, link))
+            used = FeederParts.of(parts)
+            services.append(RunStoreService(used, local, self.directory, self.stored, link))
         if self.log is not None:
-            services.append(LogMaintenanceService(runtime, self.log))
+            upkeep = LogMaintenance(
+                self.log,
+                parts.loop,
+                parts.environment,
+                parts.wake_loop,
+                self.node.stop,
+                parts.core.note_space,
+            )
+            services.append(LogMaintenanceService(upkeep))
         return services
 
-    def start(self, runtime: Runtime) -> None:
+    def start(self, parts: EngineParts) -> None:
         """Report commits to the pump, and resume the open runs at once."""
-        self.attach(runtime)
-        runtime.scheduler.begin_reign(None)
+        self.attach(parts)
+        parts.scheduler.begin_reign(None)
 
-    def attach(self, runtime: Runtime) -> None:
+    def attach(self, parts: EngineParts) -> None:
         """Report commits to the pump. A server does only this, because it resumes no runs."""
         if self.submitter is not None:
-            self.submitter.report_through(runtime.pump.run_after)
+            self.submitter.report_through(parts.pump.run_after)
         if self.log is not None and (origin := self.log.superblock.origin) is not None:
-            runtime.core.note_pause(origin.cause == RESTORED)  # In case its store is unreadable.
+            parts.core.note_pause(origin.cause == RESTORED)  # In case its store is unreadable.
 
     def set_format_level(self, level: int) -> None:
         """Store another format level, and use it from now on. Raises `EngineStopped`."""
@@ -189,13 +200,13 @@ class StandaloneController:
 
     leads = True
 
-    def __init__(self, runtime: Runtime) -> None:
-        self.local = self.router = runtime.create_dispatcher(runtime.check_usable)
+    def __init__(self, parts: EngineParts) -> None:
+        self.local = self.router = parts.create_dispatcher(parts.check_usable)
         self.stop = self.local.stop
-        self._core = runtime.core
-        self._scheduler = runtime.scheduler
-        self._runner = runtime.runner
-        self._wake = runtime.pump.wake
+        self._core = parts.core
+        self._scheduler = parts.scheduler
+        self._runner = parts.runner
+        self._wake = parts.pump.wake
 
     @property
     def folded_op(self) -> int:
@@ -219,18 +230,13 @@ class StandaloneController:
 class LogMaintenanceService(Service):
     """Preallocates the segments of a standalone log, and checks the free space on its disk."""
 
-    def __init__(self, runtime: Runtime, log: StandaloneLog) -> None:
-        self._upkeep = LogMaintenance(
-            log,
-            runtime.loop,
-            runtime.environment,
-            runtime.wake_loop,
-            runtime.backend.node.stop,
-            runtime.core.note_space,
-        )
-        runtime.check_space = self._upkeep.tick
+    def __init__(self, upkeep: LogMaintenance) -> None:
+        self._upkeep = upkeep
 
     def tick(self) -> None:
+        self._upkeep.tick()
+
+    def check_space(self) -> None:
         self._upkeep.tick()
 
     def close(self) -> None:

@@ -23,12 +23,17 @@ from fusee.store.applier import BatchApplier
 from fusee.store.scrubber import StoreScrubber
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    import asyncio
+    from collections.abc import Callable, Sequence
 
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.projection.fold import StoreState
+    from fusee.engine.scheduler import RunScheduler
+    from fusee.io.disk.directory import Directory
     from fusee.io.host.environment import BackgroundJob, Environment
     from fusee.io.host.wakeup import Wake
-    from fusee.runtime.lifecycle import Runtime
+    from fusee.runtime.engine_node import EngineNode
+    from fusee.runtime.parts import EngineParts
     from fusee.runtime.store_sync.startup import OpenedStore
 
 FED_BYTES_MAX = 4 * BATCH_CLOSE_BYTES
@@ -56,13 +61,51 @@ class StoreLink(msgspec.Struct, frozen=True):
     """Returns whether another replica is waiting for a checkpoint."""
 
 
+class FeederParts(msgspec.Struct, frozen=True):
+    """What the feeders of an engine's run stores use."""
+
+    scheduler: RunScheduler
+    node: EngineNode
+    loop: asyncio.AbstractEventLoop
+    wake_loop: Wake
+    environment: Environment
+    is_ours: Callable[[], bool]
+    """Returns False in a forked child, which must not write to the store (DR-7)."""
+    runnable: Sequence[tuple[str, str]]
+    """The workflow versions that this engine has code for."""
+    memory_bytes: int
+
+    @classmethod
+    def of(cls, parts: EngineParts) -> FeederParts:
+        """Select them from the parts of an engine."""
+        return cls(
+            parts.scheduler,
+            parts.node,
+            parts.loop,
+            parts.wake_loop,
+            parts.environment,
+            parts.is_ours,
+            parts.registry.runnable,
+            parts.config.memory_bytes,
+        )
+
+
 class RunStoreService(Service):
     """Runs a `StoreFeeder` for as long as the engine is open."""
 
     feeder: StoreFeeder
 
-    def __init__(self, runtime: Runtime, stored: OpenedStore, link: StoreLink) -> None:
-        self._runtime = runtime
+    def __init__(
+        self,
+        parts: FeederParts,
+        local: LocalDispatcher,
+        directory: Directory | None,
+        stored: OpenedStore,
+        link: StoreLink,
+    ) -> None:
+        self._parts = parts
+        self._local = local
+        self._directory = directory
         self._first = stored, link
 
     def start(self) -> None:
@@ -71,9 +114,8 @@ class RunStoreService(Service):
 
     def feed(self, stored: OpenedStore, link: StoreLink) -> None:
         """Begin to feed a store, and answer lists and counts from it."""
-        runtime = self._runtime
-        self.feeder = runtime.feeder = StoreFeeder(runtime, stored, link)
-        runtime.local.search = self.feeder.search
+        self.feeder = StoreFeeder(self._parts, stored, link)
+        self._local.search = self.feeder.search
 
     def tick(self) -> None:
         self.feeder.tick()
@@ -83,7 +125,7 @@ class RunStoreService(Service):
         try:
             self.feeder.close()
         finally:
-            directory = self._runtime.backend.directory
+            directory = self._directory
             if self.feeder.store.is_writing and directory is not None:
                 directory.withhold_release("a transaction of its run store has not returned")
 
@@ -93,14 +135,13 @@ class StoreFeeder:
 
     _is_closed = False
 
-    def __init__(self, runtime: Runtime, stored: OpenedStore, link: StoreLink) -> None:
-        core, loop, node = runtime.core, runtime.loop, runtime.backend.node
-        environment, wake = runtime.environment, runtime.wake_loop
+    def __init__(self, parts: FeederParts, stored: OpenedStore, link: StoreLink) -> None:
+        core, loop, node = parts.scheduler.core, parts.loop, parts.node
+        environment, wake = parts.environment, parts.wake_loop
         self._core, self._read, self._known_op = core, node.read, link.known_op
         self.stored = stored
-        self._parking = runtime.scheduler.parking
-        self._is_ours = runtime.is_ours
-        """False in a forked child, which must not write to the store (DR-7)."""
+        self._parking = parts.scheduler.parking
+        self._is_ours = parts.is_ours
         self.backpressure = StoreBackpressure(loop, node.slow, link.on_stuck)
         self._marks = MarkScheduler(node, stored.index, loop, link.mark_bytes, link.is_mark_wanted)
         self._start_short_job = run_inline if stored.is_in_memory else environment.start_short_job
@@ -125,12 +166,12 @@ class StoreFeeder:
             self._feed_all,
             self._start_short_job,
             wake,
-            runtime.registry.runnable,
+            parts.runnable,
         )
         store.feed(stored.pop_tail())
         self._fed_op = stored.recovery.op
         self.eviction = EvictionScanner(
-            runtime.scheduler, loop, environment, runtime.config.memory_bytes, self._feed_some
+            parts.scheduler, loop, environment, parts.memory_bytes, self._feed_some
         )
 
     def _work(self, work: Callable[[], None], name: str) -> BackgroundJob:

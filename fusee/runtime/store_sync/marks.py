@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable
 
-    from fusee.runtime.backends.interface import EngineNode
+    from fusee.runtime.engine_node import EngineNode
     from fusee.store.reader import Reader
 
 LOGGER = logger("fusee")

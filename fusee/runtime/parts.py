@@ -1,0 +1,83 @@
+"""`EngineParts`: what `Runtime` has wired when it asks its backend for a controller.
+
+Backends and controllers connect these parts to their own. They cannot reach the `Runtime`, so they
+neither open nor close anything, and add no field to it. A service gets only the parts that it uses.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Protocol
+
+import msgspec
+
+from fusee.base.logging import logger
+from fusee.client.local import LocalDispatcher
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+
+    from fusee.admin.handler import AdminTarget
+    from fusee.base.remote_versions import RemoteVersions
+    from fusee.engine.core import Core
+    from fusee.engine.scheduler import RunScheduler
+    from fusee.executor.runner import StepRunner
+    from fusee.io.host.environment import Environment
+    from fusee.io.host.wakeup import Wake
+    from fusee.runtime.config import EngineConfig
+    from fusee.runtime.engine_node import EngineNode
+    from fusee.runtime.pump import Pump
+    from fusee.runtime.tick_scheduler import TickScheduler
+    from fusee.sdk.registry import Registry
+
+    class CommandTarget(AdminTarget, Protocol):
+        """Answers the `fusee` command. It exists only for type checks: its base is late (LI-1)."""
+
+        async def answer(self, body: bytes) -> bytes:
+            """Answer an encoded request that has come over the network."""
+            ...
+
+
+LOGGER = logger("fusee")
+
+
+class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
+    """The parts that every engine has, in any mode."""
+
+    loop: asyncio.AbstractEventLoop
+    wake_loop: Wake
+    """Calls a function on `loop`, from any thread."""
+    config: EngineConfig
+    environment: Environment
+    registry: Registry
+    remote_versions: RemoteVersions
+    node: EngineNode
+    core: Core
+    scheduler: RunScheduler
+    runner: StepRunner
+    pump: Pump
+    ticks: TickScheduler
+    check_usable: Callable[[], None]
+    """Raises if the engine is closed or stopped, or is called from a fork or another loop."""
+    is_ours: Callable[[], bool]
+    """Returns False in a child that was forked after the directory was opened."""
+    create_command_target: Callable[[], CommandTarget]
+
+    def create_dispatcher(
+        self,
+        check_usable: Callable[[], None],
+        confirm: Callable[[Callable[[bool], object]], None] | None = None,
+    ) -> LocalDispatcher:
+        """Return a dispatcher for this engine's core; `LocalDispatcher` explains the arguments."""
+        dispatcher = LocalDispatcher(
+            self.core,
+            self.loop,
+            check_usable,
+            LOGGER.warning,
+            self.node.stop,
+            self.environment.entropy,
+            confirm,
+            python=self.environment.python,
+        )
+        dispatcher.versions_of = self.registry.versions
+        return dispatcher
