@@ -213,7 +213,7 @@ def choose_header(blocks: list[bytes | None]) -> SegmentHeader:
     return max(found, key=lambda header: header.life)
 
 
-def fill(header: SegmentHeader) -> Iterator[bytes]:
+def fill(header: SegmentHeader) -> Iterator[memoryview]:
     """Yield the content of a new segment file: the header, then tagged empty units.
 
     The tags carry the local_seq just below the file's first, so every frame ever written
@@ -225,4 +225,4 @@ def fill(header: SegmentHeader) -> Iterator[bytes]:
         tag_units(chunk, start, base)
         if start == 0:
             chunk[:DATA_START] = encode_header(header)
-        yield bytes(chunk)
+        yield memoryview(chunk)

@@ -135,6 +135,7 @@ class StandaloneLog(WriteAheadLog[LogWriter]):
         known = stored.superblock
         if resumes and known.resume is not None and known.resume.op > known.base.op:
             known = msgspec.structs.replace(known, base=known.resume)
+        reads_ahead &= not is_new  # One small segment is not worth a thread and its buffers.
         with ReadAhead(device.read) if reads_ahead else nullcontext(device) as reader:
             scan = LogScan(reader.read, device.files(), known)
             for batch in scan.batches():
