@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from fusee.base.limits import BLOCK_SIZE
 from fusee.io.disk.aligned_memory import aligned_memory
+from fusee.io.disk.durable_files import drop_cache
 from fusee.io.disk.write_methods import Method, open_flags, put_of, sync_file
 
 if sys.platform != "win32":
@@ -214,5 +215,6 @@ def _fill(path: Path) -> None:
         with os.fdopen(os.dup(fd), "wb") as file:
             file.write(os.urandom(SCRATCH_BLOCKS * BLOCK_SIZE))
         sync_file(fd)
+        drop_cache(fd)  # As for a segment. The first write to a cached block is slower.
     finally:
         os.close(fd)

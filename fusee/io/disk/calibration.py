@@ -34,7 +34,8 @@ if TYPE_CHECKING:
 
 CALIBRATION_FILE = "calibration.json"
 FORMAT = 1
-_WRITES = 200
+_WRITES = 48
+"""The writes of each method. Only their median is used, and it settles after a few dozen."""
 _BUDGET_NS = 120_000_000
 _MEASUREMENTS_MAX = 3
 _FILE_BYTES_MAX = 64 * 1024
