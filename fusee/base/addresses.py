@@ -6,6 +6,8 @@ import re
 from ipaddress import ip_address
 from typing import NamedTuple
 
+from fusee.base.patterns import lazy_pattern
+
 PORT = 7001
 """The default port of a replica."""
 SERVER_PORT = 7002
@@ -14,7 +16,7 @@ HEALTH_PORT = 7003
 """The default port of the health server."""
 WEB_PORT = 7118
 """The default port of the web UI and the HTTP API."""
-_URL = re.compile(r"(?:fusee|tcp)://([^/]*)/?", re.IGNORECASE)
+_URL = lazy_pattern(r"(?:fusee|tcp)://([^/]*)/?", re.IGNORECASE)
 _SERVER_URL = re.compile(r"(fusee(?:\+\w+)?):(/.*)", re.IGNORECASE | re.DOTALL)
 _URL_FORMS = "write fusee://HOST[:PORT][,HOST[:PORT]...] or fusee+unix:///path/to/server.sock"
 

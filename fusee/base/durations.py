@@ -15,7 +15,7 @@ from __future__ import annotations
 import math
 import re
 from datetime import UTC, datetime, timedelta
-from fractions import Fraction
+from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 from functools import lru_cache
 
 from fusee.base.format_levels import FormatLevel, write_level
@@ -68,6 +68,8 @@ _ISO_8601 = lazy_pattern(
 _CLOCK = lazy_pattern(  # As `str(timedelta)` writes it.
     r"(?:(?P<d>[0-9]+) days?,? )?(?P<h>[0-9]+):(?P<m>[0-5][0-9]):(?P<s>[0-5][0-9](?:\.[0-9]+)?)"
 )
+_EXACT = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
+"""Never rounds, whatever the application has set in its own context."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 LATEST_US = (datetime.max.replace(tzinfo=UTC) - _EPOCH) // _MICROSECOND
@@ -97,7 +99,7 @@ def to_us(value: str | timedelta | float) -> int:
     elif isinstance(value, float) and not math.isfinite(value):
         raise ValueError(f"{value} is not a duration; {_HOW}; None where no limit is meant")
     else:
-        exact = round(Fraction(value) * 1_000_000)
+        exact = round(_EXACT.multiply(Decimal.from_float(value), 1_000_000))
     if exact > LATEST_US:
         raise ValueError("the duration ends after the year 9999; None where no limit is meant")
     return max(exact, 0)
@@ -113,19 +115,27 @@ def _parse_compact(text: str) -> int | None:
     rest = text.strip() if len(text) <= _TEXT_MAX else ""
     negative = rest.startswith("-")
     rest = rest.removeprefix("-")
-    total = Fraction(0)
+    amounts: dict[str, str] = {}
     position = 0
     last = math.inf
     while match := _PART.match(rest, position):
         size = _UNITS_US[match[2]]
         if size >= last:  # "1m1h" and "1m1m" are probably typos.
             break
-        total += Fraction(match[1]) * size
+        amounts[match[2]] = match[1]
         position = match.end()
         last = size
     if not rest or position != len(rest):
         return None
-    return round(-total if negative else total)
+    return -_total_us(amounts) if negative else _total_us(amounts)
+
+
+def _total_us(amounts: dict[str, str]) -> int:
+    """Add up the number of each unit exactly, and round half to even."""
+    total = Decimal(0)
+    for unit, amount in amounts.items():
+        total = _EXACT.fma(Decimal(amount), _UNITS_US[unit], total)
+    return round(total)
 
 
 def _not_a_duration(text: str, advice: str = _HOW) -> ValueError:
@@ -140,7 +150,7 @@ def _parse_spelled(text: str) -> int:
         amounts = _amounts(rest[1:] if rest.startswith(("-", "+")) else rest)
     except ValueError as advice:
         raise _not_a_duration(text, str(advice)) from None
-    return sign * round(sum(Fraction(amount) * _UNITS_US[unit] for unit, amount in amounts.items()))
+    return sign * _total_us(amounts)
 
 
 def _amounts(text: str) -> dict[str, str]:
@@ -159,7 +169,7 @@ def _amounts(text: str) -> dict[str, str]:
     if match := _ISO_8601.fullmatch(text) or _CLOCK.fullmatch(text):
         amounts = {unit: amount for unit, amount in match.groupdict().items() if amount}
         # Some libraries write every part, as in "P0Y0M1DT0H0M0S".
-        if Fraction(amounts.pop("years", 0)) + Fraction(amounts.pop("months", 0)):
+        if Decimal(amounts.pop("years", 0)) or Decimal(amounts.pop("months", 0)):
             raise ValueError(_NO_FIXED_LENGTH)
         return amounts
     return _amounts_in_words(text)

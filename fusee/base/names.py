@@ -6,11 +6,10 @@ again and again, each time under a new ID.
 
 from __future__ import annotations
 
-import re
-
 from fusee.base.limits import ID_BYTES_MAX, NAME_BYTES_MAX, ORDINAL_MAX, REASON_CHARS_MAX
+from fusee.base.patterns import lazy_pattern
 
-LABEL = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+LABEL = lazy_pattern(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
 """The name of a cluster or replica. It is a DNS label, because certificates carry it."""
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import sys
-import sysconfig
 from dataclasses import asdict, replace
 from typing import TYPE_CHECKING, Any
 
@@ -128,10 +127,7 @@ def _check_python() -> None:
             "Fusee refuses to run under python -O, which removes the assertions that protect its"
             " log; start Python without -O and without PYTHONOPTIMIZE"
         )
-    if (
-        sysconfig.get_config_var("Py_GIL_DISABLED")
-        and os.environ.get("FUSEE_ALLOW_FREE_THREADED") != "1"
-    ):
+    if "free-threading build" in sys.version and os.environ.get("FUSEE_ALLOW_FREE_THREADED") != "1":
         raise EngineError(
             "free-threaded Python is not tested; set FUSEE_ALLOW_FREE_THREADED=1 to try it"
         )

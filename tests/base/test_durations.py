@@ -1,5 +1,7 @@
+import decimal
 import math
 from datetime import UTC, datetime, timedelta, timezone
+from fractions import Fraction
 
 import pytest
 from hypothesis import given, settings
@@ -143,3 +145,13 @@ def test_ids_take_any_other_text():
         check_name("n" * 257, "signal name")
     with pytest.raises(TypeError, match="pass a str"):
         check_id(7)
+
+
+@given(st.floats(0, 1e9))
+def test_seconds_are_rounded_exactly_whatever_the_decimal_context(number):
+    text = f"{number:.20f}"
+
+    with decimal.localcontext(prec=2, rounding=decimal.ROUND_UP, traps=[decimal.FloatOperation]):
+        found = to_us(number), to_us(text), to_us(f"{text}s")
+
+    assert found == tuple(round(Fraction(one) * 1_000_000) for one in (number, text, text))

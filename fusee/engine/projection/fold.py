@@ -8,13 +8,12 @@ row depends on where one transaction ends and the next begins (RS-4): it has a c
 checksum of the journal's turns, but not the pieces in which they are stored.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from hashlib import blake2b
 from itertools import chain, islice
 from operator import attrgetter, itemgetter
-from typing import TYPE_CHECKING, TypeVar
+from typing import TypeVar
 from zlib import crc32
 
 import msgspec
@@ -22,7 +21,7 @@ import msgspec
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import KIB
-from fusee.log.batch import joined_sections
+from fusee.log.batch import Batch, joined_sections
 from fusee.record.attributes import (
     PARENT,
     Attribute,
@@ -39,16 +38,11 @@ from fusee.record.group import (
     OUTBOX,
     PARKS,
     STARTS,
+    Group,
     decode_records,
     decode_sections,
 )
 from fusee.record.kinds import Closed, Continues, Described, Parked, Started
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-
-    from fusee.log.batch import Batch
-    from fusee.record.group import Group
 
 DIGEST_BYTES = 32
 DIGEST_SPACE = 1 << (8 * DIGEST_BYTES)

@@ -21,7 +21,6 @@ from itertools import combinations
 from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 from uuid import UUID
-from zoneinfo import ZoneInfo
 
 import msgspec
 
@@ -31,7 +30,7 @@ from fusee.record.codec.scalars import write
 from fusee.record.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, require, unless
 from fusee.record.codec.tags import ANY
 from fusee.record.codec.validators import CONSTRAINTS, FUNCTIONS, MODEL_STATE, is_validator
-from fusee.record.codec.zones import zone_details
+from fusee.record.codec.zones import zone_details, zone_info_class
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -395,11 +394,12 @@ class _Datetimes:
         example = datetime(1, 2, 3, microsecond=1000, tzinfo=UTC)
         self.is_direct = core.to_json(example) == write(example)
         self._own_zone = class_of(self._validate(write(example)).tzinfo)
+        self._zones = (self._own_zone, timezone, zone_info_class())
 
     def copy_and_patch(self, moment: Any) -> tuple[datetime, Patch | None]:
         """Return the copy and the patch of a datetime. Raises if it is not simple."""
         zone = moment.tzinfo
-        if type(moment) is not datetime or type(zone) not in (self._own_zone, timezone, ZoneInfo):
+        if type(moment) is not datetime or type(zone) not in self._zones:
             raise NotSimple
         offset: Any = moment.utcoffset()
         if offset.seconds % 60 or offset.microseconds:

@@ -3,16 +3,26 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta, timezone
+from functools import cache
 from typing import TYPE_CHECKING
-from zoneinfo import ZoneInfo
 
 from fusee.record.codec.plan import PlanError, describe
 
 if TYPE_CHECKING:
+    from zoneinfo import ZoneInfo
+
     from fusee.record.codec.exact import Details
 
 _MINUTE = timedelta(minutes=1)
 _MICROSECOND = timedelta(microseconds=1)
+
+
+@cache
+def zone_info_class() -> type[ZoneInfo]:
+    """Return `ZoneInfo`. It is imported on first use, because many programs have no named zones."""
+    from zoneinfo import ZoneInfo
+
+    return ZoneInfo
 
 
 def zone_details(moment: datetime) -> Details:
@@ -23,11 +33,11 @@ def zone_details(moment: datetime) -> Details:
         return details
     if offset % _MINUTE:
         details["offset_us"] = offset // _MICROSECOND
-    if isinstance(zone, ZoneInfo) and zone.key:
-        details["zone"] = zone.key
-    elif isinstance(zone, timezone):
+    if isinstance(zone, timezone):
         if moment.tzname() != timezone(offset).tzname(None):
             details["name"] = moment.tzname()
+    elif isinstance(zone, zone_info_class()) and zone.key:
+        details["zone"] = zone.key
     # botocore returns dateutil's tzlocal. It stands for an offset, as `.astimezone()` gives one.
     elif zone.utcoffset(None) is None and type(zone).__name__ != "tzlocal":
         raise PlanError(
@@ -48,7 +58,7 @@ def restore_zone(moment: datetime, details: Details) -> datetime:
     if "zone" not in details:
         return moment
     try:
-        zone = ZoneInfo(details["zone"])
+        zone = zone_info_class()(details["zone"])
     except (KeyError, ValueError, OSError):
         raise PlanError(
             f"the time zone {details['zone']!r:.80} is not known on this machine; install tzdata"

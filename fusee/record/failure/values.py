@@ -11,12 +11,13 @@ data names. Only a converter that the application has registered is called.
 from __future__ import annotations
 
 import math
+import sys
 from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Sequence, Set
 from contextlib import suppress
 from datetime import datetime
 from enum import Enum, Flag
-from fractions import Fraction
+from importlib import import_module
 from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any, cast
 
@@ -67,7 +68,6 @@ _DICTS: dict[str, Any] = {"dict": dict, "ordereddict": OrderedDict, "counter": C
 _FACTORIES: dict[str, Any] = {cls.__name__: cls for cls in (list, set, dict, int, float, str)}
 _NUMBERS: dict[str, tuple[Any, tuple[str, ...]]] = {
     "complex": (complex, ("real", "imag")),
-    "fraction": (Fraction, ("numerator", "denominator")),
     "range": (range, ("start", "stop", "step")),
 }
 _TAGS: dict[type, str] = {
@@ -220,6 +220,8 @@ class ValueWriter:
             return dict(pairs) if is_object else _tag(tag, pairs)
         if tag is not None:
             return _tag(tag, *(self._write(getattr(value, one), False) for one in _NUMBERS[tag][1]))
+        if cls is getattr(sys.modules.get("fractions"), "Fraction", None):  # Slow to import.
+            return _tag("fraction", *self._items((value.numerator, value.denominator), False))
         if cls is deque:
             return _tag("deque", self._items(value, redact), value.maxlen)
         if cls is defaultdict:
@@ -446,6 +448,8 @@ class ValueReader:
             return _DICTS[tag](dict(self._pairs(*body)))
         if tag in _NUMBERS:
             return _NUMBERS[tag][0](*self._items(body))
+        if tag == "fraction":
+            return import_module("fractions").Fraction(*self._items(body))
         return self._read_tag(tag, body)
 
     def _read_tag(self, tag: str, body: list[Any]) -> Any:

@@ -16,6 +16,7 @@ from typing import Any, Generic, Protocol, TypeVar, get_args
 from fusee.base.durations import instant_us
 from fusee.base.limits import ATTRIBUTE_BYTES_MAX, ATTRIBUTES_MAX
 from fusee.base.names import check_name
+from fusee.base.patterns import lazy_pattern
 from fusee.journal.machine import Machine
 from fusee.loop.evict import Evicted
 from fusee.record import kinds
@@ -30,7 +31,7 @@ _RESERVED = frozenset(
     )
 )
 """The built-in fields of a run, including future ones, and the keywords of the query language."""
-_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
+_NAME = lazy_pattern(r"[A-Za-z_][A-Za-z0-9_]*", re.ASCII)
 
 
 class SearchChange:
