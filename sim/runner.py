@@ -22,7 +22,7 @@ import msgspec
 from fusee.testing.world.outcome import SeedOutcome, SeedVerdict
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Sequence
 
     from sim.job import Job, SeedOptions
 
@@ -45,6 +45,7 @@ class Worker:
 
     def __init__(self, job: Job, hash_seed: str = HASH_SEED, python: str = sys.executable) -> None:
         self.job = job
+        self.python = python
         self.expected: deque[int] = deque()
         self.heard_at = time.monotonic()
         self._is_ready = False
@@ -156,7 +157,7 @@ class Campaign:
         workers: int,
         recheck_every: int,
         on_outcome: Callable[[SeedOutcome], None],
-        recheck_python: str = sys.executable,
+        recheck_pythons: Sequence[str] = (sys.executable,),
     ) -> None:
         self.is_stopping = False
         self.rechecked = 0
@@ -164,22 +165,22 @@ class Campaign:
         self._next_seed, self._end_seed = seeds.start, seeds.stop
         self._worker_count = workers
         self._recheck_every = recheck_every
-        self._recheck_python = recheck_python
+        self._recheck_pythons = dict.fromkeys(recheck_pythons)
         self._on_outcome = on_outcome
         self._left: deque[range] = deque()
         """What a lost worker was handed and has not begun."""
         self._workers: list[Worker] = []
-        self._checker: Worker | None = None
-        self._hashes: dict[int, int] = {}
+        self._checkers: dict[str, Worker] = {}
+        """The worker that reruns seeds on each Python."""
+        self._hashes: dict[Worker, dict[int, int]] = {}
+        """For each of those workers, the first trace hash of the seeds that it still owes."""
 
     def run(self, tick: Callable[[], None], *, tick_s: float = 0.1) -> None:
         """Run to the end. `tick` is called often; it may set `is_stopping`."""
         try:
             self._workers = [Worker(self._job) for _ in range(self._worker_count)]
             while not self.is_stopping and self._feed():
-                everybody: list[Worker] = [*self._workers]
-                if self._checker is not None:
-                    everybody.append(self._checker)
+                everybody = [*self._workers, *self._checkers.values()]
                 readable, _, _ = select.select(everybody, [], [], tick_s)
                 for worker in readable:
                     self._collect_outcomes(worker)
@@ -190,10 +191,7 @@ class Campaign:
                         self._lost(worker, "hangs")
                 tick()
         finally:
-            everybody = [*self._workers]
-            if self._checker is not None:
-                everybody.append(self._checker)
-            for worker in everybody:
+            for worker in (*self._workers, *self._checkers.values()):
                 worker.close()
 
     def _feed(self) -> bool:
@@ -201,8 +199,7 @@ class Campaign:
         for worker in self._workers:
             if len(worker.expected) < _LOW_SEEDS and (chunk := self._next_chunk()) is not None:
                 worker.hand(chunk, self._job.ask)
-        is_checking = self._checker is not None and bool(self._checker.expected)
-        return is_checking or any(worker.expected for worker in self._workers)
+        return any(worker.expected for worker in (*self._workers, *self._checkers.values()))
 
     def _next_chunk(self) -> range | None:
         if self._left:
@@ -216,8 +213,8 @@ class Campaign:
     def _collect_outcomes(self, worker: Worker) -> None:
         outcomes, is_there = worker.read_outcomes()
         for outcome in outcomes:
-            if worker is self._checker:
-                self._compare(outcome)
+            if worker in self._hashes:
+                self._compare(worker, outcome)
             else:
                 self._take(outcome)
         if not is_there and not self.is_stopping:
@@ -228,16 +225,18 @@ class Campaign:
             return
         self._on_outcome(outcome)
         if outcome.is_clean and self._recheck_every and outcome.seed % self._recheck_every == 0:
-            if self._checker is None:
-                self._checker = Worker(self._job, OTHER_HASH_SEED, self._recheck_python)
-            self._hashes[outcome.seed] = outcome.trace_hash
-            self._checker.hand(range(outcome.seed, outcome.seed + 1), self._job.ask)
+            for python in self._recheck_pythons:
+                if python not in self._checkers:
+                    self._checkers[python] = Worker(self._job, OTHER_HASH_SEED, python)
+                checker = self._checkers[python]
+                self._hashes.setdefault(checker, {})[outcome.seed] = outcome.trace_hash
+                checker.hand(range(outcome.seed, outcome.seed + 1), self._job.ask)
 
-    def _compare(self, outcome: SeedOutcome) -> None:
-        first = self._hashes.pop(outcome.seed)
+    def _compare(self, checker: Worker, outcome: SeedOutcome) -> None:
+        first = self._hashes[checker].pop(outcome.seed)
         self.rechecked += 1
         if outcome.trace_hash != first and not self.is_stopping:
-            self._on_outcome(differing(outcome, first))
+            self._on_outcome(differing(outcome, first, checker.python))
 
     def _lost(self, worker: Worker, how: str) -> None:
         """Replace a worker; the seed that it was in is a finding, the others are run later."""
@@ -247,9 +246,8 @@ class Campaign:
                 self._on_outcome(outcome)
         left, worker.expected = worker.expected, deque()
         worker.close()
-        if worker is self._checker:
-            self._checker = None
-            self._hashes.clear()
+        if worker in self._hashes:
+            del self._checkers[worker.python], self._hashes[worker]
             return
         self._workers.remove(worker)
         self._left.extend(range(seed, seed + 1) for seed in left)
@@ -262,11 +260,11 @@ def _ended_idle(worker: Worker) -> SeedOutcome:
     return worker.lost("died")
 
 
-def differing(outcome: SeedOutcome, first: int) -> SeedOutcome:
+def differing(outcome: SeedOutcome, first: int, python: str) -> SeedOutcome:
     """Return the finding that a seed is not the same in two processes."""
     text = (
         f"not deterministic: trace hash {first:#010x} with PYTHONHASHSEED={HASH_SEED},"
-        f" {outcome.trace_hash:#010x} with PYTHONHASHSEED={OTHER_HASH_SEED}"
+        f" {outcome.trace_hash:#010x} with PYTHONHASHSEED={OTHER_HASH_SEED} on {python}"
     )
     return SeedOutcome(
         outcome.seed, SeedVerdict.VIOLATION, (text, *outcome.violations), trace=outcome.trace

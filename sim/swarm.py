@@ -89,9 +89,10 @@ def make_parser() -> argparse.ArgumentParser:
     add("--recheck", type=int, default=100, metavar="N", help="run every Nth seed twice; 0: none")
     add(
         "--recheck-python",
-        default=sys.executable,
+        action="append",
+        default=[],
         metavar="PATH",
-        help="the Python that reruns those seeds",
+        help="a Python that reruns those seeds, instead of this one; may be repeated",
     )
     add(
         "--seed-seconds",
@@ -131,8 +132,9 @@ def make_job(given: argparse.Namespace, level: Any) -> Job:
         raise BadUsage(f"--minutes {given.minutes}: more than 0")
     if given.json is not None and not given.json.absolute().parent.is_dir():
         raise BadUsage(f"--json {given.json}: there is no such directory")
-    if shutil.which(given.recheck_python) is None:
-        raise BadUsage(f"--recheck-python {given.recheck_python}: there is no such program")
+    for python in given.recheck_python:
+        if shutil.which(python) is None:
+            raise BadUsage(f"--recheck-python {python}: there is no such program")
     if given.bug is not None:
         try:
             for bug in sim.bugs.load_all(given.bug):
@@ -181,7 +183,7 @@ def run_campaign(given: argparse.Namespace, job: Job, seeds: range, living: Prog
         workers=given.jobs,
         recheck_every=given.recheck,
         on_outcome=on_outcome,
-        recheck_python=given.recheck_python,
+        recheck_pythons=given.recheck_python or [sys.executable],
     )
     try:
         campaign.run(tick)

@@ -5,9 +5,11 @@ from __future__ import annotations
 import json
 import re
 import shlex
+import sys
 
 import pytest
 
+from sim.runner import HASH_SEED
 from sim.swarm import CLEAN, FAILED, USAGE, main
 from tests.sim import tiny_level
 
@@ -80,6 +82,20 @@ def test_a_trace_that_depends_on_the_hash_seed_is_a_violation(capsys):
 
     assert code == FAILED
     assert "seed 0: violation\n  not deterministic: trace hash" in out
+
+
+def test_each_python_reruns_the_seeds_and_one_that_differs_is_named(capsys, tmp_path):
+    same = tmp_path / "same"  # It takes the first worker's hash seed, so nothing leaks.
+    same.write_text(f'#!/bin/sh\nPYTHONHASHSEED={HASH_SEED} exec "{sys.executable}" "$@"\n')
+    same.chmod(0o755)
+    pythons = [f"--recheck-python={python}" for python in (same, sys.executable)]
+
+    code, out = swarm(capsys, "leaks", *pythons, "--failures=9", f"--json={tmp_path}/out.json")
+
+    assert code == FAILED
+    assert f" on {sys.executable}\n" in out
+    assert f" on {same}\n" not in out
+    assert json.loads((tmp_path / "out.json").read_text())["counters"]["rechecked"] == 2
 
 
 def test_a_long_campaign_that_misses_a_mark_fails_and_names_it(capsys):
