@@ -29,7 +29,9 @@ if TYPE_CHECKING:
 HASH_SEED, OTHER_HASH_SEED = "1", "2"
 CHUNK_SEEDS = 8
 _LOW_SEEDS = 4
-"""A worker that has fewer left is handed more: it never waits, and holds back little at the end."""
+"""A worker that has fewer left is handed more, so that it never waits."""
+_LOW_SEEDS_AT_END = 2
+"""The same for the last seeds, which go out one by one, so that the workers finish together."""
 START_S_MAX = 60.0
 """How long a worker may take to import its level."""
 _STACKS_S = 1.0
@@ -196,15 +198,17 @@ class Campaign:
 
     def _feed(self) -> bool:
         """Give work to who has none or little; return whether anything is under way."""
+        is_ending = self._end_seed - self._next_seed <= 2 * CHUNK_SEEDS * self._worker_count
+        low, size = (_LOW_SEEDS_AT_END, 1) if is_ending else (_LOW_SEEDS, CHUNK_SEEDS)
         for worker in self._workers:
-            if len(worker.expected) < _LOW_SEEDS and (chunk := self._next_chunk()) is not None:
+            if len(worker.expected) < low and (chunk := self._next_chunk(size)) is not None:
                 worker.hand(chunk, self._job.ask)
         return any(worker.expected for worker in (*self._workers, *self._checkers.values()))
 
-    def _next_chunk(self) -> range | None:
+    def _next_chunk(self, size: int) -> range | None:
         if self._left:
             return self._left.popleft()
-        start, stop = self._next_seed, min(self._next_seed + CHUNK_SEEDS, self._end_seed)
+        start, stop = self._next_seed, min(self._next_seed + size, self._end_seed)
         self._next_seed = stop
         return range(start, stop) if start < stop else None
 
