@@ -63,23 +63,21 @@ def searches(names: list[str], *, is_nightly: bool) -> Iterator[Search]:
         yield from (Search(model, model.bounds[0], bug) for bug in model.bugs)
 
 
-def check(tlc: Tlc, search: Search) -> bool:
-    """Run a search and print its result. Return whether the result is the expected one."""
+def check(tlc: Tlc, search: Search) -> str | None:
+    """Run a search and print its result. Return a report of it if it is not the expected one."""
     started_s = time.monotonic()
     tlc = replace(tlc, is_short=search.bug != "none")
     code, output = tlc.search([search.model.name], search.config)
     states = re.findall(r"(\d+) distinct states found", output.replace(",", ""))
     expected = HOLDS if search.bug == "none" else VIOLATED
     told = {HOLDS: "holds", VIOLATED: "counterexample"}.get(code, f"TLC exit code {code}")
-    print(
+    result = (
         f"{search.model.name:<13} {search.bug:<23} {told:<14}"
         f" {int(states[-1]) if states else 0:>10,} states, {time.monotonic() - started_s:.0f} s"
-        f"{'' if code == expected else f'   UNEXPECTED {search.bounds}'}",
-        flush=True,
+        f"{'' if code == expected else f'   UNEXPECTED {search.bounds}'}"
     )
-    if code != expected:
-        print(output[-6_000:])
-    return code == expected
+    print(result, flush=True)
+    return None if code == expected else f"{output[-6_000:]}\n{result}"
 
 
 def main(arguments: list[str]) -> int:
@@ -106,8 +104,10 @@ def main(arguments: list[str]) -> int:
         tlc = replace(tlc, workers=options.cores, heap_mib=8_192, limit_s=12 * 3_600)
     with ThreadPoolExecutor(at_once) as pool:
         found = searches(options.models, is_nightly=options.nightly)
-        results = list(pool.map(partial(check, tlc), found))
-    return 0 if all(results) else 1
+        reports = [report for report in pool.map(partial(check, tlc), found) if report]
+    for report in reports:  # These come last, because a log may keep only the end of the output.
+        print(f"\n{report}")
+    return 1 if reports else 0
 
 
 if __name__ == "__main__":

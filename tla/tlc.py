@@ -56,7 +56,8 @@ class Tlc:
             # shared one, they would read each other's incomplete files.
             (place / "unpacked").mkdir()
             command += [f"-Djava.io.tmpdir={place / 'unpacked'}"]
-            command += ["-cp", str(self.jar), "tlc2.TLC", "-deadlock", "-workers"]
+            # Without -fp, TLC draws its fingerprint function at random, and no search repeats.
+            command += ["-cp", str(self.jar), "tlc2.TLC", "-fp", "0", "-deadlock", "-workers"]
             command += [str(self.workers), "-config", "search.cfg", f"{names[-1]}.tla"]
             try:
                 done = subprocess.run(
