@@ -3,8 +3,9 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster demo-server soak test test-all lint types unit test-slow test-evict test-pythons \
-	test-server test-levels levels test-floors test-loops test-traced test-s3 evict check-quick sim sim-seeds sim-groups sim-model sim-files tla tla-tools tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible
+	test-server test-levels levels test-floors test-loops test-traced test-s3 evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible \
+	tools ansible-tools
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -60,6 +61,8 @@ lint: $(DEV) ## run ruff, and check the import layers and the purity of the core
 
 types: $(DEV) ## run pyright and mypy in strict mode, on the package and on sample user code
 	@$(BIN)/pyright & $(BIN)/mypy --no-error-summary; mypy=$$?; wait $$! && exit $$mypy
+
+tools: $(DEV) # Only install the development tools.
 
 unit: $(DEV)
 	@$(PYTEST) -m 'not slow'
@@ -145,25 +148,30 @@ check-quick: $(DEV) ## run ruff and the fast in-process tests; stop at the first
 	@$(BIN)/ruff format --check .
 	@$(PYTEST) -x -m 'not slow and not real'
 
-sim: sim-seeds ## simulate new seeds of one node, fixed seeds of groups, the scenarios, and one deliberate bug
+sim: sim-fresh sim-fixed ## simulate new seeds of one node, fixed seeds of groups, the scenarios, and one deliberate bug
 	@$(BIN)/python -m sim.scenarios
 	@$(BIN)/python -m sim.bugs --canary payload_hash_not_checked
 
-# CI runs only this part of `make sim`, because the tests include the scenarios and the canary.
-sim-seeds: $(DEV)
+# CI runs only these two parts of `make sim`, because the tests include the scenarios and the canary.
+sim-fresh: $(DEV)
 	@$(BIN)/python -m sim.swarm --level byte --seeds fresh --minutes 1
 	@$(BIN)/python -m sim.swarm --level full --seeds fresh --minutes 1
 	@$(BIN)/python -m sim.swarm --level store --seeds fresh --minutes 0.5
-	@$(BIN)/python -m sim.swarm --level protocol --seeds 0:800
-	@$(BIN)/python -m sim.swarm --level node --seeds 0:700
-	@$(BIN)/python -m sim.swarm --level group --seeds 0:300
-	@$(BIN)/python -m sim.swarm --level cluster --seeds 0:70
-	@$(BIN)/python -m sim.swarm --level server --seeds 0:20
-	@$(BIN)/python -m sim.swarm --level model_server --seeds 0:16
-	@$(BIN)/python -m sim.swarm --level schedules --seeds 0:30
-	@$(BIN)/python -m sim.swarm --level schedules_cluster --seeds 0:8
-	@$(BIN)/python -m sim.swarm --level model --seeds 0:150
-	@$(BIN)/python -m sim.swarm --level model_cluster --seeds 0:30
+
+SEED_SECONDS ?= 60
+SWARM := $(BIN)/python -m sim.swarm --seed-seconds $(SEED_SECONDS)
+
+sim-fixed: $(DEV)
+	@$(SWARM) --level protocol --seeds 0:800
+	@$(SWARM) --level node --seeds 0:700
+	@$(SWARM) --level group --seeds 0:300
+	@$(SWARM) --level cluster --seeds 0:70
+	@$(SWARM) --level server --seeds 0:20
+	@$(SWARM) --level model_server --seeds 0:16
+	@$(SWARM) --level schedules --seeds 0:30
+	@$(SWARM) --level schedules_cluster --seeds 0:8
+	@$(SWARM) --level model --seeds 0:150
+	@$(SWARM) --level model_cluster --seeds 0:30
 
 # CI does not run this: about one new seed in a few thousand finds a bug unrelated to the change under test.
 sim-groups: $(DEV) ## simulate groups and servers with new seeds for thirty minutes
@@ -207,6 +215,8 @@ dashboards: $(DEV) ## run every dashboard query against a Prometheus that scrape
 
 test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, and validate the container manifests
 	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder ansible/tests
+
+ansible-tools: $(ANSIBLE) # Only install Ansible.
 
 docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anchor fails
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
