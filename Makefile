@@ -161,16 +161,17 @@ sim-fresh: $(DEV)
 SEED_SECONDS ?= 60
 SWARM := $(BIN)/python -m sim.swarm --seed-seconds $(SEED_SECONDS)
 
+# A range that does not start at 0 continues the seeds that the level's tests in tests/sim run.
 sim-fixed: $(DEV)
-	@$(SWARM) --level protocol --seeds 0:800
-	@$(SWARM) --level node --seeds 0:700
-	@$(SWARM) --level group --seeds 0:300
-	@$(SWARM) --level cluster --seeds 0:70
-	@$(SWARM) --level server --seeds 0:20
-	@$(SWARM) --level model_server --seeds 0:16
+	@$(SWARM) --level protocol --seeds 120:800
+	@$(SWARM) --level node --seeds 40:700
+	@$(SWARM) --level group --seeds 60:300
+	@$(SWARM) --level cluster --seeds 8:70
+	@$(SWARM) --level server --seeds 4:20
+	@$(SWARM) --level model_server --seeds 4:16
 	@$(SWARM) --level schedules --seeds 0:30
 	@$(SWARM) --level schedules_cluster --seeds 0:8
-	@$(SWARM) --level model --seeds 0:150
+	@$(SWARM) --level model --seeds 30:150
 	@$(SWARM) --level model_cluster --seeds 0:30
 
 # CI does not run this: about one new seed in a few thousand finds a bug unrelated to the change under test.

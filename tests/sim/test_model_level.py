@@ -11,6 +11,8 @@ import pytest
 from sim.levels import model, model_cluster
 from sim.model import coverage, workload
 
+SEEDS_MIN = 30
+"""`make sim-fixed` continues from this seed."""
 SEEDS_MAX = 150
 """About forty seeds reach every mark. The rest is a margin, because seeds change with the code."""
 
@@ -35,7 +37,7 @@ def test_fixed_seeds_are_clean_and_see_both_winners_of_every_race():
         assert outcome.violations == (), f"seed {seed}"
         counts.update(outcome.counters)
         missing = [mark for mark in workload.MARKS if not counts[mark]]
-        if not missing:
+        if not missing and seed + 1 >= SEEDS_MIN:
             break
 
     assert missing == []
