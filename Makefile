@@ -109,10 +109,11 @@ test-pythons: $(DEV) ## run the interpreter-dependent tests on each other suppor
 test-floors: $(PROJECT) ## test with the lowest supported version of each dependency, and with SQLite 3.34
 	@.ci/floors $(BIN)/python $(PYTEST_OPTIONS)
 
-# If test-pythons has set up 3.14, use it: this also covers real processes on that version.
+# If test-pythons has set up 3.14, use it: test-pythons leaves tests/embed and tests/compat to this run.
 LOOPS_PYTHON = $(shell test -x .venv-3.14/bin/python && echo .venv-3.14/bin || echo $(BIN))/python
+# The tests of the store and of the log's writer create no event loop.
 LOOP_TESTS := $(addprefix tests/,admin cli client compat embed engine executor io node offline \
-	runtime store telemetry test_loop_option.py)
+	runtime telemetry test_loop_option.py) --ignore tests/io/wal
 GROUP_TESTS := $(addprefix tests/,node cli/cluster/test_real_processes.py \
 	embed/group/test_replicas.py test_loop_option.py)
 
