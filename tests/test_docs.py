@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -34,6 +35,7 @@ def named(path: Path) -> str:
     return str(path.relative_to(ROOT))
 
 
+@cache
 def defined_rules() -> list[str]:
     pages = sorted((ROOT / "docs" / "internals").glob("*.md"))
     return [rule for page in pages for rule in RULE_DEFINED.findall(page.read_text())]
@@ -73,11 +75,11 @@ def test_a_rule_id_means_one_rule() -> None:
 
 @pytest.mark.parametrize("page", ["replication.md", "log.md", "node.md", "operators.md"])
 def test_the_code_names_each_rule_where_it_keeps_it(page: str) -> None:
-    text = "\n".join(source.read_text() for source in SOURCES)
+    in_code = {rule for source in SOURCES for rule in RULE_NAMED.findall(source.read_text())}
     rules = re.findall(r"^\| ([A-Z]+-\d+) \|", (ROOT / "docs/internals" / page).read_text(), re.M)
 
     assert len(rules) > 5
-    assert [rule for rule in rules if not re.search(rf"\b{rule}\b", text)] == []
+    assert [rule for rule in rules if rule not in in_code] == []
 
 
 @pytest.mark.parametrize("source", SOURCES, ids=named)
