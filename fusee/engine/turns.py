@@ -32,7 +32,7 @@ from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import offer_next, signal_before, signal_for_turn
-from fusee.engine.outbox.links import has_unsent, is_awaited_by_run, links_of, note_closed
+from fusee.engine.outbox.links import has_unsent, leaves_messages, links_of
 from fusee.engine.program import UNDECODED, OpResult
 from fusee.engine.residency.crash_loop import hang_hold
 from fusee.engine.run_index import IndexMiss
@@ -414,7 +414,7 @@ def close(core: Core, run: RunState, program: Program) -> None:
     if (
         ending.status is FAILED
         and (run.workflow_id, run.ordinal) not in core.table.awaited
-        and not is_awaited_by_run(core, run)
+        and not _is_awaited_by_run(core, run)
     ):
         how = "raised an error, which is encrypted" if core.encryption.encrypts else ending.text
         core.gate.when(run.last_ticket, core.on_unobserved_failure, (run.key, how))
@@ -447,7 +447,7 @@ def closed(
     if run.updates is not None:
         run_closed(core, run)
     if run.links is not None:
-        note_closed(core, run)
+        _note_closed(core, run)
     waiting, run.queries = run.queries, ()
     for name, payload, reply in waiting:
         query(core, run.workflow_id, run.ordinal, name, payload, reply)
@@ -470,3 +470,26 @@ def timer_fired(core: Core, run: RunState, position: int) -> None:
             close(core, run, program)
     elif op is not None:
         HANDLERS[op.kind].on_timer(core, run, op)
+
+
+def _is_awaited_by_run(core: Core, run: RunState) -> bool:
+    """Return whether the end of a run goes to another run that is still open."""
+    parent = run.facts().parent
+    if run.links is not None and run.links.waiters:
+        return True
+    if core.remote is not None:
+        return parent is not None  # The receipt of the result will say if the parent has ended.
+    return parent is not None and core.table.latest_open(parent.workflow_id) is not None
+
+
+def _note_closed(core: Core, run: RunState) -> None:
+    """Have the outbox of a run that has just closed deliver what its end causes.
+
+    Requests that were still unsent are dropped, like steps that have not passed the gate (OB-3).
+    """
+    links = links_of(run)
+    links.is_due = leaves_messages(run)
+    if links.is_due:
+        core.table.sending[run.workflow_id, run.ordinal] = run
+        if core.watch.run is not run:  # Otherwise the scheduler goes on after the current turn.
+            core.queue(run)

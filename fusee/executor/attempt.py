@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from fusee.base.errors import EngineStopped
 from fusee.base.limits import ERROR_CHAIN_MAX
@@ -17,7 +17,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from fusee.engine.step_task import StepTask
-    from fusee.executor.heartbeats import HeartbeatMonitor
     from fusee.sdk.step import StepSpec
 
 
@@ -80,6 +79,14 @@ class ObservedStep(StepContext):
         return waiters
 
 
+class HeartbeatWatcher(Protocol):
+    """What an attempt uses of the `HeartbeatMonitor`."""
+
+    def watch_soon(self, attempt: Attempt) -> None:
+        """Begin to watch the heartbeats of an attempt. Called on any thread."""
+        ...
+
+
 class Attempt(ObservedStep):
     """The executor's state of one `StepTask`, and what `current_step()` returns to its function."""
 
@@ -101,7 +108,7 @@ class Attempt(ObservedStep):
     has_permits = False
     """Whether the attempt has permits of limits, which must be returned."""
 
-    def __init__(self, task: StepTask, monitor: HeartbeatMonitor) -> None:
+    def __init__(self, task: StepTask, monitor: HeartbeatWatcher) -> None:
         self.task = task
         self._monitor = monitor
         self.spec: StepSpec = task.call.spec

@@ -1,4 +1,4 @@
-"""The modules of `fusee.engine` import each other without cycles, type-only imports included."""
+"""The modules of these packages import each other without cycles, type-only imports included."""
 
 import ast
 from graphlib import CycleError, TopologicalSorter
@@ -6,15 +6,16 @@ from pathlib import Path
 
 import pytest
 
-import fusee.engine
+import fusee
 
-PACKAGE = Path(fusee.engine.__file__).parent
+ROOT = Path(fusee.__file__).parent
+PACKAGES = ("engine", "executor", "runtime", "embed", "server", "worker")
 
 
-def engine_sources() -> dict[str, str]:
+def sources_of(package: str) -> dict[str, str]:
     sources = {}
-    for path in PACKAGE.rglob("*.py"):
-        name = ".".join(path.relative_to(PACKAGE.parents[1]).with_suffix("").parts)
+    for path in (ROOT / package).rglob("*.py"):
+        name = ".".join(path.relative_to(ROOT.parent).with_suffix("").parts)
         sources[name.removesuffix(".__init__")] = path.read_text()
     return sources
 
@@ -34,12 +35,15 @@ def check_no_cycle(sources: dict[str, str]) -> None:
     TopologicalSorter(graph).prepare()
 
 
-def test_the_engine_has_no_import_cycle():
-    check_no_cycle(engine_sources())
+@pytest.mark.parametrize("package", PACKAGES)
+def test_a_package_has_no_import_cycle(package):
+    sources = sources_of(package)
+    assert sources
+    check_no_cycle(sources)
 
 
 def test_a_type_only_import_from_core_to_its_users_is_a_cycle():
-    sources = engine_sources()
+    sources = sources_of("engine")
     sources["fusee.engine.core"] += "if TYPE_CHECKING:\n    from fusee.engine import lifecycle\n"
     with pytest.raises(CycleError):
         check_no_cycle(sources)
