@@ -68,6 +68,8 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 P = ParamSpec("P")
+Handler = Callable[[Any], Coroutine[Any, Any, Any]]
+"""Executes the requests of one type."""
 
 ADMISSION_TIMEOUT_S = 30.0
 FINISHING_WAIT_S = 25.0
@@ -84,7 +86,8 @@ _TERMINATED = Status.TERMINATED
 class LocalDispatcher:
     """Executes requests on one engine. Use it on the application's loop.
 
-    `check_usable` raises if the engine may not take calls, and `on_bug` stops the engine.
+    `check_usable` raises if the engine may not take calls, and `on_bug` stops the engine. A server
+    and a worker change how requests are executed with `register` and `wrap`.
     """
 
     def __init__(
@@ -114,8 +117,10 @@ class LocalDispatcher:
         """Completes the answer to a `BackupRequest`; None if there is no backup."""
         self.versions_of: Callable[[str], Sequence[str]] = lambda workflow: ()
         """Returns the registered versions of a workflow; none if this engine lacks its code."""
+        self.wait_for_parent: Callable[[str], Coroutine[Any, Any, None]] | None = None
+        """Waits until a reset or retried run's parent has its notice; None if that is immediate."""
         self._waiters: set[asyncio.Future[Any]] = set()
-        self._bound_answer = self._answer
+        self._bound_answer = self.answer
         self._unobserved = UnobservedFailures(core, loop)
         self.waiting_for_room = 0
         """How many calls are waiting for the log's backpressure to end."""
@@ -124,7 +129,7 @@ class LocalDispatcher:
         self._python = python
         self._journals: JournalReader | None = None
         self._journals_expiry: asyncio.TimerHandle | None = None
-        self._handlers: dict[type, Callable[[Any], Coroutine[Any, Any, Any]]] = {
+        self._handlers: dict[type, Handler] = {
             requests.StartRequest: self._start,
             requests.SignalRequest: self._signal,
             requests.QueryRequest: self._query,
@@ -162,27 +167,45 @@ class LocalDispatcher:
             check_call(self.core, request)
         return self._handlers[type(request)](request)
 
+    def register(self, request_type: type[requests.Request[Any]], handler: Handler) -> None:
+        """Add or replace the handler of a type of request."""
+        self._handlers[request_type] = handler
+
+    def wrap(
+        self,
+        wrapper: Callable[[Handler, Any], Coroutine[Any, Any, Any]],
+        request_type: type[requests.Request[Any]] | None = None,
+    ) -> None:
+        """Put `wrapper` around the handler of one type of request, or around each present handler.
+
+        It gets the handler that it replaces, and the request.
+        """
+        for kind in self._handlers if request_type is None else (request_type,):
+            self._handlers[kind] = partial(wrapper, self._handlers[kind])
+
     # ------------------------------------------------------------ waiting
 
-    async def _wait(self, begin: Callable[[Callable[[Any], None]], None]) -> Any:
+    async def wait(self, begin: Callable[[Callable[[Any], None]], None]) -> Any:
         """Call `begin` with a callback, and return the value that is passed to that callback."""
         future: asyncio.Future[Any] = self._loop.create_future()
-        self._guarded(begin, partial(self._answer, future))
-        return await self._wait_for(future)
+        self.guarded(begin, partial(self.answer, future))
+        return await self.wait_for(future)
 
-    def _answer(self, future: asyncio.Future[Any], value: object) -> None:
+    def answer(self, future: asyncio.Future[Any], value: object) -> None:
+        """Give a waiting call its value, unless that call has ended."""
         if not future.done():
             future.set_result(value)
             self.core.wakeup.has_answered = True
 
-    async def _wait_for(self, future: asyncio.Future[T]) -> T:
+    async def wait_for(self, future: asyncio.Future[T]) -> T:
+        """Wait for a future, which fails if the engine stops or loses its role."""
         self._waiters.add(future)
         try:
             return await future
         finally:
             self._waiters.discard(future)
 
-    async def _confirmed(self) -> None:
+    async def confirmed(self) -> None:
         """Wait until a quorum confirms that this engine is still the primary (Q-1, CA-2, K-2).
 
         An answer that reports state needs this, or a deposed primary could report stale state. An
@@ -193,11 +216,11 @@ class LocalDispatcher:
         if self.core.gate.shut:  # A call between two waits has missed the stop (CA-10).
             self._check_usable()
         future: asyncio.Future[bool] = self._loop.create_future()
-        self._confirm(partial(self._answer, future))
-        if not await self._wait_for(future):
+        self._confirm(partial(self.answer, future))
+        if not await self.wait_for(future):
             raise NotPrimary("this replica is no longer the primary; ask the next one")
 
-    def _guarded(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    def guarded(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call into the engine, and stop the engine if that raises anything but a refusal.
 
         An interrupted call may have left half of a change in memory, and nothing that depends on it
@@ -215,8 +238,8 @@ class LocalDispatcher:
     async def committed(self, ticket: Ticket) -> None:
         """Wait until everything up to `ticket` is committed."""
         future: asyncio.Future[None] = self._loop.create_future()
-        self.core.gate.when(ticket, partial(self._answer, future), None)
-        await self._wait_for(future)
+        self.core.gate.when(ticket, partial(self.answer, future), None)
+        await self.wait_for(future)
 
     def fail_waiters(self, error: NotPrimary) -> None:
         """Fail all waiting calls, in batches, because this engine is no longer the primary."""
@@ -240,7 +263,7 @@ class LocalDispatcher:
         if not self._is_under_pressure():
             self._room.set()
 
-    async def _admit(self) -> None:
+    async def admit(self) -> None:
         """Wait while the log is under pressure. Raises `Overloaded`; nothing is appended then."""
         self._check_usable()
         if self.core.log.pressure is _NO_PRESSURE:
@@ -268,25 +291,25 @@ class LocalDispatcher:
     def _is_under_pressure(self) -> bool:
         return self.core.log.pressure is not _NO_PRESSURE
 
-    async def _call_or_refuse(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+    async def call_or_refuse(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """Call into the engine; raise a refusal only once the state behind it is committed."""
         try:
-            return self._guarded(call, *args, **kwargs)
+            return self.guarded(call, *args, **kwargs)
         except CommandRefusal as refused:
             error = await self._error_of(refused)
         raise error
 
     async def _error_of(self, refused: CommandRefusal) -> FuseeError:
         await self.committed(refused.ticket)
-        await self._confirmed()
+        await self.confirmed()
         return refused.error
 
     async def _send_signal(self, workflow_id: str, send: Callable[[], T], *, may_start: bool) -> T:
-        """Like `_call_or_refuse`, but wait while the run is finishing and cannot read it (SG-8)."""
+        """Like `call_or_refuse`, but wait while the run is finishing and cannot read it (SG-8)."""
         until_s = self._loop.time() + FINISHING_WAIT_S
         while True:
             try:
-                return self._guarded(send)
+                return self.guarded(send)
             except CommandRefusal as raised:
                 refused = raised.with_traceback(None)
             if not isinstance(refused, RunFinishing):
@@ -299,7 +322,7 @@ class LocalDispatcher:
                 raise AlreadyRunning(f"{error}{advice}", refused.run) if may_start else error
             del refused  # A waiter must not keep a run in memory (PK-5).
             await self._wait_for_run(workflow_id, until_s)
-            await self._admit()
+            await self.admit()
 
     async def _wait_for_run(self, workflow_id: str, until_s: float) -> None:
         """Wait for the next turn or the close of a finishing run, at most until a time."""
@@ -308,13 +331,13 @@ class LocalDispatcher:
                 f"{WAITING_CALLS_MAX} signals already wait for runs to close; try again later"
             )
         future: asyncio.Future[None] = self._loop.create_future()
-        wake, by_id = partial(self._answer, future, None), self.core.signal_callers
+        wake, by_id = partial(self.answer, future, None), self.core.signal_callers
         callers = by_id.setdefault(workflow_id, {})
         callers[wake] = None
         timer = self._loop.call_at(until_s, wake)
         self._waiting_for_runs += 1
         try:
-            await self._wait_for(future)
+            await self.wait_for(future)
         finally:
             self._waiting_for_runs -= 1
             timer.cancel()
@@ -332,7 +355,7 @@ class LocalDispatcher:
                 f"the workflow {SCHEDULE_WORKFLOW!r} is built in, and cannot be started directly;"
                 " create a schedule with engine.schedules.put or `fusee schedule create`"
             )
-        await self._admit()
+        await self.admit()
         log, trace_context = self.core.log, request.trace_context
         level = log.format_level
         if trace_context:
@@ -355,7 +378,7 @@ class LocalDispatcher:
             request.options.check_level(started.format_level)
             following = (request.options.record(started.at_us),)
         if request.message is None:
-            admitted = await self._call_or_refuse(
+            admitted = await self.call_or_refuse(
                 start.start, self.core, workflow_id, started, policy, following
             )
         else:
@@ -375,7 +398,7 @@ class LocalDispatcher:
         if request.is_acknowledged:
             await self.committed(admitted.ticket)
             if not admitted.started_by_me:
-                await self._confirmed()
+                await self.confirmed()
         return StartReply(admitted.run.ordinal, admitted.started_by_me, admitted.input_differs)
 
     def _start_with_message(
@@ -390,7 +413,7 @@ class LocalDispatcher:
 
     async def _signal(self, request: requests.SignalRequest) -> bool:
         workflow_id, ordinal, name, payload, _, since = astuple(request)
-        await self._admit()
+        await self.admit()
         unique = request.id_or_new(self.entropy)
         send = partial(
             signal_command.signal, self.core, workflow_id, ordinal, name, unique, payload, since
@@ -409,7 +432,7 @@ class LocalDispatcher:
     async def _control(self, request: requests.ControlRequest) -> ControlResult:
         # It does not wait for room: stopping a run may be what relieves the log.
         self._check_usable()
-        result, ticket = await self._call_or_refuse(
+        result, ticket = await self.call_or_refuse(
             control,
             self.core,
             request.workflow_id,
@@ -421,12 +444,12 @@ class LocalDispatcher:
         )
         await self.committed(ticket)
         if not result.has_changed:
-            await self._confirmed()
+            await self.confirmed()
         return result
 
     async def _reset(self, request: requests.ResetRequest) -> ResetResult:
-        await self._admit()
-        result, ticket = await self._call_or_refuse(
+        await self.admit()
+        result, ticket = await self.call_or_refuse(
             reset_command.reset,
             self.core,
             request.workflow_id,
@@ -441,15 +464,15 @@ class LocalDispatcher:
         )
         await self.committed(ticket)
         if request.is_dry_run:
-            await self._confirmed()
+            await self.confirmed()
             return result
         return await self._with_state(request.workflow_id, result)
 
     async def _retry(self, request: requests.RetryRequest) -> ResetResult:
         workflow_id, ordinal, _, member = astuple(request)
-        await self._admit()
+        await self.admit()
         unique = request.id_or_new(self.entropy)
-        result, ticket = await self._call_or_refuse(
+        result, ticket = await self.call_or_refuse(
             reset_command.retry, self.core, workflow_id, ordinal, member, unique
         )
         await self.committed(ticket)
@@ -457,6 +480,8 @@ class LocalDispatcher:
 
     async def _with_state(self, workflow_id: str, result: ResetResult) -> ResetResult:
         """Add to the result of a reset or a retry whether its run is held or has failed at once."""
+        if self.wait_for_parent is not None:
+            await self.wait_for_parent(workflow_id)
         for _ in range(REPLAY_POLLS_MAX):
             run = self.core.table.find(workflow_id, result.ordinal)
             if not isinstance(run, RunState) or not (is_loading(run) or run.queued):
@@ -468,12 +493,12 @@ class LocalDispatcher:
             held = run.held.reason if isinstance(run, RunState) and run.held else None
             result = replace(result, held=held, has_failed=run.closed_status is _FAILED)
             await self.committed(_ticket_of(run))
-        await self._confirmed()
+        await self.confirmed()
         return result
 
     async def _update(self, request: requests.UpdateRequest) -> UpdateReply:
         workflow_id, ordinal, name, payload, _ = astuple(request)
-        await self._admit()
+        await self.admit()
         if update_command.is_suspended_schedule(self.core, workflow_id):
             raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
         given = request.id_or_new(self.entropy)
@@ -498,30 +523,30 @@ class LocalDispatcher:
         self, attach: Callable[[UpdateCaller], None], *, wants_result: bool
     ) -> UpdateReply:
         future: asyncio.Future[UpdateReply | FuseeError] = self._loop.create_future()
-        caller = UpdateCaller(partial(self._answer, future), wants_result)
-        await self._call_or_refuse(attach, caller)
+        caller = UpdateCaller(partial(self.answer, future), wants_result)
+        await self.call_or_refuse(attach, caller)
         try:
-            answer = await self._wait_for(future)
+            answer = await self.wait_for(future)
         finally:
             caller.withdraw()
         if isinstance(answer, FuseeError) or answer.stage is UpdateStage.REFUSED:
-            await self._confirmed()  # A refusal has no record that a quorum has committed.
+            await self.confirmed()  # A refusal has no record that a quorum has committed.
         if isinstance(answer, FuseeError):
             raise answer
         return answer
 
     async def _delete(self, request: requests.DeleteRequest) -> Deleted:
         workflow_id, ordinal = request.workflow_id, request.ordinal
-        await self._admit()
-        deleted, ticket = await self._call_or_refuse(delete.delete, self.core, workflow_id, ordinal)
+        await self.admit()
+        deleted, ticket = await self.call_or_refuse(delete.delete, self.core, workflow_id, ordinal)
         await self.committed(ticket)
         if not deleted.was_there:
-            await self._confirmed()
+            await self.confirmed()
         return deleted
 
     async def _backup(self, request: requests.BackupRequest) -> ArchiveReport:
         self._check_usable()
-        await self._confirmed()
+        await self.confirmed()
         log = self.core.log
         report = ArchiveReport(log.recent_us, log.committed_op, self.core.is_paused)
         if self.report_archive is None:
@@ -529,54 +554,54 @@ class LocalDispatcher:
         return self.report_archive(report, request.base_since_us)
 
     async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:
-        await self._admit()
-        was_paused, ticket = self._guarded(restore_pause.resume, self.core)
+        await self.admit()
+        was_paused, ticket = self.guarded(restore_pause.resume, self.core)
         await self.committed(ticket)
-        await self._confirmed()
+        await self.confirmed()
         return was_paused
 
     async def _complete(self, request: requests.CompleteRequest) -> None:
         """Record the outcome of a completion, after its run's code has checked a value (CP-4)."""
         core, token, payload = self.core, request.token, request.payload
-        await self._admit()
-        if not request.is_failure and await self._call_or_refuse(complete.is_open, core, token):
+        await self.admit()
+        if not request.is_failure and await self.call_or_refuse(complete.is_open, core, token):
             name = f"{complete.CHECK_QUERY}{token.position}"
             ask = partial(
                 query_command.query, core, token.workflow_id, token.ordinal, name, payload
             )
-            answer = await self._wait(ask)
-            await self._admit()
+            answer = await self.wait(ask)
+            await self.admit()
             # If the operation has ended meanwhile, the caller gets that refusal instead.
             is_refused = isinstance(answer, BaseException)
-            if is_refused and await self._call_or_refuse(complete.is_open, core, token):
-                await self._confirmed()
+            if is_refused and await self.call_or_refuse(complete.is_open, core, token):
+                await self.confirmed()
                 raise answer
         outcome = Outcome.FAILURE if request.is_failure else Outcome.VALUE
-        ticket = await self._call_or_refuse(complete.complete, core, token, outcome, payload)
+        ticket = await self.call_or_refuse(complete.complete, core, token, outcome, payload)
         await self.committed(ticket)
 
     async def _check_token(self, request: requests.CheckTokenRequest) -> None:
-        await self._admit()
-        await self._call_or_refuse(complete.is_open, self.core, request.token)
+        await self.admit()
+        await self.call_or_refuse(complete.is_open, self.core, request.token)
 
     async def _heartbeat(self, request: requests.HeartbeatRequest) -> None:
         token, details = request.token, request.details
-        await self._admit()
-        ticket = await self._call_or_refuse(complete.heartbeat, self.core, token, details)
+        await self.admit()
+        ticket = await self.call_or_refuse(complete.heartbeat, self.core, token, details)
         await self.committed(ticket)
-        await self._confirmed()  # Most heartbeats append nothing.
+        await self.confirmed()  # Most heartbeats append nothing.
 
     async def _list_limits(self, request: requests.ListLimitsRequest) -> list[LimitInfo]:
         self._check_usable()
         limits = permits_of(self.core).describe()  # Only committed changes are in force.
-        await self._confirmed()
+        await self.confirmed()
         return limits
 
     async def _change_limit(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
         name, size, request_id, per_us, burst = astuple(request)
-        await self._admit()
+        await self.admit()
         await self.committed(
-            await self._call_or_refuse(
+            await self.call_or_refuse(
                 change_limit, self.core, name, size, per_us, burst, request_id
             )
         )
@@ -590,10 +615,10 @@ class LocalDispatcher:
         # Imported here because a standalone engine has no earlier primary.
         from fusee.engine.outcome_transfer import accept
 
-        await self._admit()
-        self._guarded(accept, self.core, request.outcomes)
+        await self.admit()
+        self.guarded(accept, self.core, request.outcomes)
         await self.committed(self.core.log.appended)
-        await self._confirmed()  # A primary that is itself deposed may not know these steps.
+        await self.confirmed()  # A primary that is itself deposed may not know these steps.
 
     async def _query(self, request: requests.QueryRequest) -> bytes:
         """Call a query handler; the answer waits until the state that it read is durable."""
@@ -601,10 +626,10 @@ class LocalDispatcher:
         if self.core.is_paused:  # A query needs the run's code to run.
             raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
         workflow_id, ordinal, name, payload = astuple(request)
-        answer = await self._wait(
+        answer = await self.wait(
             lambda take: query_command.query(self.core, workflow_id, ordinal, name, payload, take)
         )
-        await self._confirmed()
+        await self.confirmed()
         if isinstance(answer, BaseException):
             raise answer
         assert isinstance(answer, bytes)
@@ -614,7 +639,7 @@ class LocalDispatcher:
         """Return the error for a run that is not there, once that fact is durable."""
         error = not_found(self.core.table, workflow_id, ordinal)
         await self.committed(self.core.log.appended)
-        await self._confirmed()
+        await self.confirmed()
         return error
 
     async def _show(
@@ -653,7 +678,7 @@ class LocalDispatcher:
         limits, now_us = core.journal_limits, core.log.now_us()
         page = journals.page(run, first, limit, limits, now_us, hides_data=hides_data)
         await self.committed(run.last_ticket)
-        await self._confirmed()
+        await self.confirmed()
         return page
 
     async def _status_counts(self, request: requests.StatusCountsRequest) -> StatusCounts:
@@ -671,7 +696,7 @@ class LocalDispatcher:
             raise await self._not_found(workflow_id, ordinal)
         value = read(found)
         await self.committed(_ticket_of(found))
-        await self._confirmed()
+        await self.confirmed()
         return value
 
     async def _runs(self, request: requests.ListRunsRequest) -> RunPage:
@@ -683,7 +708,7 @@ class LocalDispatcher:
 
     async def _search(self, ask: Callable[[SearchService], Coroutine[Any, Any, T]]) -> T:
         # Confirm first: afterwards the engine knows all that its node had decided (FR-2).
-        await self._confirmed()
+        await self.confirmed()
         self._check_usable()
         assert self.search is not None, "an engine without a run store lists nothing"
         future: asyncio.Future[T] = self._loop.create_future()
@@ -700,7 +725,7 @@ class LocalDispatcher:
         task = self._loop.create_task(ask(self.search))
         task.add_done_callback(take)
         try:
-            return await self._wait_for(future)
+            return await self.wait_for(future)
         except Exception:
             self._check_usable()  # The store may be closed because another replica leads.
             raise

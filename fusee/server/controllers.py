@@ -12,12 +12,11 @@ from fusee.client.retries import RetryingCaller
 from fusee.client.router import no_primary_answered
 from fusee.engine.roles import Roles
 from fusee.runtime.backends.roles import RoleController
-from fusee.server.dispatcher import ServerDispatcher
+from fusee.server.dispatcher import ServerHandlers
 
 if TYPE_CHECKING:
     from fusee.api.requests import Request
     from fusee.base.errors import EngineError, EngineStopped
-    from fusee.client.local import LocalDispatcher
     from fusee.engine.commit_log import GroupCommitLog
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.scheduler import RunScheduler
@@ -54,7 +53,8 @@ class StandaloneServerController:
         self._core = parts.core
         self._coordinator = coordinator
         self.after_iteration = coordinator.after_iteration
-        self.local: LocalDispatcher = ServerDispatcher(parts, coordinator, parts.check_usable, None)
+        self.local = parts.create_dispatcher(parts.check_usable)
+        ServerHandlers(self.local, coordinator, parts.check_usable).register()
         self.router = _StandaloneRouter(self.local, parts.loop, parts.check_usable)
 
     @property
@@ -118,10 +118,7 @@ class GroupServerController(RoleController):
     ) -> None:
         self._coordinator = coordinator
         super().__init__(parts, membership)
-
-    def _create_dispatcher(self, parts: EngineParts, membership: Membership) -> LocalDispatcher:
-        confirm = membership.log.confirm
-        return ServerDispatcher(parts, self._coordinator, self._check_takes_calls, confirm)
+        ServerHandlers(self.local, coordinator, self._check_takes_calls).register()
 
     def _known_code(self, parts: EngineParts) -> None:
         """Only the workers have code, so they check the starts that backups forward."""

@@ -19,13 +19,11 @@ from fusee.api.envelopes import Unread
 from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.forwarding import value_of
-from fusee.client.local import LocalDispatcher
 from fusee.engine.commands.limits import permits_of
 from fusee.engine.commands.restore_pause import PAUSE_ID, end_pause, means_paused, resume_groups
 from fusee.engine.encryption import has_marker
 from fusee.record.encryption.turns import unreadable_in
 from fusee.record.kinds import Status
-from fusee.runtime.lifecycle import LOGGER
 from fusee.server.control import ControlRecorder
 from fusee.server.reign import can_read
 from fusee.server.routing import no_worker_has
@@ -38,11 +36,11 @@ from fusee.wire.worker_messages import NO_WORKER, Answer, Retry
 if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
+    from fusee.client.local import Handler, LocalDispatcher
     from fusee.engine.commands.control import ControlResult
     from fusee.engine.permits import LimitInfo
-    from fusee.runtime.parts import EngineParts
     from fusee.server.coordinator import Coordinator
-    from fusee.server.reign import Confirm, Reign
+    from fusee.server.reign import Reign
 
 T = TypeVar("T")
 
@@ -58,39 +56,35 @@ _encode = msgspec.msgpack.Encoder().encode
 _decode_reply = body_decoder(CallReply)
 
 
-class ServerDispatcher(LocalDispatcher):
-    """The `LocalDispatcher` of a server. A `RequestRouter` in front of it retries lost calls."""
+class ServerHandlers:
+    """The handlers by which a server's `LocalDispatcher` differs from an engine's.
+
+    They raise `NotPrimary` for a call that was lost, and the server's router then repeats it.
+    """
 
     def __init__(
-        self,
-        parts: EngineParts,
-        coordinator: Coordinator,
-        check_usable: Callable[[], None],
-        confirm: Confirm | None,
+        self, local: LocalDispatcher, coordinator: Coordinator, check_usable: Callable[[], None]
     ) -> None:
-        environment = parts.environment
-        super().__init__(
-            parts.core,
-            parts.loop,
-            check_usable,
-            LOGGER.warning,
-            parts.node.stop,
-            environment.entropy,
-            confirm,
-            python=environment.python,
-        )
+        self._local = local
+        self._core = local.core
         self._coordinator = coordinator
+        self._check_usable = check_usable
         self._control_lock = asyncio.Lock()
-        self._handlers[requests.CheckStartRequest] = self._check_start
 
-    def call(self, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
-        """Execute a request here or on a worker. Raises `NotPrimary` if it must be sent again."""
-        if isinstance(request, requests.RelayRequest):
-            return cast("Coroutine[Any, Any, T]", self._relay(request))
+    def register(self) -> None:
+        """Have the dispatcher use these handlers."""
+        local = self._local
+        local.wrap(self._route)
+        local.register(requests.ChangeLimitRequest, self._change_limit)
+        local.register(requests.CheckStartRequest, self._check_start)
+        local.register(requests.EndRestorePauseRequest, self._end_restore_pause)
+        local.register(requests.RelayRequest, self._relay)
+
+    def _route(self, handler: Handler, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
         workflow_id = request.routing_id
         if workflow_id is None:
-            return super().call(request)
-        return self._call_owner(workflow_id, request)
+            return handler(request)
+        return self._call_owner(workflow_id, request, handler)
 
     def _reign(self) -> Reign:
         self._check_usable()
@@ -99,17 +93,18 @@ class ServerDispatcher(LocalDispatcher):
             raise NotPrimary("this server is not the primary")
         return reign
 
-    async def _call_owner(self, workflow_id: str, request: requests.Request[T]) -> T:
-        if has_marker(self.core) and not self._is_end_without_data(request):
+    async def _call_owner(self, workflow_id: str, request: requests.Request[T], read: Handler) -> T:
+        """Send a request to the owner of its ID. `read` answers it from the server's own table."""
+        if has_marker(self._core) and not self._is_end_without_data(request):
             request = without_key(request)  # The server must not see user data (EN-6).
-        shard, tries = shard_of(workflow_id, self.core.table.shard_count), 0
+        shard, tries = shard_of(workflow_id, self._core.table.shard_count), 0
         control = cast("object", request)  # Narrowing `request` itself would lose its result type.
         while True:
             reign = self._reign()
             is_unowned = reign.leases.owner_of(shard) is None
-            is_readable = is_unowned and can_read(self.core.table, request)
+            is_readable = is_unowned and can_read(self._core.table, request)
             if is_readable or self._is_page_of_ended_run(request):
-                return cast("T", await self._handlers[type(request)](request))
+                return cast("T", await read(request))
             if isinstance(control, requests.ControlRequest) and reign.leases.is_vacant(shard):
                 if (result := await self._record_control(reign, shard, control)) is not None:
                     return cast("T", result)
@@ -132,34 +127,34 @@ class ServerDispatcher(LocalDispatcher):
         self, reign: Reign, shard: int, request: requests.ControlRequest
     ) -> ControlResult | None:
         """Record a request and its close policies. Return None if a worker has come first."""
-        recorder = ControlRecorder(self.core, reign.log, reign.leases)
+        recorder = ControlRecorder(self._core, reign.log, reign.leases)
         async with self._control_lock:
             if not await self._stays_vacant(reign, shard):
                 return None
-            request_id = request.id_or_new(self.entropy)
-            result = await self._call_or_refuse(recorder.record, request, request_id)
+            request_id = request.id_or_new(self._local.entropy)
+            result = await self._local.call_or_refuse(recorder.record, request, request_id)
             while recorder.policies and await self._stays_vacant(reign, shard):
-                self._guarded(recorder.apply_policies)
-            await self.committed(self.core.log.appended)
-        await self._confirmed()
+                self._local.guarded(recorder.apply_policies)
+            await self._local.committed(self._core.log.appended)
+        await self._local.confirmed()
         return result
 
     async def _stays_vacant(self, reign: Reign, shard: int) -> bool:
         """Wait until the table has every append, and return whether the shard is vacant then."""
-        core = self.core
+        core = self._core
         while self._reign() is reign:
             if not reign.leases.is_vacant(shard):
                 return False
             if core.gate.committed >= core.log.appended:
                 return True
-            await self.committed(core.log.appended)
+            await self._local.committed(core.log.appended)
         raise NotPrimary("this server has lost its role during the call")
 
     def _is_end_without_data(self, request: requests.Request[Any]) -> bool:
         """Return whether a request awaits a termination that has no reason, and so needs no key."""
         if not isinstance(request, requests.ResultRequest) or request.is_exact:
             return False
-        run = self.core.table.follow(request.workflow_id, request.ordinal)
+        run = self._core.table.follow(request.workflow_id, request.ordinal)
         if run is None or run.closed_status is not Status.TERMINATED:
             return False
         return unreadable_in([run.closed()]) is None
@@ -168,7 +163,7 @@ class ServerDispatcher(LocalDispatcher):
         """An ended run never changes, and its owner would fetch the whole journal for each page."""
         if not isinstance(request, requests.JournalPageRequest) or request.ordinal is None:
             return False
-        row = self.core.table.index.row(request.workflow_id, request.ordinal)
+        row = self._core.table.index.row(request.workflow_id, request.ordinal)
         return row is not None and row.status != 0
 
     async def _check_start(self, request: requests.CheckStartRequest) -> requests.CheckedStart:
@@ -179,7 +174,7 @@ class ServerDispatcher(LocalDispatcher):
             raise no_worker_has(code)
         if request.input is None:
             return requests.CheckedStart(code[1])
-        if has_marker(self.core):
+        if has_marker(self._core):
             raise KeyMissing(KEY_NEEDED)
         end = await self._ask(reign, None, _encode(request), code)
         if isinstance(end, Retry):
@@ -200,9 +195,9 @@ class ServerDispatcher(LocalDispatcher):
     async def _ask(
         self, reign: Reign, workflow_id: str | None, request: bytes, code: tuple[str, str] | None
     ) -> Answer | Retry:
-        future: asyncio.Future[Answer | Retry] = self._loop.create_future()
+        future: asyncio.Future[Answer | Retry] = asyncio.get_running_loop().create_future()
         call = PendingCall(
-            lambda end: self._answer(future, end), 0, workflow_id, request, code, len(request)
+            lambda end: self._local.answer(future, end), 0, workflow_id, request, code, len(request)
         )
         if workflow_id is not None:
             reign.router.route(call)
@@ -214,25 +209,27 @@ class ServerDispatcher(LocalDispatcher):
                 raise KeyMissing(f"only a worker has the encryption key, and {NO_WORKER}")
             reign.router.relay(call, max(workers, key=lambda one: one.heard_ns))
         try:
-            return await self._wait_for(future)
+            return await self._local.wait_for(future)
         finally:
             reign.router.forget(call)
 
     async def _change_limit(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
-        await self._admit()
+        await self._local.admit()
         permits = self._reign().permits
-        await self.committed(await self._call_or_refuse(permits.change, request))
-        return [info for info in permits_of(self.core).describe() if info.name == request.name]
+        await self._local.committed(await self._local.call_or_refuse(permits.change, request))
+        return [info for info in permits_of(self._core).describe() if info.name == request.name]
 
     async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:
-        await self._admit()
-        log, core = self._reign().log, self.core
+        await self._local.admit()
+        log, core = self._reign().log, self._core
         last_ordinal = log.last_ordinal(PAUSE_ID)
         if means_paused(last_ordinal):
-            self._guarded(log.append_own, PAUSE_ID, resume_groups(last_ordinal, core.log.now_us()))
+            self._local.guarded(
+                log.append_own, PAUSE_ID, resume_groups(last_ordinal, core.log.now_us())
+            )
         core.gate.when(core.log.appended, end_pause, core)
-        await self.committed(core.log.appended)
-        await self._confirmed()
+        await self._local.committed(core.log.appended)
+        await self._local.confirmed()
         return means_paused(last_ordinal)
 
 

@@ -1,6 +1,6 @@
 """The engine of a worker or a client in server mode: its log and its run store are a server's.
 
-    Engine ── WorkerRouter ──┬── WorkerDispatcher ── Core ── RemoteCommitLog ─┐
+    Engine ── WorkerRouter ──┬── LocalDispatcher ─── Core ── RemoteCommitLog ─┐
                              │          │              └──── RemoteIndex ─────┤
                              │   RoutedCallHandler ───────────────────────────┼── ServerLink
                              └────────────────────────────────────────────────┘

@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING, Any
 from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
+from fusee.client.start_check import KnownCode, OtherWorkers
 from fusee.engine.commands.restore_pause import PAUSED_TEXT
 from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.io.host import fork
 from fusee.runtime.lifecycle import WAITS
 from fusee.wire import worker_messages as messages
 from fusee.worker.detached_steps import DetachedSteps
-from fusee.worker.dispatcher import WorkerDispatcher
+from fusee.worker.dispatcher import WorkerHandlers
 from fusee.worker.holds import HoldReporter
 from fusee.worker.message_sender import MessageSender
 from fusee.worker.permits import RemotePermits
@@ -29,7 +30,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.errors import EngineStopped
-    from fusee.client.local import LocalDispatcher
     from fusee.engine.step_task import StepTask
     from fusee.runtime.parts import EngineParts
     from fusee.worker.commit_log import RemoteCommitLog
@@ -57,12 +57,14 @@ class WorkerController:
         self._index = index
         self._takes_shards = hello.takes_shards
         self._generation = fork.generation
-        local = WorkerDispatcher(parts, link, self._check_usable)
-        self.local: LocalDispatcher = local
+        self.local = local = parts.create_dispatcher(self._check_usable, link.confirm)
+        handlers = WorkerHandlers(local, parts.registry, parts.loop, self._check_usable)
+        handlers.register(parts.remote_versions)
+        with_runs = handlers.with_runs
         self.router = router = WorkerRouter(local, link, parts.loop, self._check_usable)
         self._detached = DetachedSteps(core, parts.runner, router.forward_outcomes, parts.loop)
         self._messages = MessageSender(
-            parts.scheduler, parts.loop, router.call, local.with_runs, parts.node.stop
+            parts.scheduler, parts.loop, router.call, with_runs, parts.node.stop
         )
         self._stragglers = OwnStragglers(core, parts.runner, parts.loop, link, router.send_outcomes)
         self.shards = ShardOwner(
@@ -73,10 +75,13 @@ class WorkerController:
             self._detached,
             self._stragglers,
             self._messages.drop,
-            local.end_calls,
+            handlers.end_calls,
         )
         self.holds = HoldReporter(core, link, log)
-        self._routed = routed = RoutedCallHandler(parts, local, router, link, index, hello.name)
+        others = OtherWorkers(parts.remote_versions, router)
+        accepts_unknown = parts.config.accept_unknown_workflows
+        code = KnownCode(core, parts.registry, accepts_unknown, others, with_runs)
+        self._routed = routed = RoutedCallHandler(parts, local, code, link, index, hello.name)
         self._permits: RemotePermits[StepTask] = parts.runner.replace_permits(
             lambda on_grant, on_conflict: RemotePermits(link.send, on_grant, on_conflict)
         )

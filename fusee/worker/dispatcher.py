@@ -5,65 +5,68 @@ from __future__ import annotations
 import asyncio
 from collections import defaultdict
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from msgspec.structs import replace
 
-from fusee.api.requests import MessagesRequest
+from fusee.api.requests import CheckStartRequest, DeleteRequest, MessagesRequest
 from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.limits import SHARD_COUNT
-from fusee.client.local import LocalDispatcher
+from fusee.client.start_check import check_own_arguments
 from fusee.engine.outbox.dispatch import when_sent
 from fusee.engine.outbox.receiver import receive_all
 from fusee.engine.outbox.reopening import when_notified
 from fusee.engine.run_index import IndexMiss
-from fusee.runtime.lifecycle import LOGGER
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
-    from fusee.api.requests import DeleteRequest, Request
-    from fusee.engine.commands.delete import Deleted
+    from fusee.api.requests import CheckedStart, Request
+    from fusee.base.remote_versions import RemoteVersions
+    from fusee.client.local import Handler, LocalDispatcher
     from fusee.engine.outbox.messages import Receipt
-    from fusee.engine.reset_types import ResetResult
-    from fusee.runtime.parts import EngineParts
-    from fusee.worker.link import ServerLink
+    from fusee.sdk.registry import Registry
 
 T = TypeVar("T")
 
 NOT_OWNED = "the shard of this ID has moved to another worker"
 
 
-class WorkerDispatcher(LocalDispatcher):
-    """The `LocalDispatcher` of a worker. Its requests must carry their idempotency keys.
+class WorkerHandlers:
+    """The handlers by which a worker's `LocalDispatcher` differs from an engine's.
 
     A request that meets an `IndexMiss` is executed again from its beginning, like one that is
-    retried after a failover. One whose shard is given up raises `NotPrimary`.
+    retried after a failover, so it must carry its idempotency key. One whose shard is given up
+    raises `NotPrimary`.
     """
 
     def __init__(
-        self, parts: EngineParts, link: ServerLink, check_usable: Callable[[], None]
+        self,
+        local: LocalDispatcher,
+        registry: Registry,
+        loop: asyncio.AbstractEventLoop,
+        check_usable: Callable[[], None],
     ) -> None:
-        environment = parts.environment
-        super().__init__(
-            parts.core,
-            parts.loop,
-            check_usable,
-            LOGGER.warning,
-            parts.node.stop,
-            environment.entropy,
-            link.confirm,
-            python=environment.python,
-        )
-        own, remote = parts.registry.versions, parts.remote_versions.versions
-        self.versions_of = lambda workflow: [*own(workflow), *remote(workflow)]
+        self._local = local
+        self._core = local.core
+        self._registry = registry
+        self._loop = loop
+        self._check_usable = check_usable
         self._scopes: defaultdict[int, dict[asyncio.Timeout, None]] = defaultdict(dict)
         """By shard, a timeout without a deadline around each request, by which it can be ended."""
-        self._handlers[MessagesRequest] = self._receive
 
-    async def call(self, request: Request[T]) -> T:
-        """Execute a request on this engine; see `Caller.call`."""
+    def register(self, remote: RemoteVersions) -> None:
+        """Have the dispatcher use these handlers, and accept the versions of other workers."""
+        local, own = self._local, self._registry.versions
+        local.versions_of = lambda workflow: [*own(workflow), *remote.versions(workflow)]
+        local.wait_for_parent = self._wait_for_parent
+        local.register(MessagesRequest, self._receive)
+        local.wrap(self._delete, DeleteRequest)
+        local.wrap(self._execute_as_owner)
+        local.register(CheckStartRequest, self._check_start)  # It needs code, and no shard.
+
+    async def _execute_as_owner(self, handler: Handler, request: Request[Any]) -> Any:
         workflow_id = request.routing_id
         if workflow_id is None:
             raise EngineError(f"only the server executes a {type(request).__name__}")
@@ -71,12 +74,12 @@ class WorkerDispatcher(LocalDispatcher):
         try:
             async with scope:
                 scopes[scope] = None
-                while self.core.owns(workflow_id):
+                while self._core.owns(workflow_id):
                     try:
-                        return await super().call(request)
+                        return await handler(request)
                     except IndexMiss as raised:
                         miss = raised.with_traceback(None)
-                    await self.wait_for_index(miss)
+                    await self._wait_for_index(miss)
         except TimeoutError:
             if not scope.expired():
                 raise
@@ -84,12 +87,12 @@ class WorkerDispatcher(LocalDispatcher):
             scopes.pop(scope, None)
         raise NotPrimary(NOT_OWNED)
 
-    async def wait_for_index(self, miss: IndexMiss) -> None:
+    async def _wait_for_index(self, miss: IndexMiss) -> None:
         """Wait for the answer to a look-up. Raises `NotPrimary` for another worker's ID."""
         self._check_usable()
-        if not self.core.owns(miss.workflow_id):
+        if not self._core.owns(miss.workflow_id):
             raise NotPrimary(NOT_OWNED)
-        await self._wait(lambda take: miss.when_known(partial(take, None)))
+        await self._local.wait(lambda take: miss.when_known(partial(take, None)))
 
     async def with_runs(self, work: Callable[[], T]) -> T:
         """Call `work`, and call it again each time that a look-up that it missed is answered."""
@@ -98,35 +101,37 @@ class WorkerDispatcher(LocalDispatcher):
                 return work()
             except IndexMiss as raised:
                 miss = raised.with_traceback(None)
-            await self.wait_for_index(miss)
+            await self._wait_for_index(miss)
 
     async def _receive(self, request: MessagesRequest) -> list[Receipt]:
         """Apply the messages of another run. Their receipts leave once that is committed."""
-        await self._admit()
-        log = self.core.log
+        await self._local.admit()
+        log = self._core.log
         log.now_us()
         before = log.appended
-        receipts = await self._call_or_refuse(
-            receive_all, self.core, request.workflow_id, request.messages, request.is_repeat
+        receipts = await self._local.call_or_refuse(
+            receive_all, self._core, request.workflow_id, request.messages, request.is_repeat
         )
         ticket = log.appended
-        await self.committed(ticket)
+        await self._local.committed(ticket)
         if ticket == before:  # No append has shown that this worker still has the lease (SV-13).
-            await self._confirmed()
+            await self._local.confirmed()
         return receipts
 
-    async def _delete(self, request: DeleteRequest) -> Deleted:
+    async def _delete(self, delete: Handler, request: DeleteRequest) -> Any:
         """Delete a run once the messages of its end have been delivered (OB-4)."""
-        run = self.core.table.find(request.workflow_id, request.ordinal)
+        run = self._core.table.find(request.workflow_id, request.ordinal)
         if run is not None and run.closed_status is not None:
             request = replace(request, ordinal=run.ordinal)
-            await self._wait(partial(when_sent, self.core, run))
-        return await super()._delete(request)
+            await self._local.wait(partial(when_sent, self._core, run))
+        return await delete(request)
 
-    async def _with_state(self, workflow_id: str, result: ResetResult) -> ResetResult:
+    async def _wait_for_parent(self, workflow_id: str) -> None:
         """Answer the retry or reset of a child once its parent has linked it again (CH-7)."""
-        await self._wait(partial(when_notified, self.core, workflow_id))
-        return await super()._with_state(workflow_id, result)
+        await self._local.wait(partial(when_notified, self._core, workflow_id))
+
+    async def _check_start(self, request: CheckStartRequest) -> CheckedStart:
+        return check_own_arguments(self._registry, request, self._local.format_level)
 
     def end_calls(self, shards: Collection[int]) -> None:
         """Make the waiting requests of these shards raise `NotPrimary`."""

@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import replace
 
 from fusee.api.envelopes import Unread
-from fusee.api.requests import AnyRequest, CheckStartRequest, StartRequest
+from fusee.api.requests import AnyRequest, StartRequest
 from fusee.base.errors import EngineStopped, NotPrimary, Overloaded
 from fusee.base.limits import ROUTED_ANSWER_BYTES_MAX
 from fusee.client.encryption import encode_message
 from fusee.client.request_executor import RequestExecutor, error_reply
-from fusee.client.start_check import KnownCode, OtherWorkers, check_own_arguments
+from fusee.client.start_check import KnownCode
 from fusee.wire.body import body_decoder
 from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import Answer, Retry
@@ -23,11 +23,10 @@ if TYPE_CHECKING:
     import asyncio
     from collections.abc import Awaitable, Callable
 
-    from fusee.api.requests import Caller, Request
+    from fusee.api.requests import Request
+    from fusee.client.local import LocalDispatcher
     from fusee.runtime.parts import EngineParts
-    from fusee.wire.calls import CallReply
     from fusee.wire.worker_messages import AdminCall, Forget, RoutedCall
-    from fusee.worker.dispatcher import WorkerDispatcher
     from fusee.worker.link import ServerLink
     from fusee.worker.run_index import RemoteIndex
 
@@ -40,17 +39,13 @@ class RoutedCallHandler(RequestExecutor):
     def __init__(
         self,
         parts: EngineParts,
-        local: WorkerDispatcher,
-        router: Caller,
+        local: LocalDispatcher,
+        code: KnownCode,
         link: ServerLink,
         index: RemoteIndex,
         name: str,
     ) -> None:
-        others = OtherWorkers(parts.remote_versions, router)
-        accepts_unknown = parts.config.accept_unknown_workflows
-        code = KnownCode(parts.core, parts.registry, accepts_unknown, others, local.with_runs)
         super().__init__(local, code, f"the owner of this ID, worker {name}")
-        self._registry = parts.registry
         self._loop = parts.loop
         self._target = parts.create_command_target()
         self._link = link
@@ -118,10 +113,3 @@ class RoutedCallHandler(RequestExecutor):
         if call.is_from_operator and isinstance(request, StartRequest):
             request = replace(request, retention_s=None)  # Its input is plain JSON.
         return encode_message(await self._reply_to(request))
-
-    async def _execute(self, sent: Request[Any] | Unread) -> CallReply:
-        if isinstance(sent, CheckStartRequest):
-            return sent.answer_of(
-                check_own_arguments(self._registry, sent, self._local.format_level)
-            )
-        return await super()._execute(sent)

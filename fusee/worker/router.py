@@ -1,6 +1,6 @@
 """Take each call of a worker or client to the engine that executes it (SV-9).
 
-    call ──┬── an ID of this worker's shards ──> WorkerDispatcher
+    call ──┬── an ID of this worker's shards ──> LocalDispatcher
            ├── any other ID ──> server ──> the owner of its shard
            └── no ID, as in a list ──> server
 
@@ -43,9 +43,9 @@ if TYPE_CHECKING:
     from fusee.api.requests import Request
     from fusee.base.errors import EngineError
     from fusee.client.encryption import Send
+    from fusee.client.local import LocalDispatcher
     from fusee.wire.calls import StepOutcome
     from fusee.wire.worker_messages import Answer, Code, Retry
-    from fusee.worker.dispatcher import WorkerDispatcher
     from fusee.worker.link import ServerLink
 
 T = TypeVar("T")
@@ -64,7 +64,7 @@ class WorkerRouter(RetryingCaller):
 
     def __init__(
         self,
-        local: WorkerDispatcher,
+        local: LocalDispatcher,
         link: ServerLink,
         loop: asyncio.AbstractEventLoop,
         check_usable: Callable[[], None],

@@ -20,7 +20,6 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.base.errors import EngineStopped
-    from fusee.client.local import LocalDispatcher
     from fusee.engine.commit_log import BackupRole, GroupCommitLog, PrimaryRole
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
@@ -57,7 +56,7 @@ class RoleController:
 
     def __init__(self, parts: EngineParts, membership: Membership) -> None:
         core, loop, runner = parts.core, parts.loop, parts.runner
-        self.local = self._create_dispatcher(parts, membership)
+        self.local = parts.create_dispatcher(self._check_takes_calls, membership.log.confirm)
         self.roles = self._create_roles(parts, membership)
         self._core = core
         self._loop = loop
@@ -86,9 +85,6 @@ class RoleController:
             runner.admit_by_lag(membership.measure_lag)
         membership.on_handover(self.handover.request_handover)
         membership.log.follow(self.change_role, lambda op: wake())
-
-    def _create_dispatcher(self, parts: EngineParts, membership: Membership) -> LocalDispatcher:
-        return parts.create_dispatcher(self._check_takes_calls, membership.log.confirm)
 
     def _known_code(self, parts: EngineParts) -> KnownCode | None:
         return KnownCode(parts.core, parts.registry, parts.config.accept_unknown_workflows)

@@ -1,7 +1,7 @@
 DESCRIPTION = "A primary answers a list request without confirming with a quorum (FR-2, Q-1)."
 MODULE = "fusee.client.local"
 FRAGMENT = """decided (FR-2).
-        await self._confirmed()
+        await self.confirmed()
 """
 INSTEAD = "decided (FR-2).\n"
 LEVEL = "cluster"
