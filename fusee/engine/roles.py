@@ -18,15 +18,18 @@ from fusee.engine.commit_log import PrimaryRole
 from fusee.engine.inbox import record_inbox
 from fusee.engine.lifecycle import detach, unwind_some
 from fusee.engine.outcome_transfer import collect_uncommitted, transferable
-from fusee.engine.projection.undo import undo_groups
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import DamagedTable
+from fusee.record.group import CLOSES, DELETES, OUTBOX, STARTS, decode_group
 
 if TYPE_CHECKING:
-    from fusee.engine.commit_log import BackupRole, GroupCommitLog
+    from collections.abc import Sequence
+
+    from fusee.engine.commit_log import AtomicGroup, BackupRole, GroupCommitLog
     from fusee.engine.core import Core
     from fusee.engine.projection.recovery import Recovery
     from fusee.engine.run_index import RunIndex
+    from fusee.engine.run_table import RunTable
     from fusee.engine.scheduler import RunScheduler
     from fusee.wire.calls import StepOutcome
 
@@ -210,3 +213,36 @@ def _reset_to_records(core: Core, run: RunState) -> None:
     run.queued = run.viewing = False
     run.blocked_turns = 0
     run.last_ticket = Ticket(0)
+
+
+def undo_groups(table: RunTable, undecided: Sequence[AtomicGroup]) -> None:
+    """Remove groups from the table. `undecided` lists them oldest first.
+
+    Groups are undone newest first, so each is the last of its run. An undone start removes the run,
+    and an undone end reopens it. The undo must be exact: the next primary may keep any of these
+    groups, which then arrive again as committed batches (LD-2).
+    """
+    for atomic in reversed(undecided):
+        for _, encoded in reversed(atomic):
+            _undo_group(table, encoded)
+
+
+def _undo_group(table: RunTable, encoded: bytes) -> None:
+    group = decode_group(encoded)
+    if group.marks & DELETES:
+        return  # A deletion changes the table only when it commits (RS-15).
+    if group.marks == OUTBOX:
+        table.sending[group.workflow_id, group.ordinal] = None
+        return
+    run = table.find(group.workflow_id, group.ordinal)
+    assert isinstance(run, RunState), "a run stays whole until its end is committed"
+    records = run.groups.pop()
+    assert records == bytes(group.records), f"run {run.key} ends with another group"
+    if group.marks & CLOSES:
+        table.undo_close(run)
+        table.sending.pop((group.workflow_id, group.ordinal), None)
+    if group.marks & STARTS:
+        assert not run.groups, "a run begins with its start"
+        table.undo_start(run)
+    else:
+        run.read_parked()

@@ -21,8 +21,7 @@ from fusee.engine.lifecycle import hold, hold_woken
 from fusee.engine.outbox.dispatch import resume_outbox, send_some
 from fusee.engine.residency.crash_loop import BLOCKED_LOOP, CrashLoopGuard
 from fusee.engine.residency.park import RunParker
-from fusee.engine.residency.resume import ActiveRunLoader
-from fusee.engine.residency.takeover import TakeoverReplay
+from fusee.engine.residency.takeover import ActiveRunLoader, TakeoverReplay
 from fusee.engine.run_state import Hold, RunState
 from fusee.engine.run_table import RATES_ID
 from fusee.engine.stored_rates import load_rates

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from fusee.engine.residency.resume import ActiveRunLoader
-from fusee.engine.residency.takeover import TakeoverReplay
+from fusee.engine.residency.takeover import ActiveRunLoader, TakeoverReplay
 from fusee.engine.residency.timer_index import TimerIndex
 from fusee.engine.scheduler import RunScheduler
 from fusee.record.kinds import OpKind, Scheduled, Started

@@ -23,9 +23,8 @@ from fusee.engine.lookup import CommandRefusal, find_open
 from fusee.engine.ops import continue_as_new
 from fusee.engine.ops.wait import signals_of
 from fusee.engine.projection.recovery import Recovery
-from fusee.engine.projection.undo import undo_groups
 from fusee.engine.residency.timer_index import TimerIndex
-from fusee.engine.roles import Roles
+from fusee.engine.roles import Roles, undo_groups
 from fusee.engine.run_table import DamagedTable, RunTable
 from fusee.engine.scheduler import RunScheduler
 from fusee.engine.turns import closed

@@ -7,8 +7,7 @@ import asyncio
 import fusee
 from fusee import Context, Engine
 from fusee.engine.lifecycle import reload
-from fusee.engine.residency.resume import ActiveRunLoader
-from fusee.engine.residency.takeover import TakeoverReplay
+from fusee.engine.residency.takeover import ActiveRunLoader, TakeoverReplay
 from fusee.engine.timers import TimerKey
 
 

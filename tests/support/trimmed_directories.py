@@ -15,7 +15,7 @@ from fusee.io.wal.standalone import StandaloneLog
 from fusee.log.batch import BatchKind, build_batch
 from fusee.log.segment import SEGMENT_SIZE_FIRST, SegmentSizes
 from fusee.log.superblock import Member
-from fusee.node.admin.initial_checkpoint import make_initial_checkpoint
+from fusee.node.admin.bootstrap import make_initial_checkpoint
 from fusee.store.location import FileLocation
 from fusee.store.stores import StoreFiles
 from fusee.store.validation import open_database

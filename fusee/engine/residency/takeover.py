@@ -23,9 +23,13 @@ from fusee.engine.run_state import RunState
 from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TimerKey
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from fusee.engine.core import Core
     from fusee.engine.residency.park import RunParker
     from fusee.engine.residency.timer_index import TimerIndex
+    from fusee.engine.run_state import FinishedRun
+    from fusee.engine.run_table import RunTable
 
 REPLAYS_MAX = 8
 _BEFORE_ALL = TimerKey(0, 0, "", 0, PREFETCH_POSITION)
@@ -38,6 +42,40 @@ class RunSource(Protocol):
     def is_done(self) -> bool:
         """Whether all of them have been found."""
         ...
+
+
+class ActiveRunLoader:
+    """Pages once through the runs that were open and not parked when the store was opened.
+
+    A call loads the run that it needs at once, without waiting for this.
+    """
+
+    __slots__ = ("_number", "_number_max", "_table", "is_done")
+
+    def __init__(self, table: RunTable) -> None:
+        self._table = table
+        self._number = 0
+        self._number_max = table.index.last_number
+        self.is_done = not self._number_max
+
+    def read(self, runs_max: int) -> Iterator[RunState | FinishedRun]:
+        """Bring the next page of runs into the run table, and yield those that are still active.
+
+        A closed run is active until its outbox is empty (OB-4).
+        """
+        if self.is_done:
+            return
+        page = self._table.index.awake(self._number, runs_max)
+        for number, workflow_id, ordinal in page:
+            self._number = number
+            run = self._table.find(workflow_id, ordinal)
+            if isinstance(run, RunState) and run.is_open and not run.is_parked:
+                yield run
+            elif run is not None and run.closed_status is not None:
+                row = self._table.index.row(workflow_id, ordinal)
+                if row is not None and row.status and row.awake:
+                    yield run
+        self.is_done = len(page) < runs_max or self._number >= self._number_max
 
 
 class TakeoverReplay:

@@ -7,6 +7,7 @@ same command can finish an interrupted init, or undo it while no replica has the
 from __future__ import annotations
 
 import asyncio
+from contextlib import closing
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -15,9 +16,19 @@ from fusee.base.errors import DirectoryRefused, EngineError
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.io.net.peers import Peers
 from fusee.io.wal.bootstrap import BootstrapPoint, create_group_from_log, new_learner
-from fusee.io.wal.files import check_blank, format_directory, is_storage_low, load_superblock
+from fusee.io.wal.files import (
+    check_blank,
+    format_directory,
+    is_storage_low,
+    load_superblock,
+    read_superblock,
+)
 from fusee.io.wal.reservation import Reservation, format_member, load_reservation, save_reservation
-from fusee.log.superblock import Checkpoint
+from fusee.log.recovery.standalone_scan import LogScan
+from fusee.log.superblock import BatchId, Checkpoint
+from fusee.store.catch_up import apply_missing_batches
+from fusee.store.checkpoint.export import checkpoint_at
+from fusee.store.validation import open_database
 from fusee.wire.admin_messages import (
     Answer,
     BecomeLearner,
@@ -44,6 +55,7 @@ if TYPE_CHECKING:
     from fusee.io.net.tls import Tls
     from fusee.log.device import Device
     from fusee.log.superblock import Superblock
+    from fusee.store.stores import Stores
     from fusee.vr.messages import AnyMessage
 
 
@@ -252,6 +264,28 @@ class UninitializedNode:
             f"{self._me.name} is reserved for slot {reserved.slot} of group"
             f" {reserved.group_id.hex()}",
         )
+
+
+def make_initial_checkpoint(device: Device, stores: Stores) -> Checkpoint:
+    """Durably apply the whole log to the store of a locked directory, and return its checkpoint.
+
+    If the log was trimmed, the other members cannot fetch its early batches and need a checkpoint
+    instead (C-6). It must exist before the group commits anything, so it is the run store at the
+    end of the log (F-4).
+
+    The checkpoint is empty if the log still begins with its first batch, because the other members
+    then copy the log. Raises `DirectoryRefused` if the store is unusable, and the errors of
+    `LogScan.batches`.
+    """
+    superblock = read_superblock(device)
+    if superblock is None or superblock.base.op == 0:
+        return Checkpoint()
+    base, place = superblock.base, stores.place(superblock.store_op)
+    with closing(open_database(place, superblock.group_id, base_op=base.op)) as store:
+        scan = LogScan(device.read, device.files(), superblock)
+        apply_missing_batches(store, BatchId(base.op, base.hash), scan.batches())
+        store.apply((), is_savepoint=True)
+        return checkpoint_at(store.state)
 
 
 class _NoGroup:

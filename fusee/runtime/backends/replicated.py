@@ -30,8 +30,7 @@ from fusee.io.host.background import StillWorking, run_in_background
 from fusee.io.wal.files import read_superblock
 from fusee.io.wal.replica_open import NoPeerHasBatch
 from fusee.log.archive_hold import ArchiveHold
-from fusee.node.admin.bootstrap import ReplicaIdentity, wait_for_init
-from fusee.node.admin.initial_checkpoint import make_initial_checkpoint
+from fusee.node.admin.bootstrap import ReplicaIdentity, make_initial_checkpoint, wait_for_init
 from fusee.node.history_file import HistoryFile
 from fusee.node.log_owner import ReplicaLogOwner
 from fusee.node.node_thread import NodeThread

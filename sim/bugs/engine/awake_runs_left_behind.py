@@ -1,5 +1,5 @@
 DESCRIPTION = "Runs that were active when an engine ended are not reloaded from the store."
-MODULE = "fusee.engine.residency.resume"
+MODULE = "fusee.engine.residency.takeover"
 FRAGMENT = """\
 not run.is_parked:
                 yield run

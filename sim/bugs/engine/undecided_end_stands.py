@@ -1,5 +1,5 @@
 DESCRIPTION = "A run whose end was not committed stays ended on the deposed primary."
-MODULE = "fusee.engine.projection.undo"
+MODULE = "fusee.engine.roles"
 FRAGMENT = "    if group.marks & CLOSES:"
 INSTEAD = "    if group.marks & CLOSES and group.marks & STARTS:"
 LEVEL = "cluster"
