@@ -70,7 +70,8 @@ def append_copy(core: Core, run: RunState, records: Sequence[AnyRecord]) -> None
 def finish_copies(core: Core, *, also_when_recalled: bool) -> None:
     """Complete the copies of the runs in memory, and of those that are read later if asked."""
     for run in core.table.open_runs():
-        finish_copy(core, run)
+        if run.ordinal > 1:  # The first run of an ID inherits nothing.
+            finish_copy(core, run)
     previous_hook = core.table.on_recalled
 
     def on_recalled(run: RunState) -> None:

@@ -292,7 +292,8 @@ class RunTable:
 
     def open_runs(self) -> list[RunState]:
         """Return the open runs that are in memory, in order of first use of their ID."""
-        return [r for r in self._latest.values() if isinstance(r, RunState) and r.is_open]
+        runs = self._latest.values()
+        return [run for run in runs if isinstance(run, RunState) and run.closed_status is None]
 
     def all(self) -> Iterator[RunState | FinishedRun]:
         """Iterate over all users' runs: first copies of the stored ones, then those in memory."""
