@@ -116,11 +116,11 @@ REPLICATED = (
             "replicated_throughput", "replicated throughput", 1.2, 1.6,
             template="{:,.0f} steps/s", is_rate=True,
         ),
-        steps_per_s, 3,
+        steps_per_s, 6,
     ),
     Ratio(
         _elapsed("failover", "failover with 10,000 open runs", 0.9, 1, template="{:.1f} ms"),
-        failover_ms, 3,
+        failover_ms, 5,
     ),
 )  # fmt: skip
 NAMES = tuple(ratio.gain.name for ratio in (*LOCAL, *REPLICATED))
