@@ -75,7 +75,8 @@ def test_a_rule_id_means_one_rule() -> None:
 
 @pytest.mark.parametrize("page", ["replication.md", "log.md", "node.md", "operators.md"])
 def test_the_code_names_each_rule_where_it_keeps_it(page: str) -> None:
-    in_code = {rule for source in SOURCES for rule in RULE_NAMED.findall(source.read_text())}
+    text = "\n".join(source.read_text() for source in SOURCES)
+    in_code = set(re.findall(r"\b[A-Z]+-\d+\b", text))
     rules = re.findall(r"^\| ([A-Z]+-\d+) \|", (ROOT / "docs/internals" / page).read_text(), re.M)
 
     assert len(rules) > 5
