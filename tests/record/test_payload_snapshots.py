@@ -9,6 +9,7 @@ import enum
 import gc
 import operator
 import random
+import re
 from collections import OrderedDict
 from datetime import UTC, date, datetime, time, timedelta, timezone
 from decimal import Decimal
@@ -294,8 +295,8 @@ def outcome(function, value):
     try:
         result = function(value)
     except (EncodeError, DecodeError) as error:
-        # Pydantic's own text names the validator, of which there are two builds.
-        return "refused", str(error).partition("validation error")[0]
+        # Pydantic names a member of a union after its validator, of which there are two builds.
+        return "refused", re.sub(r"function-after\[.*?_BlankModel\]", "Model", str(error))
     return shown(result), mutable_parts(result).keys().isdisjoint(mutable_parts(value))
 
 

@@ -223,3 +223,19 @@ def test_an_operator_may_give_every_key_that_the_classes_read_or_choose_to_ignor
     (order,), _ = signature.decode_call(signature.check_json(msgspec.json.encode({"order": given})))
 
     assert (order.person.full_name, order.envelope.id) == ("A", 7)
+
+
+class Invoice(BaseModel):
+    amounts: list[Annotated[int, Field(gt=0)]]
+
+
+def test_an_error_names_the_first_invalid_fields_on_one_line():
+    codec = codec_for(Invoice, where="x")
+    with pytest.raises(DecodeError) as one:
+        codec.decode(b'{"amounts":[1,0]}')
+    with pytest.raises(
+        DecodeError, match=r"amounts\.4: Input should be greater than 0; and 2 more$"
+    ):
+        codec.decode(b'{"amounts":[0,0,0,0,0,0,0]}')
+
+    assert str(one.value).endswith("Invoice: amounts.1: Input should be greater than 0")

@@ -61,6 +61,8 @@ _FORMS = ("json", "names", "python")
 "json" is pydantic's usual JSON. "names" uses field names, for models that do not read the aliases
 they write. "python" is the dump in Python mode with tags, for what JSON cannot hold, such as bytes.
 """
+REASONS_MAX = 5
+"""How many of a value's invalid fields an error names."""
 _SCHEMA_KINDS = {"string": "str", "integer": "int", "boolean": "bool", "array": "array"}
 
 
@@ -163,7 +165,7 @@ class PydanticPlan(Plan):
                 failures.append(exc)
             else:
                 return self.patcher.apply(value, patch) if patch else value
-        raise PlanError(f"expected {self.label}: {failures[0]}") from failures[0]
+        raise PlanError(f"expected {self.label}: {_reason_of(failures[0])}") from failures[0]
 
     def _check_keys(self, plain: Any) -> None:
         """Raise `PlanError` if pydantic would ignore a key of the JSON."""
@@ -210,9 +212,8 @@ class PydanticPlan(Plan):
 
     def _unreadable(self, exc: Exception) -> PlanError:
         fix = "; give the field a value and a type that agree, or use fusee.register_type"
-        return PlanError(
-            f"{self.label} does not survive its own JSON: {exc}{fix if writes_exactly() else ''}"
-        )
+        text = f"{self.label} does not survive its own JSON: {_reason_of(exc)}"
+        return PlanError(text + fix if writes_exactly() else text)
 
 
 class AdapterPlan(PydanticPlan):
@@ -367,7 +368,21 @@ def read_model(cls: Any, raw: Any) -> Any:
     try:
         return cls.__pydantic_validator__.validate_json(write(raw))
     except Exception as exc:
-        raise PlanError(f"expected {cls.__qualname__}: {exc}") from exc
+        raise PlanError(f"expected {cls.__qualname__}: {_reason_of(exc)}") from exc
+
+
+def _reason_of(error: Exception) -> str:
+    """Return why pydantic has refused a value, on one line: each field, and what is wrong."""
+    if not isinstance(error, import_module("pydantic_core").ValidationError):
+        return str(error)
+    found = cast("Any", error).errors()
+    reasons = [
+        f"{'.'.join(map(str, one['loc']))}: {one['msg']}" if one["loc"] else one["msg"]
+        for one in found[:REASONS_MAX]
+    ]
+    if len(found) > REASONS_MAX:
+        reasons.append(f"and {len(found) - REASONS_MAX:,} more")
+    return "; ".join(reasons)
 
 
 def _simplify(value: Any) -> Any:
