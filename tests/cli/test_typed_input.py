@@ -103,7 +103,9 @@ def test_a_signal_that_stays_unread_is_buffered_with_a_warning(runs, owner):
     assert (
         misspelt.stderr == f"fusee: warning: order-1/1 is not waiting for signal 'reveiw', {waits}"
     )
-    assert wrong_type.stderr.endswith(f"cannot read the value of signal 'review', {waits}")
+    assert wrong_type.stderr.endswith(
+        f"value of signal 'review' (the engine's log says why), {waits}"
+    )
     assert (to_many.exit_code, to_many.stderr) == (0, misspelt.stderr)
     assert buffered == {"reveiw": 2, "review": 1}
     assert (right.exit_code, right.stderr) == (0, "")

@@ -128,7 +128,7 @@ def _send(target: Target, request: SignalRequest, *, warns: bool) -> bool:
     )
     value_differs = target.call(request, advice=advice)
     if warns and (info := _describe_newest_run(target, request.workflow_id)):
-        _warn_if_unread(info, request.identity)
+        _warn_if_unread(info, request)
     return value_differs
 
 
@@ -142,16 +142,16 @@ def _describe_newest_run(target: Target, workflow_id: str) -> RunInfo | None:
         return None
 
 
-def _warn_if_unread(info: RunInfo, signal_id: str) -> None:
+def _warn_if_unread(info: RunInfo, sent: SignalRequest) -> None:
     """Print a warning if the run has left this signal unread, with what it waits for instead."""
-    signal = info.newest_unread_signal
-    if signal is None or signal.signal_id != signal_id or info.closed_at is not None:
+    newest = info.newest_unread_signal  # Another sender's signal may have arrived meanwhile.
+    if newest is None or sent.name not in info.unread_signals or info.closed_at is not None:
         return
     waits = [op for op in info.pending if op.kind == "wait"]
-    if signal.has_wrong_type:
-        problem = f"cannot read the value of signal {signal.name!r}"
-    elif all(wait.name != signal.name for wait in waits):
-        problem = f"is not waiting for signal {signal.name!r}"
+    if newest.signal_id == sent.identity and newest.has_wrong_type:
+        problem = f"cannot read the value of signal {sent.name!r} (the engine's log says why)"
+    elif all(wait.name != sent.name for wait in waits):
+        problem = f"is not waiting for signal {sent.name!r}"
     else:
         return  # It will be read when the run's code next gets a turn.
     awaited = dict.fromkeys(
