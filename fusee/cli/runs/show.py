@@ -39,6 +39,8 @@ JOURNAL_HEADER = ("POS", "KIND", "NAME", "INPUT", "OUTCOME", "AT", "TOOK", "ATTE
 PENDING_HEADER = ("POS", "KIND", "NAME", "ATTEMPT", "NEXT", "LAST ERROR")
 RESULT_CHARS_MAX = 1_000
 """The table shows this much of a result. JSON and TSV show all of it."""
+CELL_CHARS_MAX = 60
+"""A longer input or outcome goes below the journal's table, so that its columns stay aligned."""
 _INDENT = " "
 
 
@@ -100,8 +102,7 @@ def print_run(info: RunInfo, journal: list[JournalEntry] | None, result: str | N
     if result is not None:
         _print_result(result)
     if journal is not None:
-        day = info.started_at.date()
-        print_table(JOURNAL_HEADER, [_entry_cells(e, day) for e in journal], _INDENT)
+        _print_journal(journal, info.started_at.date())
     elif info.pending:
         click.echo("waits for:")
         rows = [
@@ -220,15 +221,33 @@ def _children_text(info: RunInfo) -> str:
     return f"{info.child_count:,}{still_open}; `fusee runs tree` lists them"
 
 
-def _entry_cells(entry: JournalEntry, day: date) -> tuple[str, ...]:
+def _print_journal(journal: list[JournalEntry], day: date) -> None:
+    below: list[str] = []
+
+    def cell(label: str, entry: JournalEntry, text: str) -> str:
+        if len(text) <= CELL_CHARS_MAX:
+            return text
+        below.append(f"{label} of {entry.position}: {visible(text)}")
+        return "(below)"
+
+    rows = [
+        _entry_cells(one, cell("input", one, one.input), cell("outcome", one, _outcome(one)), day)
+        for one in journal
+    ]
+    print_table(JOURNAL_HEADER, rows, _INDENT)
+    for line in below:
+        click.echo(line)
+
+
+def _entry_cells(entry: JournalEntry, given: str, outcome: str, day: date) -> tuple[str, ...]:
     at = entry.at.strftime("%H:%M:%S" if entry.at.date() == day else "%Y-%m-%d %H:%M:%S")
     errors = "; ".join(f"{number}: {text}" for number, text in enumerate(entry.errors, start=1))
     return (
         str(entry.position),
         entry.kind,
         entry.name,
-        entry.input,
-        _outcome(entry),
+        given,
+        outcome,
         at,
         duration(entry.took_us),
         f"{entry.attempts}  ({errors})" if errors else str(entry.attempts),

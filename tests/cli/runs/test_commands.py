@@ -220,6 +220,10 @@ def test_a_very_long_payload_is_never_cut(fusee, tmp_path, output, is_live):
     else:
         others = [line for line in result.stdout.splitlines() if LONG not in line]
         assert max(map(len, others)) < 300, "one long cell does not widen every line"
+    if output == "table":
+        header, first, *rest = result.stdout[result.stdout.index(" POS ") :].splitlines()
+        assert first.index("(below)") == header.index("INPUT")
+        assert any(line.startswith("input of 1: ") and LONG in line for line in rest)
 
 
 def test_names_and_ids_cannot_move_the_cursor(fusee, tmp_path):
