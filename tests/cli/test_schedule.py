@@ -32,6 +32,7 @@ def test_a_schedule_is_created_controlled_and_deleted(fusee, tmp_path):
         backfills = [run("backfill", "eu", *period).stdout for _ in range(2)]
         resumed, paused = run("resume", "eu"), run("pause", "eu", "--note", "audit", "-o", "json")
         shown = json.loads(run("show", "eu", "-o", "json").stdout)
+        assert "catchup       365d\njitter        2m\n" in run("show", "eu").stdout
         upcoming = run("next", "eu", "--count", "3", "-o", "tsv")
     offline, needs_engine = run("list", "-o", "tsv"), run("show", "eu")
     with live(tmp_path, [nightly]):

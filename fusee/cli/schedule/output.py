@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
 from typing import TYPE_CHECKING
 
 import click
 
 from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv, timestamp, visible
+from fusee.sdk.schedules.calendar import duration_text
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -77,7 +79,7 @@ def print_info(info: ScheduleInfo, output: str) -> None:
         "last status": info.last_status,
         "last failure": info.last_failure,
     }
-    rows = [(label, str(value)) for label, value in fields.items() if value]
+    rows = [(label, _text_of(value, output)) for label, value in fields.items() if value]
     rows += [("running", run_id) for run_id in info.running_ids]
     rows += [("recent", run_id) for run_id in info.recent_ids]
     rows += [("next", timestamp(moment)) for moment in info.upcoming]
@@ -88,3 +90,9 @@ def print_info(info: ScheduleInfo, output: str) -> None:
     for label, value in rows:
         click.echo(f"{'' if label == before else label:<14}{visible(value)}")
         before = label
+
+
+def _text_of(value: object, output: str) -> str:
+    if isinstance(value, timedelta) and output != TSV and not value.microseconds:
+        return duration_text(int(value.total_seconds()))
+    return str(value)

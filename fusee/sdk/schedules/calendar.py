@@ -219,14 +219,15 @@ def text_of(rule: Rule) -> str:
             fold = f" fold={rule.fold}" if rule.fold != "first" or "fold" in rule.explicit else ""
             return f"cron {rule.expression} {rule.tz}{gap}{fold}"
         case EveryRule():
-            offset = f" offset {_duration_text(rule.offset_s)}" if rule.offset_s else ""
-            return f"every {_duration_text(rule.period_s)}{offset}"
+            offset = f" offset {duration_text(rule.offset_s)}" if rule.offset_s else ""
+            return f"every {duration_text(rule.period_s)}{offset}"
         case AtRule():
             first_s, *others = rule.times_s
             return f"at {time_text(first_s)}" + (f" and {len(others):,} more" if others else "")
 
 
-def _duration_text(seconds: int) -> str:
+def duration_text(seconds: int) -> str:
+    """Return a positive number of seconds in the form `1h30m`."""
     parts: list[str] = []
     for unit, size in (("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)):
         amount, seconds = divmod(seconds, size)
