@@ -72,6 +72,15 @@ class WorkerReport(msgspec.Struct, frozen=True):
     key_refusal: str = ""
     """The last worker that was refused for its keys, and why; empty once a worker has joined."""
 
+    @property
+    def shards_text(self) -> str:
+        """The counts of `shards` for people, to whom "held" means a run that needs help."""
+        return ", ".join(
+            f"{count} {'leased' if state == 'held' else state}"
+            for state, count in self.shards.items()
+            if count
+        )
+
 
 def session_obstacles(sessions: list[OlderSession], level: int) -> list[str]:
     """Return a sentence for each worker or client that a format level would lock out (SV-16)."""

@@ -295,7 +295,7 @@ def test_a_server_and_its_worker_show_runs_and_take_actions(tmp_path):
                 assert "parcel-7731" in await asyncio.to_thread(browser.text, "run", id="a")
                 assert "parcel-7731" in await asyncio.to_thread(browser.text, "run", id="a", run=1)
             of_server, of_worker = [await asyncio.to_thread(b.text, "cluster") for b in browsers]
-            assert "64 held" in of_server
+            assert "64 leased" in of_server
             assert "checkout@1" in of_server
             assert server.url in of_worker
             assert "standalone" not in of_worker

@@ -232,4 +232,4 @@ def _print_levels(
             f"Every replica reads level {level}. Commit it: fusee cluster upgrade --finalize"
         )
     else:
-        click.echo("The group uses the newest level that its replicas read.")
+        click.echo("There is nothing to finalize: this is the newest level that all can read.")

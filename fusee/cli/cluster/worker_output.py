@@ -18,13 +18,12 @@ WORKFLOWS_SHOWN = 4
 def worker_header(report: WorkerReport) -> tuple[str, str, str, str]:
     """Return the two names and values of the header's line about workers."""
     clients = f"{report.clients:,} {'client' if report.clients == 1 else 'clients'}"
-    shards = ", ".join(f"{count} {state}" for state, count in report.shards.items() if count)
     lease = duration(report.lease_ms * 1000)
     return (
         "workers",
         f"{len(report.workers):,}, and {clients}",
         "shards",
-        f"{shards}; lease {lease}",
+        f"{report.shards_text}; lease {lease}",
     )
 
 
