@@ -9,7 +9,7 @@ import pytest
 import fusee
 
 ROOT = Path(fusee.__file__).parent
-PACKAGES = ("engine", "executor", "runtime", "embed", "server", "worker")
+PACKAGES = ("engine", "executor", "admin", "client", "runtime", "embed", "server", "worker")
 
 
 def sources_of(package: str) -> dict[str, str]:

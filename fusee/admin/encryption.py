@@ -1,4 +1,4 @@
-"""Payload encryption between the `fusee` command and an engine (EN-6).
+"""The command's side of payload encryption between the `fusee` command and an engine (EN-6).
 
 A command that has the key encrypts its request, and gets an encrypted answer. A command without the
 key can make only the calls that need none, and sees no data of the runs.
@@ -6,7 +6,7 @@ key can make only the calls that need none, and sees no data of the runs.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from fusee.admin import messages
 from fusee.admin.messages import EncryptedMessage, Refusal, RefusalKind
@@ -17,12 +17,8 @@ from fusee.wire.frame import BadFrame
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from fusee.admin.handler import AdminTarget
-    from fusee.admin.messages import Answer, OwnerInfo, Request
-    from fusee.api import requests
+    from fusee.admin.messages import Answer, Request
     from fusee.record.encryption.cipher import Cipher
-
-R = TypeVar("R")
 
 _KEYLESS_MESSAGES = (
     messages.AskCount,
@@ -33,38 +29,6 @@ _KEYLESS_MESSAGES = (
     messages.AskTree,
     messages.DeleteRun,
 )
-
-
-class KeylessTarget:
-    """The view of an engine that uses encryption for a command that has no key."""
-
-    cipher: Cipher | None = None
-    is_confidential = True
-    is_server = False
-
-    def __init__(self, target: AdminTarget) -> None:
-        self._target = target
-
-    def check_usable(self) -> None:
-        """See `AdminTarget.check_usable`."""
-        self._target.check_usable()
-
-    def info(self) -> OwnerInfo:
-        """See `AdminTarget.info`."""
-        return self._target.info()
-
-    def finalize_upgrade(self) -> None:
-        """See `AdminTarget.finalize_upgrade`."""
-        self._target.finalize_upgrade()
-
-    @property
-    def format_level(self) -> int:
-        """See `Caller.format_level`."""
-        return self._target.format_level
-
-    async def call(self, request: requests.Request[R]) -> R:
-        """Execute a request that needs no key. Raises `KeyMissing` for any other."""
-        return await self._target.call(encryption.without_key(request))
 
 
 def needs_key(request: Request) -> bool:

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import os
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from msgspec.structs import astuple
 
 from fusee.admin import messages
-from fusee.admin.encryption import KeylessTarget
 from fusee.admin.error_mapping import refusal_of
 from fusee.admin.messages import Refusal, RefusalKind
 from fusee.admin.run_tree import tree_of
 from fusee.api import requests
-from fusee.api.encryption import decrypt_call, encrypt_reply
+from fusee.api.encryption import decrypt_call, encrypt_reply, without_key
 from fusee.api.requests import Caller
 from fusee.base.errors import FuseeError, KeyMissing
 from fusee.base.limits import ADMIN_ANSWER_BYTES_MAX
@@ -26,6 +25,7 @@ if TYPE_CHECKING:
     from fusee.admin.messages import Answer, OwnerInfo, Request
     from fusee.record.encryption.cipher import Cipher
 
+R = TypeVar("R")
 LOGGER = logger("fusee.admin")
 
 
@@ -58,6 +58,38 @@ class AdminTarget(Caller, Protocol):
     def finalize_upgrade(self) -> None:
         """Commit the newest format level of a standalone server. Raises `UpgradeRequired`."""
         ...
+
+
+class KeylessTarget:
+    """The view of an engine that uses encryption for a command that has no key."""
+
+    cipher: Cipher | None = None
+    is_confidential = True
+    is_server = False
+
+    def __init__(self, target: AdminTarget) -> None:
+        self._target = target
+
+    def check_usable(self) -> None:
+        """See `AdminTarget.check_usable`."""
+        self._target.check_usable()
+
+    def info(self) -> OwnerInfo:
+        """See `AdminTarget.info`."""
+        return self._target.info()
+
+    def finalize_upgrade(self) -> None:
+        """See `AdminTarget.finalize_upgrade`."""
+        self._target.finalize_upgrade()
+
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self._target.format_level
+
+    async def call(self, request: requests.Request[R]) -> R:
+        """Execute a request that needs no key. Raises `KeyMissing` for any other."""
+        return await self._target.call(without_key(request))
 
 
 async def answer_request(target: AdminTarget, request: Request) -> Answer:
