@@ -46,6 +46,8 @@ def test_it_follows_a_directory_that_is_closed_opened_and_closed(start_fusee, tm
     assert browser.ids() == ["a"]
     assert "Pending work" in browser.text("run", id="a")
     assert "needs a running engine" in browser.text("limits", expect=503)
+    refused = browser.form(id="a", do="signal")(name="approved", value="true")
+    assert refused.status == 503
     with Engine.open(tmp_path, workflows=shop.WORKFLOWS) as engine:
         assert browser.form(id="a", do="signal")(name="approved", value="true").status == 303
         engine.sync.get(shop.checkout, "a").result()

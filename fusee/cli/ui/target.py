@@ -46,10 +46,9 @@ class _ReadOnlyFiles(OfflineCaller):
         return self.thread.submit(super().call, request).result()
 
     def call_engine(self, request: Request[R]) -> NoReturn:
-        """Raise `EngineStopped`."""
-        raise errors.EngineStopped(
-            f"no process has {self.directory} open, and this needs a running engine"
-        )
+        """Raise `CommandFailed`. Nothing was sent, so the outcome of an action is known."""
+        text = f"no process has {self.directory} open, and this needs a running engine"
+        raise CommandFailed(ExitCode.UNAVAILABLE, text)
 
 
 class CommandTarget:
