@@ -28,4 +28,4 @@ def test_a_new_module_is_listed_and_runs_without_an_entry(group):
 def test_any_other_name_is_a_usage_error(group, name):
     result = CliRunner().invoke(group, [name])
 
-    assert (result.exit_code, "No such command" in result.output) == (2, True)
+    assert (result.exit_code, "No such command" in result.stderr) == (2, True)

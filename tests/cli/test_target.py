@@ -50,6 +50,7 @@ def test_a_closed_directory_is_only_read_until_a_request_needs_an_engine(shop_di
 
 
 @pytest.mark.real
+@pytest.mark.skipif(sys.version_info >= (3, 14), reason="the release refuses Python 3.14")
 def test_an_engine_of_the_first_release_gets_the_messages_that_it_knows(tmp_path):
     environment = release_environment(unpack_release(tmp_path / "release"))
     target = Target(tmp_path / "data", TIMEOUT_S)
