@@ -18,13 +18,10 @@ import tempfile
 import time
 from pathlib import Path
 
-from bench.parked import id_of, resident_mib, until, until_parked
+from bench.parked import id_of, impatient, resident_mib, until, until_parked
 from bench.rows import Limit, Row, exit_code, table
 from fusee import Context, Engine, workflow
 from fusee.base.limits import MIB
-from fusee.io.host.environment import Environment
-from fusee.runtime.backends.standalone import open_directory_backend
-from fusee.sdk.registry import Registry
 
 COUNT, COUNT_QUICK = 10_000, 200
 TRIALS = 3
@@ -68,9 +65,7 @@ async def cpu_s(directory: Path, count: int, *, parents: int) -> float:
 
 async def park_runs(directory: Path, count: int) -> float:
     """Leave `count` parked runs in a directory."""
-    assemble = functools.partial(open_directory_backend, directory)
-    environment = Environment(park_after_s=0.0)
-    async with Engine(assemble, Registry([waits]), environment=environment) as engine:
+    async with impatient(directory, [waits]) as engine:
         await asyncio.gather(*(engine.start(waits, id_of("waits", n)) for n in range(count)))
         await until_parked(engine)
     return count

@@ -27,6 +27,8 @@ from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import open_directory_backend
 from fusee.sdk.registry import Registry
 
+SCAN_PAUSE_S = 0.01
+"""Without a pause, the parking scans spin, and can keep the GIL from the store that they await."""
 STORM, STORM_QUICK = 10_000, 500
 WAVE = 5_000
 ASKED = 300
@@ -91,7 +93,7 @@ async def signal_some(engine: Engine, ids: list[str]) -> None:
 def impatient(directory: Path, workflows: list[Workflow[Any, Any]]) -> Engine:
     """Return an engine whose runs leave memory as soon as they wait, and not after seconds."""
     assemble = functools.partial(open_directory_backend, directory)
-    return Engine(assemble, Registry(workflows), environment=Environment(park_after_s=0.0))
+    return Engine(assemble, Registry(workflows), environment=Environment(park_after_s=SCAN_PAUSE_S))
 
 
 async def start_until(engine: Engine, first: int, last: int) -> None:
