@@ -113,7 +113,6 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "throughput_order": ("engines", partial(tables.throughput_table, workload="order")),
         "throughput_empty": ("engines", partial(tables.throughput_table, workload="empty")),
         "load": ("engines", lambda results: f"{LOAD_PLOT}\n\n{tables.load_table(results)}"),
-        "settings": ("engines", tables.settings_table),
         "step_kinds": ("costs", _of_rows(tables.step_kinds_table)),
         "payloads": ("costs", _of_rows(tables.payloads_table)),
         "advice": ("costs", advice),
@@ -121,8 +120,8 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "capacity": ("server", _of_rows(tables.capacity_table)),
         "server": ("server", _of_rows(tables.server_table)),
         "scale": ("scale", _of_rows(tables.plain_table)),
-        "features": ("features", _of_rows(tables.plain_table)),
     },
+    "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {
         name: (name, _of_rows(tables.bounds_table))
         for name in ("ratios", "scale", "server", "features")

@@ -35,7 +35,10 @@ MISSED = Limit("gain", "", at_least=0.9)
 PAGE = "docs/performance.md"
 ROWS = {
     "ratios": [Row("failover", "failover", "0.80", {"gain": 0.8, "current": 41}, [MISSED])],
-    "scale": [Row("lists", "a list", "1.2 ms", {"gain": 0.8}, [MISSED], ["aim 3"])],
+    "scale": [
+        Row("lists", "a list", "1.2 ms", {"gain": 0.8}, [MISSED], ["aim 3"]),
+        failed_row("reopen", "no space"),
+    ],
     "features": [failed_row("backup", "no space")],
     "costs": [
         Row("step_dict_10kb", "", "", {"cpu_us": 1500, "empty_steps": 30}),
@@ -75,14 +78,15 @@ def generate(folder: Path) -> dict[str, str]:
 
 
 def test_the_page_gets_both_workloads_and_absent_engines(tmp_path: Path) -> None:
-    page = generate(tmp_path)[PAGE]
+    pages = generate(tmp_path)
+    page = pages[PAGE]
 
     assert 0 < page.find("| Fusee, local | 300 µs |") < page.find("| Fusee, local | 150 µs |")
     assert "| Fusee, local | 150 µs | 150 µs | 100 µs | 1.5 | 1.0 |" in page
     assert "| 20 runs/s: 2.50 ms / 2.50 ms |" in page
     assert "| DBOS, SQLite | missing |" in page
     assert "| DBOS, PostgreSQL | failed |" in page
-    assert "| 1 of 2 |" in page
+    assert "| 1 of 2 |" in pages["bench/METHOD.md"]
 
 
 def test_the_headline_has_the_best_other_engine_of_each_column(tmp_path: Path) -> None:
@@ -99,7 +103,7 @@ def test_the_page_gets_costs_advice_and_capacity(tmp_path: Path) -> None:
     assert "| fewer collections | not measured | 1.07 |" in page
     assert "| 10 | 20 µs | 50 µs | 50,000 | 2.5 | 52.5 |" in page
     assert "first new commit | 41 ms |" in page
-    assert "| backup | - (the measurement failed) |" in page
+    assert "| reopen | - (the measurement failed) |" in page
 
 
 def test_bounds_and_verdicts_stay_out_of_the_manual(tmp_path: Path) -> None:
