@@ -67,7 +67,7 @@ def served():
     [
         ({"status": "failed"}, ["order-1041"]),
         ({"held": "nondeterminism"}, ["refund-311"]),
-        ({"q": "order-1042"}, ["order-1042-shipment", "order-1042"]),
+        ({"q": "order-1042"}, ["order-1042", "order-1042-shipment"]),
         ({"q": "ORDER BY started ASC", "status": "running"}, ["refund-311", "order-1043"]),
         (
             {

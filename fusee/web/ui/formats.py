@@ -12,7 +12,8 @@ INDENTED_BRACKETS_MAX = 500
 """Indenting a deeply nested value takes space that is quadratic in its depth."""
 _TONES = {
     "good": ("completed", "healthy", "active", "backup"),
-    "busy": ("running", "pending", "primary"),
+    "busy": ("running", "pending", "primary", "finishing"),
+    "wait": ("waiting", "delayed", "queued"),
     "bad": ("failed", "unavailable", "unreachable", "cannot start"),
     "warn": ("held", "retrying", "timed_out", "timed out", "degraded", "paused", "terminated"),
 }
@@ -25,10 +26,15 @@ def link(page: str, **parameters: object) -> str:
     return f"./{page}?{urlencode(given)}" if given else f"./{page}"
 
 
+def quoted(text: str) -> str:
+    """Return a text as a value of the query language."""
+    doubled = text.replace("'", "''")
+    return f"'{doubled}'"
+
+
 def equals(field: str, text: str) -> str:
     """Return the condition of the query language that a field has this text."""
-    doubled = text.replace("'", "''")
-    return f"{field} = '{doubled}'"
+    return f"{field} = {quoted(text)}"
 
 
 def tone(state: str) -> str:

@@ -1,4 +1,4 @@
-// Live updates, the choice of light or dark, and the key "/". Every page also works without this.
+// Live updates, the choice of light or dark, the key "/", and filters that apply at once. Every page also works without this.
 "use strict";
 
 const POLL_MS = 2000;
@@ -117,6 +117,14 @@ document.addEventListener("DOMContentLoaded", () => {
   theme.hidden = false;
   theme.addEventListener("click", switchTheme);
   if ("live" in main.dataset) followUpdates(main, live, stale);
+});
+
+// The arrow keys change a closed menu at each press, so only a choice with the pointer applies at once.
+let usesKeyboard = false;
+document.addEventListener("keydown", () => (usesKeyboard = true));
+document.addEventListener("pointerdown", () => (usesKeyboard = false));
+document.addEventListener("change", (event) => {
+  if (event.target.matches(".filters select") && !usesKeyboard) event.target.form.requestSubmit();
 });
 
 document.addEventListener("keydown", (event) => {

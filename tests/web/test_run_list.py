@@ -1,0 +1,104 @@
+"""The list of runs in the web UI: its search field, its filters and its counts."""
+
+from __future__ import annotations
+
+import html
+import re
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from tests.support import ui_shop as shop
+from tests.web.test_ui import Browser
+
+ODD_IDS = [
+    "order 17",
+    " padded ",
+    "O'Hara",
+    'say "hi"',
+    "“curly”",
+    "a=b",
+    "(1)",
+    "not in",
+    "ORDER BY started",
+    "status = 'failed'",
+    "Nobody = 5",
+    "GROUP BY status",
+    "50% & <b>",
+    "é" * 256,
+]
+
+
+@pytest.fixture(scope="module")
+def browser():
+    with shop.served_ui() as (engine, port):
+        shop.run_failing(engine, "failed")
+        for workflow_id in (*ODD_IDS, *(f"n-1{n or ''}" for n in range(60))):
+            engine.sync.run(shop.counting, workflow_id, 0)
+        yield Browser(port)
+
+
+def ids(browser, **parameters):
+    return [html.unescape(one) for one in browser.ids(**parameters)]
+
+
+@pytest.mark.parametrize("workflow_id", ODD_IDS, ids=lambda text: text[:20])
+def test_the_search_field_finds_an_id_as_it_is_typed(browser, workflow_id):
+    assert ids(browser, q=workflow_id) == [workflow_id]
+
+
+@pytest.mark.parametrize(
+    ("typed", "found"),
+    [
+        (" order 17\t", "order 17"),
+        ("padded", None),
+        ("O'H", "O'Hara"),
+        ("a=", "a=b"),
+        ("x y", None),
+    ],
+)
+def test_other_text_is_the_beginning_of_an_id(browser, typed, found):
+    assert ids(browser, q=typed) == ([found] if found else [])
+
+
+def test_an_id_that_is_also_a_query_offers_the_query(browser):
+    page = browser.text(q="status = 'failed'")
+
+    path = html.unescape(re.search(r'id="also-query".*?href="\./(.*?)"', page)[1])
+
+    assert ">failed</a>" in browser.get(path).data.decode()
+    assert ids(browser, q="status='failed'") == ["failed"]
+
+
+def test_the_whole_id_comes_first_and_once_among_newer_ids_that_begin_with_it(browser):
+    page = browser.text(q="n-1")
+    cursor = html.unescape(re.search(r'rel="next" href=".*?cursor=(.*?)"', page)[1])
+
+    listed = ids(browser, q="n-1") + ids(browser, q="n-1", cursor=cursor)
+
+    assert listed == ["n-1", *(f"n-1{n}" for n in range(59, 0, -1))]
+
+
+def test_the_form_filters_by_workflow_state_and_time(browser):
+    tomorrow = f"{datetime.now(UTC) + timedelta(days=1):%Y-%m-%dT%H:%M}"
+
+    assert ids(browser, workflow="checkout", since="24h", before=tomorrow) == ["failed"]
+    assert ids(browser, state="failed", q="", workflow="", after="") == ["failed"]
+    assert ids(browser, q="order 17", workflow="checkout") == []
+    assert ids(browser, after=tomorrow) == []
+
+
+@pytest.mark.parametrize(
+    ("parameters", "problem"),
+    [
+        ({"q": "workflow = checkout"}, "expected a value"),
+        ({"q": "workflow 'checkout'"}, "expected ="),
+        ({"q": "Nobody = 6"}, "no run has"),
+        ({"since": "1h OR id != ''"}, "choose one of"),
+        ({"after": "2026-01-01' OR id != '"}, "is not a time"),
+        ({"q": "x" * 20_000}, "over the limit"),
+    ],
+    ids=lambda value: str(value)[:30],
+)
+def test_a_mistake_in_the_form_is_explained(browser, parameters, problem):
+    assert problem in browser.text(expect=400, **parameters)
