@@ -176,6 +176,9 @@ class WebConfig(_Table):
     hosts: Sequence[str] = _setting(
         types.TEXTS, "The host names that clients use, besides localhost and IP addresses.", ()
     )
+    roles: Mapping[str, Sequence[str]] | None = _setting(
+        types.ROLES, "The roles of each client's name, and under * those of all other names.", None
+    )
 
 
 @dataclass(frozen=True, kw_only=True, eq=False, repr=False)

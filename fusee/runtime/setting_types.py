@@ -100,6 +100,21 @@ def _check_texts(value: object) -> None:
     _require(all(isinstance(one, str) for one in items), 'a list of texts, such as ["a", "b"]')
 
 
+def _parse_roles(text: str) -> dict[str, list[str]] | str:
+    parts = [part.rpartition("=") for part in text.split(";") if part.strip()]
+    roles = {name.strip(): _parse_list(words) for name, _, words in parts}
+    return roles if len(roles) == len(parts) and all(roles) else text
+
+
+def _check_roles(value: object) -> None:
+    expected = 'a table such as { anna = ["read", "operate"] }, or "anna=read,operate; *=read"'
+    _require(isinstance(value, Mapping) and len(cast("Any", value)) > 0, expected)
+    for name, words in cast("Mapping[object, object]", value).items():
+        _require(isinstance(name, str), expected)
+        _require(not isinstance(words, Mapping), "a name with a dot needs quotes")
+        _check_texts(words)
+
+
 def _check_networks(value: Any) -> None:
     _check_texts(value)
     for network in value:
@@ -204,6 +219,12 @@ SERVER_ADDRESS = SettingType(
 _LIST_SCHEMA = {"type": ["array", "string"], "items": {"type": "string"}}
 TEXTS = SettingType("list", _LIST_SCHEMA, _check_texts, _parse_list)
 NETWORKS = SettingType("list", _LIST_SCHEMA, _check_networks, _parse_list)
+ROLES = SettingType(
+    "table of lists",
+    {"type": ["object", "string"], "additionalProperties": {**_LIST_SCHEMA, "type": "array"}},
+    _check_roles,
+    _parse_roles,
+)
 REPLICAS = SettingType(
     "table of addresses",
     {"type": ["object", "string"], "additionalProperties": {"type": "string"}},

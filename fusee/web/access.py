@@ -3,31 +3,28 @@
 from __future__ import annotations
 
 import base64
-import hmac
 import re
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from fusee.base.errors import ConfigError
-from fusee.web.token_file import read_tokens
+from fusee.web.identity import ALL_ROLES, AccessDenied, Identity, parse_roles, storable_name
+from fusee.web.token_file import TokenFile
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
     from fusee.runtime.config import WebConfig
+    from fusee.web.identity import Role
+
+__all__ = ["AUTHENTICATION_SETTINGS", "AccessDenied", "AccessPolicy", "is_loopback", "parse_ip"]
 
 _PROXY_HEADERS = ("forwarded", "x-forwarded-for", "x-real-ip")
 _SAFE_METHODS = ("GET", "HEAD")
+LOCAL_NAME = "localhost"
+"""The name of a client on this machine, if no authentication is configured."""
 AUTHENTICATION_SETTINGS = "web.token_file, web.client_ca_file or web.proxy_header"
-
-
-class AccessDenied(Exception):
-    """A request is refused before it reaches an application. `status` is the HTTP status."""
-
-    def __init__(self, status: int, message: str) -> None:
-        super().__init__(message)
-        self.status = status
 
 
 def parse_ip(host: str) -> IPv4Address | IPv6Address | None:
@@ -72,6 +69,14 @@ def _presented_token(authorization: str) -> bytes:
         return b""
 
 
+def _header_text(value: str) -> str:
+    """Return the text of a header. Servers decode it as Latin-1, but proxies mostly send UTF-8."""
+    try:
+        return value.encode("latin-1").decode()
+    except UnicodeError:
+        return value
+
+
 class AccessPolicy:
     """The checks of one application.
 
@@ -90,7 +95,11 @@ class AccessPolicy:
     ) -> None:
         if bool(config.proxy_header) != bool(config.trusted_proxies):
             raise ConfigError("web.proxy_header and web.trusted_proxies belong together: give both")
-        self._tokens = read_tokens(config.token_file) if config.token_file else []
+        self._tokens = TokenFile(config.token_file) if config.token_file else None
+        self._roles = {
+            name.casefold(): parse_roles(words, f"web.roles, entry {name!r}")
+            for name, words in (config.roles or {}).items()
+        }
         self._proxy_header = (config.proxy_header or "").lower()
         self._proxies = [ip_network(one, strict=False) for one in config.trusted_proxies]
         addresses = [one for one in (*config.hosts, public_url) if one]
@@ -143,33 +152,46 @@ class AccessPolicy:
         is_same = headers.get("sec-fetch-site") == "same-origin"
         return is_same and self._is_known(_host_name(authority))
 
-    def authenticate(self, client: str | None, headers: Mapping[str, str]) -> None:
-        """Refuse a client that passes none of the configured methods of authentication.
+    def authenticate(
+        self, client: str | None, headers: Mapping[str, str], vouched_name: str = ""
+    ) -> Identity:
+        """Return who a client is, or refuse one that passes no configured method.
 
-        Without any method, only a client on this machine is accepted.
+        A token counts first, then a proxy's header, then `vouched_name`: the name in the client's
+        certificate, or that of the mounting application's user. Without any method, only a client
+        on this machine is accepted.
         """
+        presented = _presented_token(headers.get("authorization", ""))
+        if self._tokens is not None and (token := self._tokens.find(presented)) is not None:
+            roles = self._roles_of(token.name) if token.roles is None else token.roles
+            return Identity(token.name, roles)
+        address = parse_ip(client or "")
+        is_from_proxy = address is not None and any(address in one for one in self._proxies)
+        if is_from_proxy and (user := headers.get(self._proxy_header, "").strip()):
+            return self._named(_header_text(user))
         if self._is_authenticated_below:
-            return
+            return self._named(vouched_name)
         if not self._is_configured:
             is_forwarded = any(name in headers for name in _PROXY_HEADERS)
             if client is not None and is_loopback(client) and not is_forwarded:
-                return
+                return self._named(LOCAL_NAME)
             raise AccessDenied(
                 403,
                 "without authentication, only clients on the server's own machine are served; set"
                 f" {AUTHENTICATION_SETTINGS}, or web.trust_application for a mounted application",
             )
-        presented = _presented_token(headers.get("authorization", ""))
-        if any(hmac.compare_digest(presented, token) for token in self._tokens):
-            return
-        address = parse_ip(client or "")
-        is_from_proxy = address is not None and any(address in one for one in self._proxies)
-        if is_from_proxy and headers.get(self._proxy_header, "").strip():
-            return
-        if self._tokens:
+        if self._tokens is not None:
             raise AccessDenied(
                 401,
                 "a valid token is needed: send `Authorization: Bearer TOKEN`, or enter it as the"
                 " password in a browser",
             )
         raise AccessDenied(403, "the request is not authenticated by a trusted proxy")
+
+    def _named(self, name: str) -> Identity:
+        return Identity(storable_name(name), self._roles_of(name))
+
+    def _roles_of(self, name: str) -> frozenset[Role]:
+        if not self._roles:
+            return ALL_ROLES
+        return self._roles.get(name.casefold(), self._roles.get("*", frozenset()))

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from starlette.datastructures import Headers, MutableHeaders
 
 from fusee.base.limits import WEB_BODY_BYTES_MAX, WEB_BODY_S_MAX
-from fusee.web.access import AccessDenied
+from fusee.web.identity import IDENTITY_KEY, AccessDenied, Role
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -31,6 +31,10 @@ SECURITY_HEADERS = {
 """A response keeps a header of these that it sets itself."""
 
 
+CERTIFICATE_KEY = "fusee.certificate_name"
+"""Where Fusee's own server puts the name of a client's certificate in the scope of a request."""
+
+
 def _never(_: Scope) -> bool:
     return False
 
@@ -43,6 +47,7 @@ class RequestGuard:
         policy: Decides which requests are accepted.
         error_response: Makes the response for a refusal.
         is_public: Whether a request carries a credential of its own, and needs no authentication.
+        role: The role that every other request needs. With None, the application checks roles.
     """
 
     def __init__(
@@ -51,11 +56,13 @@ class RequestGuard:
         policy: AccessPolicy,
         error_response: Callable[[AccessDenied], Response],
         is_public: Callable[[Scope], bool] = _never,
+        role: Role | None = Role.READ,
     ) -> None:
         self._app = app
         self._policy = policy
         self._error_response = error_response
         self._is_public = is_public
+        self._role = role
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one request."""
@@ -77,7 +84,11 @@ class RequestGuard:
         try:
             self._policy.check_site(scope["method"], headers)
             if not self._is_public(scope):
-                self._policy.authenticate(client[0] if client else None, headers)
+                address = client[0] if client else None
+                identity = self._policy.authenticate(address, headers, _vouched_name(scope))
+                if self._role is not None:
+                    identity.require(self._role)
+                scope = {**scope, IDENTITY_KEY: identity}
             unread = [await _read_body(headers, receive)]
         except AccessDenied as denied:
             response = self._error_response(denied)
@@ -91,6 +102,19 @@ class RequestGuard:
 
         if unread[0]["type"] != "http.disconnect":
             await self._app(scope, receive_again, send_with_headers)
+
+
+def _vouched_name(scope: Scope) -> str:
+    """Return the name in the client's certificate, or that of the mounting application's user.
+
+    Starlette's `AuthenticationMiddleware` and Django Channels put that user into the scope.
+    """
+    user = scope.get(CERTIFICATE_KEY) or scope.get("user")
+    if isinstance(user, str):
+        return user
+    if not getattr(user, "is_authenticated", False):
+        return ""
+    return str(getattr(user, "username", None) or getattr(user, "display_name", ""))
 
 
 async def _read_body(headers: Headers, receive: Receive) -> Message:

@@ -17,10 +17,11 @@ from fusee.base.addresses import join_address
 from fusee.base.errors import ConfigError
 from fusee.base.limits import WEB_CONNECTIONS_MAX
 from fusee.web.access import AUTHENTICATION_SETTINGS, is_loopback
+from fusee.web.guard import CERTIFICATE_KEY
 from fusee.web.listener import WebListener
 
 if TYPE_CHECKING:
-    from starlette.types import ASGIApp
+    from starlette.types import ASGIApp, Receive, Scope, Send
 
     from fusee.runtime.config import WebConfig
     from fusee.web.access import AccessPolicy
@@ -63,7 +64,7 @@ class WebServer:
         )
         settings.load()
         settings.ssl = tls
-        _disable_access_log(settings)
+        _adapt_protocol(settings)
         self._server = uvicorn.Server(settings)
         listener = WebListener(*address, uses_tls=tls is not None)
         self.url = f"http{'s' if tls else ''}://{join_address(host, listener.getsockname()[1])}"
@@ -92,19 +93,36 @@ class WebServer:
             await asyncio.sleep(_POLL_S)
 
 
-def _disable_access_log(settings: uvicorn.Config) -> None:
-    """Keep URLs out of the log: they may have completion tokens, and an open page polls.
+def _adapt_protocol(settings: uvicorn.Config) -> None:
+    """Keep URLs out of the log, and pass on the name in a client's certificate.
 
-    uvicorn's own setting changes a logger that the application's server uses too.
+    URLs may have completion tokens, and an open page polls. uvicorn's own setting changes a logger
+    that the application's server uses too. uvicorn does not put certificates into the scope.
     """
     create_protocol: Any = settings.http_protocol_class
 
-    def create_quiet_protocol(**arguments: Any) -> Any:
+    def create_adapted_protocol(**arguments: Any) -> Any:
         protocol = create_protocol(**arguments)
         protocol.access_log = False
+        app: ASGIApp = protocol.app
+
+        async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+            certificate = protocol.transport.get_extra_info("peercert") or {}
+            await app({**scope, CERTIFICATE_KEY: _name_in(certificate)}, receive, send)
+
+        if settings.ssl is not None:
+            protocol.app = serve
         return protocol
 
-    vars(settings)["http_protocol_class"] = create_quiet_protocol
+    vars(settings)["http_protocol_class"] = create_adapted_protocol
+
+
+def _name_in(certificate: dict[str, Any]) -> str:
+    """Return a certificate's common name, or else its first alternative name."""
+    subject = [pair for part in certificate.get("subject", ()) for pair in part]
+    common = [value for key, value in subject if key == "commonName"]
+    alternative = [value for _, value in certificate.get("subjectAltName", ())]
+    return str(next(iter(common + alternative), ""))
 
 
 def _tls_context(config: WebConfig) -> ssl.SSLContext | None:

@@ -1,43 +1,157 @@
-"""Read the file of the tokens that authenticate web clients."""
+"""Read the file of the tokens that authenticate web clients, and follow its changes.
+
+    0f3a...                                      a token with every role
+    name=anna roles=read,operate token=9c1e...   a named token
+
+The token comes last, so that a line which is cut short never has more roles than the whole line.
+"""
 
 from __future__ import annotations
 
+import hmac
 import re
+import time
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.base.errors import ConfigError
 from fusee.base.logging import logger
 from fusee.base.text import decode_text, stripped
+from fusee.web.identity import ALL_ROLES, Role, parse_roles, storable_name
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.runtime.config import StrPath
 
 LOGGER = logger("fusee.web")
 TOKEN_LENGTH_MIN = 16
+SETTLE_S = 1.0
+"""The file is read at most this often, and a change applies once it is this old."""
+REMINDER_S = 60.0
+"""How often the problems of a file are logged again while clients send requests."""
 _ADVICE = "write one token on each line, for example with: openssl rand -hex 32"
+_HAS_FIELDS = re.compile(r"(?:^|\s)(?:name|roles?)\s*=", re.IGNORECASE)
+_FIELDS = re.compile(
+    r"""name\s*=\s*(?P<name>"[^"]+"|'[^']+'|[^\s"']+)\s+"""
+    r"(?:roles?\s*=\s*(?P<roles>\w+(?:\s*,\s*\w+)*)\s+)?token\s*=\s*(?P<token>[^\s\"']+)",
+    re.IGNORECASE,
+)
+_COMMENT = re.compile(r"\s+#")
 
 
-def read_tokens(path: StrPath) -> list[bytes]:
-    """Return the tokens of a file that has one on each line. Raises `ConfigError`."""
-    try:
-        lines = decode_text(Path(path).read_bytes()).splitlines()
-    except OSError as error:
-        raise ConfigError(f"cannot read web.token_file {path}: {error.strerror}") from None
-    except UnicodeError:
-        raise ConfigError(f"web.token_file {path} is not UTF-8; {_ADVICE}") from None
-    tokens = [
-        token.encode()
-        for number, line in enumerate(map(stripped, lines), start=1)
-        if line and not line.startswith("#")
-        for token in _tokens_in(line, f"web.token_file {path}, line {number}")
-    ]
-    if not tokens:
-        raise ConfigError(f"web.token_file {path} has no token; {_ADVICE}")
-    return tokens
+class Token(NamedTuple):
+    """A valid token. `roles` is None if its line leaves them to the setting `web.roles`."""
+
+    secret: bytes
+    name: str
+    roles: frozenset[Role] | None
 
 
-def _tokens_in(line: str, origin: str) -> set[str]:
+class TokenFile:
+    """The tokens of a file. A request makes it look at the file again, so it needs no thread.
+
+    A change applies line by line, so that a mistake in one line cannot keep a removed token valid.
+    A file without a single valid line changes nothing: its writer has probably failed.
+
+    Raises:
+        ConfigError: The file cannot be read, has no token, or has a bad line.
+    """
+
+    def __init__(self, path: StrPath, clock: Callable[[], float] = time.time) -> None:
+        self._path, self._clock = Path(path).absolute(), clock
+        self._origin = f"web.token_file {path}"
+        self._applied = self._seen = self._read()
+        self.tokens, problems = self._parse(self._applied)
+        if problems or not self.tokens:
+            raise ConfigError((*problems, f"{self._origin} has no token; {_ADVICE}")[0])
+        self._can_change = self._path.is_file()  # A pipe can be read only once.
+        self._problems: list[str] = []
+        self._checked_s = self._reported_s = clock()
+
+    def find(self, presented: bytes) -> Token | None:
+        """Return the valid token that a client has sent, or None."""
+        now_s = self._clock()
+        if self._can_change and abs(now_s - self._checked_s) >= SETTLE_S:
+            self._checked_s = now_s
+            self._reload(now_s)
+        found = (one for one in self.tokens if hmac.compare_digest(presented, one.secret))
+        return next(found, None)
+
+    def _reload(self, now_s: float) -> None:
+        before = self._problems
+        try:
+            data = self._read()
+            is_settled = data == self._seen or now_s - self._path.stat().st_mtime >= SETTLE_S
+            self._seen = data
+            if is_settled and (data != self._applied or before):
+                self._apply(data)
+        except (ConfigError, OSError) as error:
+            self._problems = [f"{error}. The earlier tokens stay valid"]
+        if self._problems != before or abs(now_s - self._reported_s) >= REMINDER_S:
+            self._reported_s = now_s
+            for problem in self._problems:
+                LOGGER.error("%s", problem)
+
+    def _apply(self, data: bytes) -> None:
+        tokens, problems = self._parse(data, warns=data != self._applied)
+        if problems and not tokens:
+            raise ConfigError(problems[0])
+        valid, were_valid = ({one.secret for one in some} for some in (tokens, self.tokens))
+        if revoked := sorted({one.name for one in self.tokens if one.secret not in valid}):
+            LOGGER.warning("%s has changed; no longer valid: %s", self._origin, ", ".join(revoked))
+        if added := sorted({one.name for one in tokens if one.secret not in were_valid}):
+            LOGGER.info("%s has changed; now valid: %s", self._origin, ", ".join(added))
+        self._problems = [f"{problem}. The other lines apply" for problem in problems]
+        self.tokens, self._applied = tokens, data
+
+    def _read(self) -> bytes:
+        try:
+            return self._path.read_bytes()
+        except OSError as error:
+            raise ConfigError(f"cannot read {self._origin}: {error.strerror}") from None
+
+    def _parse(self, data: bytes, *, warns: bool = True) -> tuple[list[Token], list[str]]:
+        """Return the tokens of the valid lines, and a message for each other line."""
+        try:
+            lines = list(map(stripped, decode_text(data).splitlines()))
+        except UnicodeError:
+            return [], [f"{self._origin} is not UTF-8; {_ADVICE}"]
+        if not any(lines):
+            return [], [f"{self._origin} has no token; {_ADVICE}"]
+        tokens: dict[bytes, Token] = {}
+        problems: list[str] = []
+        for number, line in enumerate(lines, start=1):
+            if not line or line.startswith("#"):
+                continue
+            origin = f"{self._origin}, line {number}"
+            try:
+                if _HAS_FIELDS.search(_COMMENT.split(line, maxsplit=1)[0]):
+                    token = _named_token(line, origin)
+                    if tokens.pop(token.secret, token) != token:
+                        problems.append(f"{origin}: an earlier line has the same token; remove one")
+                    tokens[token.secret] = token
+                    continue
+                for text in _texts_in(line, origin, warns=warns):
+                    token = Token(text.encode(), f"token on line {number}", ALL_ROLES)
+                    if tokens.setdefault(token.secret, token).roles != ALL_ROLES:
+                        problems.append(f"{origin}: an earlier line has the same token; remove one")
+            except ConfigError as error:
+                problems.append(str(error))
+        return list(tokens.values()), problems
+
+
+def _named_token(line: str, origin: str) -> Token:
+    fields = _FIELDS.fullmatch(_COMMENT.split(line, maxsplit=1)[0])
+    if fields is None:
+        example = "name=anna roles=read,operate token=TOKEN"
+        raise ConfigError(f"{origin}: write a named token in this order: {example}")
+    _check_length(fields["token"], origin)
+    roles = parse_roles(re.findall(r"\w+", fields["roles"]), origin) if fields["roles"] else None
+    return Token(fields["token"].encode(), storable_name(fields["name"].strip("\"'")), roles)
+
+
+def _texts_in(line: str, origin: str, *, warns: bool) -> set[str]:
     """Return the texts that a line makes valid. No message quotes the line, which is a secret.
 
     A token may be a phrase with " #" in it, so the whole line is valid too. It contains the token,
@@ -47,17 +161,21 @@ def _tokens_in(line: str, origin: str) -> set[str]:
         raise ConfigError(
             f"{origin}: a line cannot begin with //; begin a comment with #, or use another token"
         )
-    token = re.split(r"\s+#", line, maxsplit=1)[0]
+    token = _COMMENT.split(line, maxsplit=1)[0]
     if len(token) < TOKEN_LENGTH_MIN:
         token = re.split(r"\s+#(?:\s|$)", line, maxsplit=1)[0]  # As in "my #1 secret phrase".
-    if len(token) < TOKEN_LENGTH_MIN:
-        raise ConfigError(
-            f"{origin}: a token needs at least {TOKEN_LENGTH_MIN} characters; {_ADVICE}"
-        )
-    if len(token.split()) > 1 or token[0] in "\"'":
+    _check_length(token, origin)
+    if warns and (len(token.split()) > 1 or token[0] in "\"'"):
         LOGGER.warning(
             "%s: the spaces or quotes on this line are part of a valid token; if the line has a"
             " comment, begin that with #",
             origin,
         )
     return {token, line}
+
+
+def _check_length(token: str, origin: str) -> None:
+    if len(token) < TOKEN_LENGTH_MIN:
+        raise ConfigError(
+            f"{origin}: a token needs at least {TOKEN_LENGTH_MIN} characters; {_ADVICE}"
+        )

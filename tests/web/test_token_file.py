@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from fusee import ConfigError
-from fusee.web.token_file import read_tokens
+from fusee.web.token_file import TokenFile
 
 TOKEN = "0123456789abcdef0123"
 
 
 def tokens_of(tmp_path, text, encoding="utf-8"):
     (tmp_path / "tokens").write_bytes(text.encode(encoding))
-    return {token.decode() for token in read_tokens(tmp_path / "tokens")}
+    return {token.secret.decode() for token in TokenFile(tmp_path / "tokens").tokens}
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])

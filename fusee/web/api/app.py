@@ -20,17 +20,19 @@ from fusee.record.failure.recorded import text_of
 from fusee.web.api import PREFIX
 from fusee.web.api.openapi import openapi_document
 from fusee.web.api.route import IDEMPOTENCY_HEADER, ApiCall
-from fusee.web.api.routes import ROUTES, check_token
+from fusee.web.api.routes import ROUTES
+from fusee.web.api.routes.completions import check_token
 from fusee.web.api.schemas import ErrorDetail, ErrorResponse
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.guard import RequestGuard
+from fusee.web.identity import AccessDenied, identity_of
 from fusee.web.values import parse_json
 
 if TYPE_CHECKING:
     from starlette.requests import Request
     from starlette.types import ASGIApp, Receive, Scope, Send
 
-    from fusee.web.access import AccessDenied, AccessPolicy
+    from fusee.web.access import AccessPolicy
     from fusee.web.api.route import ApiRoute
     from fusee.web.target import WebTarget
 
@@ -47,12 +49,12 @@ def create_api(target: WebTarget, policy: AccessPolicy) -> ASGIApp:
     routes.append(Route(f"{PREFIX}/openapi.json", _answer_document))
     app = Starlette(routes=routes, exception_handlers={HTTPException: _routing_error})
     app.router.redirect_slashes = False
-    public = [route for route, one in zip(routes, ROUTES, strict=False) if one.is_public]
+    public = [route for route, one in zip(routes, ROUTES, strict=False) if one.role is None]
 
     def is_public(scope: Scope) -> bool:
         return any(route.path_regex.match(_path_below_root(scope)) for route in public)
 
-    guard = RequestGuard(app, policy, _refusal, is_public)
+    guard = RequestGuard(app, policy, _refusal, is_public, role=None)
 
     async def serve(scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http":
@@ -86,17 +88,22 @@ def _encoded_path(scope: Scope) -> str:
 
 async def _answer(target: WebTarget, route: ApiRoute, request: Request) -> Response:
     headers: dict[str, str] = {}
+    identity = identity_of(request.scope)
     try:
+        if route.role is not None:
+            identity.require(route.role)
         key = _idempotency_key(request) if route.takes_key else ""
         if key:
             headers[IDEMPOTENCY_HEADER] = key.encode().decode("latin-1")
         path = {name: _decoded(text) for name, text in request.path_params.items()}
         parameters, data = _parameters(route, request), await request.body()
-        if route.is_public and data:
+        if route.role is None and data:
             await check_token(target, path["token"])
         body = _body(route, data)
-        answer = await route.handler(ApiCall(target, path, parameters, body, key))
+        answer = await route.handler(ApiCall(target, path, parameters, body, key, identity))
         return _json(200, answer, headers)
+    except AccessDenied as denied:
+        return _refusal(denied)
     except Exception as error:
         status, message = status_of(error), _with_field_names(text_of(error))
         if status == INTERNAL_ERROR:

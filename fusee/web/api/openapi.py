@@ -92,8 +92,10 @@ def _operation(route: ApiRoute, schema_of: dict[Any, Schema]) -> Schema:
         is_struct = route.body is not Any
         is_required = is_struct and any(one.required for one in msgspec.structs.fields(route.body))
         operation["requestBody"] = {"required": is_required, "content": content(route.body)}
-    if route.is_public:
+    if route.role is None:
         operation["security"] = []
+    else:
+        operation["description"] += f"\n\nIt needs the role `{route.role}`."
     return operation
 
 

@@ -6,19 +6,27 @@ import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
+import msgspec
+
+from fusee.base.durations import seconds
+from fusee.base.limits import WEB_WAIT_S_MAX
+from fusee.base.names import check_id, check_name
+from fusee.record.codec.exact import plain_payload
 from fusee.web.api.schemas import NoParameters
+from fusee.web.values import payload_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
-    import msgspec
-
+    from fusee.web.identity import Identity, Role
     from fusee.web.target import WebTarget
 
 P = TypeVar("P")
 B = TypeVar("B")
 
 IDEMPOTENCY_HEADER = "Idempotency-Key"
+RUN = "/runs/{id}"
+_WAIT_S_MIN = 0.01
 
 
 @dataclass(frozen=True)
@@ -32,6 +40,23 @@ class ApiCall(Generic[P, B]):
     body: B
     key: str
     """The client's idempotency key, or a new one."""
+    identity: Identity
+    """The client, which has the route's role. A handler may require a further one."""
+
+    @property
+    def workflow_id(self) -> str:
+        """The workflow ID in the path. Raises `ValueError`."""
+        return check_id(self.path["id"], what="workflow ID")
+
+    @property
+    def name(self) -> str:
+        """The name in the path. Raises `ValueError`."""
+        return check_name(self.path["name"], what="name in the path")
+
+    @property
+    def payload(self) -> bytes:
+        """The payload of a body that is a value of the user's."""
+        return payload_of(self.body, self.target.format_level)
 
 
 @dataclass(frozen=True)
@@ -40,16 +65,29 @@ class ApiRoute:
 
     method: str
     path: str
+    role: Role | None
+    """The role that a client needs. None if the path holds a credential of its own."""
     handler: Callable[[ApiCall[Any, Any]], Awaitable[msgspec.Struct]]
     response: type[msgspec.Struct]
     parameters: type[msgspec.Struct] = NoParameters
     body: Any = None
     """A struct type, `Any` for a value of the user's, or None if the route takes no body."""
     takes_key: bool = False
-    is_public: bool = False
-    """Whether the path holds a credential, so that the route needs no authentication."""
 
     @property
     def variables(self) -> list[str]:
         """The names of the path's variables."""
         return re.findall(r"\{(\w+)\}", self.path)
+
+
+def json_of(payload: bytes) -> msgspec.Raw:
+    """Return a payload as plain JSON for a response."""
+    return msgspec.Raw(plain_payload(payload) or b"null")
+
+
+def wait_s_of(text: str) -> float:
+    """Return the seconds of the parameter `wait`. Raises `ValueError`."""
+    wait_s = seconds(float(text) if text.replace(".", "", 1).isdecimal() else text)
+    if wait_s > WEB_WAIT_S_MAX:
+        raise ValueError(f"wait={text} is over {WEB_WAIT_S_MAX:g} s; ask again when a wait ends")
+    return max(wait_s, _WAIT_S_MIN)

@@ -1,0 +1,92 @@
+"""The routes that list and describe runs."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.api import requests
+from fusee.engine.reports.describe import RunInfo, RunStatus, status_word
+from fusee.record.failure.encode import describe_failure
+from fusee.record.kinds import Status
+from fusee.web.api.route import RUN, ApiCall, ApiRoute, json_of, wait_s_of
+from fusee.web.api.schemas import (
+    ErrorDetail,
+    ListParameters,
+    ListResponse,
+    ResultResponse,
+    RunParameters,
+    RunSummary,
+    WaitParameters,
+)
+from fusee.web.identity import Role
+
+if TYPE_CHECKING:
+    from fusee.record.kinds import Closed
+
+
+_ERROR_TYPES = {
+    Status.CANCELLED: "WorkflowCancelled",
+    Status.TERMINATED: "WorkflowTerminated",
+    Status.TIMED_OUT: "WorkflowTimedOut",
+}
+
+
+async def list_runs(call: ApiCall[ListParameters, None]) -> ListResponse:
+    """List the runs that match a query, newest first."""
+    wanted = call.parameters
+    page = await call.target.call(
+        requests.ListRunsRequest(wanted.query, wanted.limit, wanted.cursor)
+    )
+    runs = [
+        RunSummary(
+            *(row.id, row.ordinal, row.workflow, row.version, row.status, row.held),
+            *(row.started_at, row.closed_at),
+            attributes={name: one.shown for name, one in row.attributes.items()},
+        )
+        for row in page.rows
+    ]
+    return ListResponse(runs, page.cursor)
+
+
+async def describe_run(call: ApiCall[RunParameters, None]) -> RunInfo:
+    """Describe a run: its status, and what it is waiting for."""
+    info, _ = await call.target.call(requests.ShowRequest(call.workflow_id, call.parameters.run))
+    return info
+
+
+async def get_result(call: ApiCall[WaitParameters, None]) -> ResultResponse:
+    """Wait for a run to end, and return its result or error.
+
+    If the run is still open when the wait ends, its status is `running`; ask again. The result of a
+    run that has continued as new is that of the last run of its chain.
+    """
+    workflow_id, ordinal = call.workflow_id, call.parameters.run
+    wait_s = wait_s_of(call.parameters.wait)
+    try:
+        _, closed = await call.target.call(requests.ResultRequest(workflow_id, ordinal, wait_s))
+    except TimeoutError:
+        # A short wait can end before the primary has answered, so ask what the status is.
+        info, _ = await call.target.call(requests.ShowRequest(workflow_id, ordinal))
+        if info.status in (RunStatus.RUNNING, RunStatus.CONTINUED):
+            return ResultResponse(RunStatus.RUNNING, None, None)
+        _, closed = await call.target.call(requests.ResultRequest(workflow_id, info.ordinal))
+    return _result_of(closed)
+
+
+def _result_of(closed: Closed) -> ResultResponse:
+    status = Status(closed.status)
+    if status is Status.COMPLETED:
+        return ResultResponse(RunStatus.COMPLETED, json_of(closed.payload), None)
+    if status is Status.FAILED:
+        kind, message = describe_failure(closed.payload)
+        error = ErrorDetail(kind.rpartition(":")[2], message)
+    else:
+        error = ErrorDetail(_ERROR_TYPES[status], closed.reason)
+    return ResultResponse(status_word(status), None, error)
+
+
+ROUTES = (
+    ApiRoute("GET", "/runs", Role.READ, list_runs, ListResponse, ListParameters),
+    ApiRoute("GET", RUN, Role.READ, describe_run, RunInfo, RunParameters),
+    ApiRoute("GET", RUN + "/result", Role.READ, get_result, ResultResponse, WaitParameters),
+)
