@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Protocol
 from fusee.base.checksum import shard_of
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.encryption_state import EncryptionState
+from fusee.engine.failing_steps import FailingSteps
 from fusee.engine.gate import Gate
 from fusee.engine.outbox.links import closing_marks
 from fusee.engine.run_state import Hold, RunState
@@ -128,6 +129,7 @@ class Core:
         "detached",
         "draining",
         "encryption",
+        "failing_steps",
         "gate",
         "held_until_us",
         "holds_logged",
@@ -221,6 +223,7 @@ class Core:
         self.encryption = EncryptionState(table, is_deferred=defers_encryption)
         self.holds_logged = self.held_until_us = 0
         """How many runs were held in the hour that ends at `held_until_us`."""
+        self.failing_steps = FailingSteps()
         self.detached: deque[tuple[RunState, Program]] = deque()
         """Programs that were removed from their runs and still have to be unwound."""
         self.leaked_tasks = 0

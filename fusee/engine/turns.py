@@ -43,6 +43,7 @@ from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
 from fusee.journal.texts import RunFacts
 from fusee.record.encryption.turns import UnreadableTurn
+from fusee.record.failure.encode import raise_site
 from fusee.record.group import CLOSES, ONE_RECORD
 from fusee.record.kinds import (
     CANCEL_POSITION,
@@ -56,7 +57,7 @@ from fusee.record.kinds import (
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.program import PendingOp, Program
+    from fusee.engine.program import PendingOp, Program, RunOutcome
     from fusee.journal.history import History
 
 SIGNAL = Outcome.SIGNAL
@@ -416,9 +417,16 @@ def close(core: Core, run: RunState, program: Program) -> None:
         and (run.workflow_id, run.ordinal) not in core.table.awaited
         and not _is_awaited_by_run(core, run)
     ):
-        how = "raised an error, which is encrypted" if core.encryption.encrypts else ending.text
+        how = "raised an error, which is encrypted" if core.encryption.encrypts else _raised(ending)
         core.gate.when(run.last_ticket, core.on_unobserved_failure, (run.key, how))
     closed(core, run)
+
+
+def _raised(ending: RunOutcome) -> str:
+    """Say what the code raised, and where that error began if it was elsewhere, as in a step."""
+    site, source = raise_site(ending.payload), ending.called.source
+    is_elsewhere = site and not (source and site.endswith(source))
+    return f"{ending.text}; the error began at {site}" if is_elsewhere else ending.text
 
 
 def _warn_of_abandoned(core: Core, run: RunState, program: Program) -> None:

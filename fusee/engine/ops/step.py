@@ -12,6 +12,8 @@ from typing import TYPE_CHECKING, Any, cast
 from fusee.base.errors import StepCancelled
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import WEIGHED_BYTES_MIN
+from fusee.engine.core import WARNING
+from fusee.engine.failing_steps import WARNED_ATTEMPT_MIN
 from fusee.engine.inbox import drop_from_inbox, has_arrived, record_undelivered
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
@@ -151,7 +153,13 @@ def fail_attempt(
     assert type(task) is AttemptState
     if task.is_partial:
         task.forward = None
-    finish_attempt(core, task, retry_or_fail(core, task, error, started_us, is_final=is_final))
+    ended = retry_or_fail(core, task, error, started_us, is_final=is_final)
+    finish_attempt(core, task, ended)
+    failed = task.run.attempts.get(task.position)
+    if failed is not None and failed is ended and failed.attempt >= WARNED_ATTEMPT_MIN:
+        text = core.failing_steps.warning(task, failed, hides_error=core.encryption.encrypts)
+        if text:
+            core.gate.when(task.run.last_ticket, core.say, [(WARNING, text)])
 
 
 def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed | None) -> None:

@@ -30,10 +30,12 @@ from fusee.record.failure.libraries import adjust_state, is_library_class, valid
 from fusee.record.failure.recorded import (
     EXACT_VERSION,
     FAILURE_TAG,
+    RAISED_AGAIN,
     TEXT_MARK,
     TRACEBACK_MARK,
     ExceptionRecord,
     cut,
+    frames_in,
     is_attribute_name,
     is_builtin,
     members_of,
@@ -47,7 +49,7 @@ from fusee.record.failure.values import ValueWriter
 if TYPE_CHECKING:
     from collections.abc import Iterable
 
-__all__ = ["decode_failure", "describe_failure", "encode_failure", "is_error"]
+__all__ = ["decode_failure", "describe_failure", "encode_failure", "is_error", "raise_site"]
 
 _BYTES_MAX = 1 * MIB
 """After this many bytes, version 1 cuts the texts of a failure to `_SHORT`."""
@@ -99,6 +101,25 @@ def describe_failure(data: bytes | memoryview) -> tuple[str, str]:
     if summary.type == _STEP_FAILED and isinstance(kind, str) and kind:
         return kind, summary.text
     return summary.type, summary.text
+
+
+def raise_site(data: bytes) -> str:
+    """Return where the first cause of a failure was raised: "file:line in function", or ""."""
+    try:
+        outermost = record = msgspec.json.decode(data, type=ExceptionRecord)
+    except (msgspec.DecodeError, RecursionError):
+        return ""
+    related, site = {one.number: one for one in outermost.related}, ""
+    while True:
+        frames = frames_in(record.traceback)
+        own = [frame for frame in frames if frame.origin == "application"]
+        # An application may itself be installed like a library.
+        if own := own or [frame for frame in frames if frame.origin == "library"]:
+            site = f"{own[-1].file}:{own[-1].line} in {own[-1].function}"
+        link = record.cause or next(iter(record.group or ()), None)
+        if link is None:
+            return site
+        record = related.pop(link.same_as, link)  # A reference itself has no frames and no links.
 
 
 def _as_error(exc: BaseException) -> BaseException:
@@ -349,5 +370,5 @@ def _traceback_of(exc: BaseException, old: str) -> str:
     except BaseException as bad:
         new = f"<no traceback: {type(bad).__name__}>\n"
     if old and new:
-        return cut(f"{old}Raised again (most recent call last):\n{new}", TRACEBACK_BYTES_MAX)
+        return cut(f"{old}{RAISED_AGAIN}{new}", TRACEBACK_BYTES_MAX)
     return cut(old or new, TRACEBACK_BYTES_MAX)

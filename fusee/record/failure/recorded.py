@@ -1,6 +1,6 @@
-"""The stored form of an exception, and the helpers that its writers and readers share.
+"""The stored form of an exception, the form that users see, and helpers for both.
 
-There are two versions of the form, which docs/internals/failures.md describes. In both, the
+There are two versions of the stored form, which docs/internals/failures.md describes. In both, the
 exceptions of one failure are numbered, and a reference to one is its number. So
 `RetriesExhausted.last` and `__cause__` are one object again, and cycles end.
 """
@@ -8,17 +8,24 @@ exceptions of one failure are numbered, and a reference to one is its number. So
 from __future__ import annotations
 
 from contextlib import suppress
+from itertools import groupby
 from types import GetSetDescriptorType, MemberDescriptorType
-from typing import Any
+from typing import TYPE_CHECKING, Any, Literal
 
 import msgspec
 
 from fusee.base.limits import NAME_BYTES_MAX
+from fusee.base.patterns import lazy_pattern
 from fusee.record.codec.plan import class_name, class_of
 from fusee.record.main_module import find_exactly, find_recorded
 
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
 TRACEBACK_MARK = "Recorded traceback (most recent call last):\n"
 """The start of the note that replaces the original `__traceback__`."""
+RAISED_AGAIN = "Raised again (most recent call last):\n"
+"""In a recorded traceback, this precedes the frames of the code that received the exception."""
 TEXT_MARK = "Recorded message: "
 """The start of the note that holds the original message, if the rebuilt one differs."""
 FAILURE_TAG = "failure"
@@ -27,6 +34,13 @@ EXACT_VERSION = 2
 BASES_ATTRIBUTE = "_fusee_bases"
 """The attribute in which a `StepFailed` keeps the bases of the missing class, for `is_error`."""
 
+_FRAME = lazy_pattern(r'(?m)^  File "(.*)", line (\d{1,9}|None), in (.*)(?:\n    (.*))?')
+# The paths are those of the machine and the release that recorded the failure.
+_OF_FUSEE = lazy_pattern(
+    r"/fusee/(base|client|embed|engine|executor|journal|loop|record|runtime|sdk|telemetry|testing)/"
+    r"|/([Ll]ib|python3\.\d+t?)/(asyncio/|concurrent/futures/|threading\.py$)"
+)
+_OF_LIBRARY = lazy_pattern(r"/(site|dist)-packages/|/lib(64)?/python3\.\d+t?/|^<frozen ")
 _HEAP_TYPE = 1 << 9
 # `AttributeError.obj` may be any object, however large. The other two are recorded separately.
 _SKIPPED = frozenset(("obj", "exceptions", "args"))
@@ -57,6 +71,94 @@ class ExceptionRecord(msgspec.Struct, omit_defaults=True, rename={"number": "n"}
     """The errors of pydantic's `ValidationError`."""
     converted: Any = None
     """What the converter returned, if the application has registered one for the class."""
+
+
+FrameOrigin = Literal["application", "library", "fusee"]
+
+
+class FrameInfo(msgspec.Struct, frozen=True):
+    """One frame of a recorded traceback. `code` is its source line, or "" if that was unknown."""
+
+    file: str
+    line: int
+    function: str
+    code: str
+    origin: FrameOrigin
+    """Whose code it is, judging by its path. "fusee" includes asyncio and thread pools."""
+
+
+class FailureInfo(msgspec.Struct, frozen=True):
+    """A recorded exception. Its `str` is a traceback like Python's, without Fusee's own frames."""
+
+    type: str
+    """The name of its class, such as "ConnectionError"."""
+    message: str
+    module: str = ""
+    """The module of its class."""
+    frames: list[FrameInfo] = []
+    """The most recent call is last. For a step's error, the workflow's frames precede the step's.
+    """
+    notes: list[str] = []
+    cause: FailureInfo | None = None
+    """The exception that `raise ... from` named."""
+    context: FailureInfo | None = None
+    """Without a cause, the exception that was being handled."""
+    members: list[FailureInfo] = []
+    """The exceptions of a group."""
+    is_shortened: bool = False
+    """Whether a part is left out, because the answer would be too large."""
+
+    @property
+    def full_type(self) -> str:
+        """The class as Python's tracebacks name it, but Fusee's own without their module."""
+        is_plain = self.module.partition(".")[0] in ("", "builtins", "__main__", "fusee")
+        return self.type if is_plain else f"{self.module}.{self.type}"
+
+    def __str__(self) -> str:
+        return "\n".join(line for _, line in traceback_lines(self))
+
+
+def frames_in(traceback: str) -> list[FrameInfo]:
+    """Return one stack: the frames of a workflow that let an error pass, then those of its step."""
+    return [
+        FrameInfo(file, int(line) if line.isdecimal() else 0, function, code, _origin_of(file))
+        for part in reversed(traceback.split(f"\n{RAISED_AGAIN}"))
+        for file, line, function, code in _FRAME.findall(part)
+    ]
+
+
+def _origin_of(file: str) -> FrameOrigin:
+    path = file.replace("\\", "/")
+    if _OF_FUSEE.search(path):
+        return "fusee"
+    return "library" if _OF_LIBRARY.search(path) else "application"
+
+
+def traceback_lines(failure: FailureInfo) -> Iterator[tuple[FrameOrigin | None, str]]:
+    """Yield the lines of a traceback, each with the origin of its frame if it belongs to one."""
+    if earlier := failure.cause or failure.context:
+        yield from traceback_lines(earlier)
+        yield None, "That exception caused:" if failure.cause else "While that was handled:"
+    if failure.frames:
+        yield None, "Traceback (most recent call last):"
+    for origin, frames in groupby(failure.frames, lambda frame: frame.origin):
+        if origin == "fusee":
+            count = len(list(frames))
+            yield origin, f"  ... {count} frame{'s' * (count > 1)} of Fusee"
+            continue
+        for frame in frames:
+            yield origin, f'  File "{frame.file}", line {frame.line}, in {frame.function}'
+            if frame.code:
+                yield origin, f"    {frame.code}"
+    summary = f"{failure.full_type}: {failure.message}" if failure.message else failure.full_type
+    shortened = ["(shortened)"] if failure.is_shortened else []
+    first, *rest = "\n".join([summary, *failure.notes, *shortened]).split("\n")
+    yield None, first
+    # The bar keeps a line of a message from passing for a frame or for another exception.
+    yield from ((None, f"| {line}") for line in rest)
+    for number, member in enumerate(failure.members, 1):
+        yield None, f"Member {number} of {len(failure.members)}:"
+        yield from ((of, f"    {line}") for of, line in traceback_lines(member))
 
 
 def members_of(cls: type) -> dict[str, Any]:
