@@ -27,3 +27,7 @@ class ArchiveReport(msgspec.Struct, frozen=True):
     error: str = ""
     """The error of the last attempt to archive, if it failed."""
     error_us: int = 0
+    created_us: int = 0
+    """When the archive's first base was begun, or 0 if there is none."""
+    oldest_us: int = 0
+    """No earlier state can be restored. It is 0 until the primary has read the archive's head."""

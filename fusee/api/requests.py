@@ -766,6 +766,43 @@ class ChangeLimitRequest(Request[list[LimitInfo]], frozen=True, tag="change-limi
         return self.request_id
 
 
+class NamespaceRequest(Request[str], frozen=True, tag="namespace"):
+    """Return the namespace of transactional steps. The first request records it (DB-1)."""
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.DATABASE,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+        is_follow_up=True,
+        feature="the use of the application's database",
+    )
+
+    @property
+    def identity(self) -> str:
+        return ""  # A second attempt finds what the first has recorded.
+
+
+class KeysInUseRequest(Request[list[bool]], frozen=True, tag="keys-in-use"):
+    """Say for each ID and ordinal whether a step may still get an idempotency key of that run."""
+
+    runs: Annotated[list[tuple[Id, Ordinal]], Meta(max_length=PAGE_RUNS_MAX)] = []
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.DATABASE,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+        feature="the use of the application's database",
+    )
+
+
 class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):
     """Record the outcomes of steps that ran on an earlier primary."""
 

@@ -23,7 +23,9 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import OpNumber
 from fusee.base.limits import STORE_TRANSACTION_BYTES
+from fusee.engine.commands.namespace import namespace_groups
 from fusee.engine.commands.restore_pause import PAUSE_ID, RESTORED, means_paused, pause_groups
+from fusee.engine.run_table import NAMESPACE_ID
 from fusee.log.batch import build_batch
 from fusee.log.superblock import Origin
 from fusee.offline.clone import create_from_store
@@ -79,11 +81,13 @@ def restore(
         try:
             store = _load_base(archive, span.base, builder, progress)
             segment = _apply_log(archive, head, span, point, store, restored, progress)
-            (restored.runs,) = store.connection.execute("SELECT count(*) FROM runs").fetchone()
+            count = "SELECT count(*) FROM runs WHERE trim(id) != ''"  # Hidden runs have blank IDs.
+            (restored.runs,) = store.connection.execute(count).fetchone()
             restored.open_runs = store.state.open_count
             restored.steps = write_repeated_steps(
                 directory, store, archive, head, segment, restored.at, progress
             )
+            _keep_namespace(store, head)
             _pause(store, head.shard_count)
         except BaseException as error:
             builder.close()
@@ -151,13 +155,25 @@ def _apply_log(
     return segment
 
 
+def _keep_namespace(store: Database, head: Head) -> None:
+    """Record the source's namespace, in case it was first used after the restored point (DB-1)."""
+    is_recorded = Reader(store.connection, store.state).last_ordinal(NAMESPACE_ID)
+    if not is_recorded and head.format_level >= FormatLevel.DATABASE:
+        groups = namespace_groups(head.group_id, store.state.ts_us)
+        _apply_groups(store, shard_of(NAMESPACE_ID, head.shard_count), groups)
+
+
 def _pause(store: Database, shard_count: int) -> None:
     """Apply one more batch, which pauses the directory, unless it is paused already."""
     state = store.state
     last_ordinal = Reader(store.connection, state).last_ordinal(PAUSE_ID)
-    if means_paused(last_ordinal):
-        return
-    section = encode_section(pause_groups(last_ordinal, state.ts_us))
+    if not means_paused(last_ordinal):
+        groups = pause_groups(last_ordinal, state.ts_us)
+        _apply_groups(store, shard_of(PAUSE_ID, shard_count), groups)
+
+
+def _apply_groups(store: Database, shard: int, groups: list[bytes]) -> None:
+    state = store.state
     batch = build_batch(
         state.group_id,
         epoch=state.epoch,
@@ -166,7 +182,7 @@ def _pause(store: Database, shard_count: int) -> None:
         prev=state.applied_hash,
         commit_op=state.applied_op,
         ts_us=state.ts_us,
-        sections=[(shard_of(PAUSE_ID, shard_count), section)],
+        sections=[(shard, encode_section(groups))],
         group_count=1,
     )
     store.apply([batch])

@@ -93,6 +93,8 @@ class FormatLevel(IntEnum):
     """A run that started below level 4 can call children, cancellations and completions."""
     TOKEN_CHECKS = 5
     """The primary answers a request that only checks a completion token."""
+    DATABASE = 5
+    """The engine records a namespace, and says which runs' idempotency keys are still in use."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -113,6 +113,8 @@ class LocalDispatcher:
         """Asks a quorum whether this engine is still the primary; None if it is standalone."""
         self.search: SearchService | None = None
         """Answers lists and counts; None if there is no run store."""
+        self.group_id = b""
+        """The ID of the run store's group; empty if there is no store."""
         self.report_archive: Callable[[ArchiveReport, int], ArchiveReport] | None = None
         """Completes the answer to a `BackupRequest`; None if there is no backup."""
         self.versions_of: Callable[[str], Sequence[str]] = lambda workflow: ()
@@ -138,6 +140,8 @@ class LocalDispatcher:
             requests.HeartbeatRequest: self._heartbeat,
             requests.ListLimitsRequest: self._list_limits,
             requests.ChangeLimitRequest: self._change_limit,
+            requests.NamespaceRequest: self._namespace,
+            requests.KeysInUseRequest: self._keys_in_use,
             requests.UpdateRequest: self._update,
             requests.UpdateResultRequest: self._update_result,
             requests.DeleteRequest: self._delete,
@@ -606,6 +610,24 @@ class LocalDispatcher:
             )
         )
         return [info for info in permits_of(self.core).describe() if info.name == name]
+
+    async def _namespace(self, request: requests.NamespaceRequest) -> str:
+        from fusee.engine.commands import namespace  # Most applications never ask.
+
+        request.check_level(self.format_level)
+        await self.admit()
+        self.guarded(namespace.record_namespace, self.core, self.group_id)
+        await self.committed(self.core.log.appended)
+        return namespace.read_namespace(self.core.table)
+
+    async def _keys_in_use(self, request: requests.KeysInUseRequest) -> list[bool]:
+        from fusee.engine.commands.namespace import are_keys_in_use
+
+        self._check_usable()
+        answers = [are_keys_in_use(self.core.table, *run) for run in request.runs]
+        await self.committed(self.core.log.appended)
+        await self.confirmed()
+        return answers
 
     async def _accept_outcomes(self, request: requests.OutcomesRequest) -> None:
         """Record the step outcomes of an earlier primary, for the steps that are still pending.

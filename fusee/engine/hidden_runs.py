@@ -18,9 +18,9 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
-    from fusee.record.kinds import LeasesChanged, LimitsChanged, RatesUsed
+    from fusee.record.kinds import LeasesChanged, LimitsChanged, NamespaceChosen, RatesUsed
 
-    HiddenRecord = LeasesChanged | LimitsChanged | RatesUsed
+    HiddenRecord = LeasesChanged | LimitsChanged | NamespaceChosen | RatesUsed
 
 
 def hidden_groups(

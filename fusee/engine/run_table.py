@@ -36,7 +36,9 @@ LEASES_ID = "   "
 """The ID of the run that stores a server's leases."""
 RATES_ID = "    "
 """The ID of the runs that store the use of rate limits."""
-HIDDEN_IDS = (LIMITS_ID, LEASES_ID, RATES_ID)
+NAMESPACE_ID = "     "
+"""The ID of the run that stores the namespace of transactional steps."""
+HIDDEN_IDS = (LIMITS_ID, LEASES_ID, RATES_ID, NAMESPACE_ID)
 """Lists, counts and exports leave out the runs of these IDs; see `engine.hidden_runs`."""
 ENCRYPTION_MARKER = "\0encryption"
 """The ID of the deleted run that says that a directory uses encryption. No user can choose it."""

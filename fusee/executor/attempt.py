@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
     from fusee.engine.step_task import StepTask
+    from fusee.record.encryption.cipher import Cipher
     from fusee.sdk.step import StepSpec
 
 
@@ -107,6 +108,10 @@ class Attempt(ObservedStep):
     """Whether the heartbeat monitor has been told of this attempt."""
     has_permits = False
     """Whether the attempt has permits of limits, which must be returned."""
+    namespace: str | None = None
+    """The engine's namespace. Only the attempt of a transactional step gets it."""
+    cipher: Cipher | None = None
+    """With a namespace: the engine's key ring, if it encrypts."""
 
     def __init__(self, task: StepTask, monitor: HeartbeatWatcher) -> None:
         self.task = task

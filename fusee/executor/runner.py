@@ -50,6 +50,7 @@ from fusee.sdk.current import CURRENT
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
 
+    from fusee.api.requests import Caller
     from fusee.engine.core import Core
     from fusee.engine.meter import Meter
     from fusee.engine.step_task import StepTask
@@ -95,7 +96,13 @@ class StepRunner:
         self._queues = (self._waiting_async, self._waiting_sync, self._waiting_process)
         self._delayed: deque[Attempt] = deque()
         """Attempts that have their permits, and wait for the crash-loop guard (CL-4)."""
-        self._all_queues = (*self._queues, self._delayed)
+        self._without_namespace: deque[Attempt] = deque()
+        """Attempts of transactional steps that wait for the engine's namespace."""
+        self._all_queues = (*self._queues, self._delayed, self._without_namespace)
+        self._namespace: str | None = None
+        self._fetching: asyncio.Task[None] | None = None
+        self.caller: Caller
+        """Takes requests to the primary or the server."""
         self._in_threads: set[Attempt] = set()
         self._admission: LagAdmission | None = None
         self._processes: ProcessPool | None = None
@@ -146,14 +153,16 @@ class StepRunner:
     @property
     def queued(self) -> list[Attempt]:
         """Attempts that have their permits, and wait for room or for the right to act."""
-        return [attempt for waiting in self._all_queues for attempt in waiting]
+        return [attempt for waiting in (*self._queues, self._delayed) for attempt in waiting]
 
     # ------------------------------------------------------------ StepExecutor
 
     def start(self, task: StepTask) -> None:
         """Run an attempt as soon as there is room."""
         attempt = Attempt(task, self._heartbeats)
-        if task.call.limits:
+        if attempt.spec.is_transactional and not self._give_namespace(attempt):
+            self._without_namespace.append(attempt)
+        elif task.call.limits:
             self._limiter.request(attempt)
         elif attempt.spec.is_async:
             if (
@@ -170,6 +179,33 @@ class StepRunner:
                 waiting.append(attempt)
             else:
                 self._begin(attempt, waiting)
+
+    def _give_namespace(self, attempt: Attempt) -> bool:
+        """Give an attempt the namespace. If it is unknown, ask for it and return False."""
+        if self._namespace is None:
+            from fusee.executor.namespace import fetch_namespace  # Most applications need none.
+
+            if self._fetching is None:
+                self._fetching = fetch_namespace(self._loop, self.caller, self._take_namespace)
+            return False
+        attempt.namespace = self._namespace
+        if self._core.encryption.encrypts:
+            attempt.cipher = self._core.table.codec.cipher
+        return True
+
+    def _take_namespace(self, answer: str | Exception) -> None:
+        self._fetching = None
+        while self._without_namespace:
+            attempt = self._without_namespace.popleft()
+            if isinstance(answer, Exception):
+                self._fail(attempt, answer)
+                continue
+            self._namespace = answer
+            self._give_namespace(attempt)
+            if attempt.task.call.limits:
+                self._limiter.request(attempt)
+            else:
+                self._queue_permitted(attempt)
 
     def cancel(self, task: StepTask) -> None:
         """Ask the function of an attempt to stop. Its result is still reported."""
@@ -268,6 +304,8 @@ class StepRunner:
         """Cut off every function, and start none any more."""
         self.closing = True
         self._shell.release()
+        if self._fetching is not None:
+            self._fetching.cancel()
         self.cut_off()
         self._heartbeats.close()
         self._limiter.close()

@@ -39,6 +39,7 @@ from fusee.record.kinds import (
     LeasesChanged,
     LimitsChanged,
     MessageScheduled,
+    NamespaceChosen,
     OpKind,
     Outcome,
     ParentNotified,
@@ -202,8 +203,10 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.has_links |= record.notifies_parent
         case UpdateRequested():
             history.has_update_requests = True
-        case UpdateRefused() | UpdatesKnown() | LimitsChanged() | LeasesChanged() | RatesUsed():
-            pass  # Only the index of updates uses the first two, and the others have no code.
+        case UpdateRefused() | UpdatesKnown():
+            pass  # Only the index of updates uses them.
+        case LimitsChanged() | LeasesChanged() | RatesUsed() | NamespaceChosen():
+            pass  # Their runs have no code.
         case ChildStarted() | ChildrenInherited() | ChildEnded() | ChildReopened() | WaiterAdded():
             history.has_links = True
         case Started():

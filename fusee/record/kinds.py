@@ -622,6 +622,16 @@ class RatesUsed(Record, frozen=True, tag=47):
     buckets: tuple[tuple[int, int], ...]
 
 
+class NamespaceChosen(Record, frozen=True, tag=50):
+    """The namespace of transactional steps. From format level 5 on (K-4).
+
+    It belongs to no user's run; see `engine.commands.namespace`.
+    """
+
+    at_us: int
+    namespace: str
+
+
 class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The lease of one shard. `worker` is its holder's ID in hexadecimal."""
 
@@ -670,6 +680,7 @@ AnyRecord = (
     | CompletionStarted
     | LimitsChanged
     | RatesUsed
+    | NamespaceChosen
     | LeasesChanged
     | Configured
     | Controlled

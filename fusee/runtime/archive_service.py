@@ -304,5 +304,10 @@ class ArchiveService(Service):
             return report
         base = head.bases[-1]
         return replace(
-            report, base_op=base.at.op, base_us=base.begun_us, base_bytes=base.size_bytes
+            report,
+            base_op=base.at.op,
+            base_us=base.begun_us,
+            base_bytes=base.size_bytes,
+            created_us=head.created_us,
+            oldest_us=head.bases[0].begun_us,
         )

@@ -538,7 +538,11 @@ class Activation:
         position = self._schedule(STEP, name, data, 0, SCHEDULED_READ_ONLY if read_only else 0)
         op: StepOp[Any] = StepOp(self, position, name, spec, args, kwargs)
         if self.machine.history is not None:
-            op.take_recorded(self.machine.recorded_input(position), data)
+            recorded = self.machine.recorded_input(position)
+            op.take_recorded(recorded, data)
+            data = data if recorded is None else recorded
+        if spec.is_transactional:
+            op.input = data
         if options is not NO_OPTIONS:
             op.read_only = read_only
             op.apply_options(options)

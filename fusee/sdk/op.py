@@ -266,6 +266,8 @@ class StepOp(Op[T]):
 
     given: bytes | None = None
     """The input that the current code passes, if it differs from the recorded input."""
+    input: bytes | None = None
+    """The recorded input. Only a transactional step keeps it, for its digest (DB-3)."""
     finish: Callable[..., None] | None = None
     """See `StepCall.finish`."""
 

@@ -36,6 +36,8 @@ F = TypeVar("F", bound=Callable[..., Any])
 _DECLARATION = "__fusee_step__"
 _BOUND_SIGNATURE = "__fusee_bound_signature__"
 SPEC = "__fusee_spec__"
+TRANSACTIONAL = "__fusee_transactional__"
+"""This attribute is True on the function of a transactional step; see `fusee.integrations`."""
 
 
 class StepOptions(msgspec.Struct, frozen=True):
@@ -226,6 +228,7 @@ class StepSpec:
         "heartbeat_s",
         "in_process",
         "is_async",
+        "is_transactional",
         "limits",
         "name",
         "on_cancel",
@@ -240,6 +243,7 @@ class StepSpec:
         self.fn = fn
         own_name = check_name(name_of(fn), what="step name")
         self.is_async = _is_async(fn)
+        self.is_transactional = getattr(_innermost(fn), TRANSACTIONAL, None) is True
         declared = _resolve_declaration(fn)
         options = _legacy_options(fn) if is_legacy else declared.options
         self.in_process = declared.in_process

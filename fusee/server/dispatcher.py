@@ -20,8 +20,10 @@ from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.forwarding import value_of
 from fusee.engine.commands.limits import permits_of
+from fusee.engine.commands.namespace import namespace_groups, read_namespace
 from fusee.engine.commands.restore_pause import PAUSE_ID, end_pause, means_paused, resume_groups
 from fusee.engine.encryption import has_marker
+from fusee.engine.run_table import NAMESPACE_ID
 from fusee.record.encryption.turns import unreadable_in
 from fusee.record.kinds import Status
 from fusee.server.control import ControlRecorder
@@ -78,6 +80,7 @@ class ServerHandlers:
         local.register(requests.ChangeLimitRequest, self._change_limit)
         local.register(requests.CheckStartRequest, self._check_start)
         local.register(requests.EndRestorePauseRequest, self._end_restore_pause)
+        local.register(requests.NamespaceRequest, self._namespace)
         local.register(requests.RelayRequest, self._relay)
 
     def _route(self, handler: Handler, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
@@ -218,6 +221,16 @@ class ServerHandlers:
         permits = self._reign().permits
         await self._local.committed(await self._local.call_or_refuse(permits.change, request))
         return [info for info in permits_of(self._core).describe() if info.name == request.name]
+
+    async def _namespace(self, request: requests.NamespaceRequest) -> str:
+        request.check_level(self._local.format_level)
+        await self._local.admit()
+        log, core = self._reign().log, self._core
+        if not log.last_ordinal(NAMESPACE_ID):
+            groups = namespace_groups(self._local.group_id, core.log.now_us())
+            self._local.guarded(log.append_own, NAMESPACE_ID, groups)
+        await self._local.committed(core.log.appended)
+        return read_namespace(core.table)
 
     async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:
         await self._local.admit()

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT, WORKER_PACKET_BYTES_MAX
-from fusee.engine.run_table import ENCRYPTION_MARKER, LEASES_ID, LIMITS_ID, RATES_ID
+from fusee.engine.run_table import ENCRYPTION_MARKER, HIDDEN_IDS, LEASES_ID
 from fusee.log.batch import sections
 from fusee.record.group import decode_group, decode_records, decode_section
 from fusee.record.kinds import Closed, Controlled, LeasesChanged, Status
@@ -114,7 +114,7 @@ class LeaseChecker:
         key = _key_of(group)
         self._committed.add(key)
         authors, lease = self._authors.get(key, set()), self.recorded.get(shard)
-        is_by_server = not authors and group.workflow_id in (ENCRYPTION_MARKER, LIMITS_ID, RATES_ID)
+        is_by_server = not authors and group.workflow_id in (ENCRYPTION_MARKER, *HIDDEN_IDS)
         if not authors and not is_by_server and _is_control(group):
             self._mark("server:controls-a-run")
             if lease is not None:

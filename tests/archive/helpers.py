@@ -14,6 +14,7 @@ from fusee.archive.client_settings import StoreAddress
 from fusee.archive.layout import Archive, groups_in
 from fusee.archive.objects import open_objects
 from fusee.cli.main import cli
+from fusee.engine.run_table import NAMESPACE_ID
 from fusee.offline.runs import read_runs
 from tests.archive.shop import WORKFLOWS
 
@@ -65,7 +66,8 @@ def archive_at(url):
 def runs_in(directory):
     """Return, for each run of a closed directory, whether it has ended."""
     with closing(read_runs(directory).store) as store:
-        return dict(store.connection.execute("SELECT id, status != 0 FROM runs"))
+        rows = store.connection.execute("SELECT id, status != 0 FROM runs")
+        return {run: has_ended for run, has_ended in rows if run != NAMESPACE_ID}
 
 
 @contextmanager

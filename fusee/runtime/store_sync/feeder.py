@@ -116,6 +116,7 @@ class RunStoreService(Service):
         """Begin to feed a store, and answer lists and counts from it."""
         self.feeder = StoreFeeder(self._parts, stored, link)
         self._local.search = self.feeder.search
+        self._local.group_id = stored.index.state.group_id
 
     def tick(self) -> None:
         self.feeder.tick()

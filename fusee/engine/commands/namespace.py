@@ -1,0 +1,51 @@
+"""The namespace, under which transactional steps store results in the application's database.
+
+Idempotency keys are unique only within one directory. The namespace tells directories apart. It is
+the group ID at its first use, and is recorded then, so that a copy with a new ID keeps it (DB-1).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.format_levels import FormatLevel
+from fusee.engine.hidden_runs import append_hidden, hidden_groups
+from fusee.engine.run_state import records_of
+from fusee.engine.run_table import NAMESPACE_ID
+from fusee.record.kinds import NamespaceChosen
+
+if TYPE_CHECKING:
+    from fusee.engine.core import Core
+    from fusee.engine.run_table import RunTable
+
+_LEVEL = FormatLevel.DATABASE
+
+
+def record_namespace(core: Core, group_id: bytes) -> None:
+    """Record the namespace on an engine that is no server, unless it has one."""
+    if not core.table.last_ordinal(NAMESPACE_ID):
+        append_hidden(core, NAMESPACE_ID, [NamespaceChosen(core.log.now_us(), group_id.hex())], [])
+
+
+def namespace_groups(group_id: bytes, at_us: int) -> list[bytes]:
+    """Return the groups that record the namespace, for a server or a restore."""
+    return hidden_groups(NAMESPACE_ID, 0, [NamespaceChosen(at_us, group_id.hex())], [], _LEVEL)
+
+
+def read_namespace(table: RunTable) -> str:
+    """Return the namespace, which must have been recorded."""
+    run = table.latest(NAMESPACE_ID)
+    assert run is not None, "the namespace is never deleted"
+    return next(one.namespace for one in records_of(run)[0] if type(one) is NamespaceChosen)
+
+
+def are_keys_in_use(table: RunTable, workflow_id: str, ordinal: int) -> bool:
+    """Return whether a step could still be called with a key of this run (DB-8).
+
+    A retry or a reset passes keys on to the next run, and only the newest run can do that (RE-4).
+    """
+    if table.find(workflow_id, ordinal) is not None:
+        return True
+    newest = table.latest(workflow_id)
+    reset = None if newest is None else newest.reset
+    return reset is not None and any(of == ordinal for _, of in reset.keys)
