@@ -31,7 +31,7 @@ from fusee.search.expressions import (
 )
 from fusee.search.instants import parse_instant
 from fusee.search.resolve import FIELDS
-from fusee.search.tokenizer import Token, TokenKind, bad, tokenize
+from fusee.search.tokenizer import BUILT_IN_PREFIX, Token, TokenKind, bad, tokenize
 
 if TYPE_CHECKING:
     from fusee.base.errors import BadQuery
@@ -147,9 +147,10 @@ class _Parser:
         if self._word.kind is not TokenKind.NAME:
             raise self._expected("the name of a field")
         word = self._take()
-        # No attribute has the name of a built-in field, in any case: `SearchKey` refuses that.
+        # No attribute has a name that is in `FIELDS`, in any case: `SearchKey` refuses that.
         lower = word.text.lower()
-        return QueryField(lower if lower in FIELDS else word.text, word.at)
+        known = (name for name in (lower, lower.removeprefix(BUILT_IN_PREFIX)) if name in FIELDS)
+        return QueryField(next(known, word.text), word.at)
 
     def _test(self, field: QueryField) -> Condition:
         if self._word.kind is TokenKind.SYMBOL and self._word.text in _COMPARISONS:

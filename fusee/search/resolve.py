@@ -2,12 +2,15 @@
 
 A field is either built in, or an attribute that at least one run has. If a run lacks the attribute,
 every comparison with it is false, even `!=`. `NOT` inverts any condition.
+
+Applications may have attributes named like the newer built-in fields, such as `state`. The name
+then means the attribute, and `run.state` always means the field (FR-3).
 """
 
 from __future__ import annotations
 
 import difflib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -33,13 +36,21 @@ from fusee.search.expressions import (
     Value,
 )
 from fusee.search.instants import parse_instant
-from fusee.search.tokenizer import bad
+from fusee.search.tokenizer import BUILT_IN_PREFIX, bad
 
 if TYPE_CHECKING:
     from fusee.base.errors import BadQuery
 
 TEXT, LIST, NUMBER, BOOL, TIME = AttributeKind
 
+STATUS = "status"
+HELD = "held"
+STATE = "run.state"
+ATTEMPT = "run.attempt"
+STEP = "run.step"
+ERROR = "run.error"
+ERROR_TYPE = "run.error_type"
+HAS_LATER_RUN = "run.has_later_run"
 FIELDS: Mapping[str, AttributeKind] = {
     "id": TEXT,
     "run": NUMBER,
@@ -49,11 +60,26 @@ FIELDS: Mapping[str, AttributeKind] = {
     "held": TEXT,
     "started": TIME,
     "closed": TIME,
+    STATE: TEXT,
+    ATTEMPT: NUMBER,
+    STEP: TEXT,
+    ERROR: TEXT,
+    ERROR_TYPE: TEXT,
+    HAS_LATER_RUN: BOOL,
 }
-"""The built-in fields. `held` and `closed` have a value only for some runs."""
-STATUS = "status"
-HELD = "held"
-GROUPS = ("status", "workflow", "version", "held")
+"""The built-in fields, each by the name that no attribute can have."""
+GROUPS = (
+    STATUS,
+    "workflow",
+    "version",
+    HELD,
+    STATE,
+    ATTEMPT,
+    STEP,
+    ERROR,
+    ERROR_TYPE,
+    HAS_LATER_RUN,
+)
 ORDERS = ("started", "closed")
 
 Known = Mapping[str, frozenset[AttributeKind]]
@@ -82,26 +108,45 @@ def kind_of(value: Value) -> AttributeKind:
 
 
 def resolve(
-    search: Search, query: str, known: Known, statuses: tuple[str, ...], now_us: int
+    search: Search,
+    query: str,
+    known: Known,
+    statuses: tuple[str, ...],
+    now_us: int,
+    *,
+    states: tuple[str, ...] = (),
+    is_encrypted: Callable[[], bool] = lambda: False,
 ) -> Search:
     """Return the query with every time as an `Instant`, and with names spelled as stored.
 
-    Raises `BadQuery` for a field that no run has, or a value that does not fit its field.
+    `statuses` and `states` are the values of those two fields. Raises `BadQuery` for a field that
+    no run has, for a value that does not fit its field, and for a test of encrypted errors.
     """
-    resolver = _Resolver(query, known, statuses, now_us)
+    resolver = _Resolver(query, known, {STATUS: statuses, STATE: states}, now_us, is_encrypted)
     where = None if search.where is None else resolver.condition(search.where)
     order = None if search.order is None else resolver.order(search.order)
-    if search.group is not None and search.group.name not in GROUPS:
-        text = f"runs can be grouped by {', '.join(GROUPS[:-1])} or {GROUPS[-1]}"
-        raise bad(query, search.group.at, text)
-    return Search(where, order, search.group)
+    group = None if search.group is None else resolver.group(search.group)
+    return Search(where, order, group)
+
+
+def _short(name: str) -> str:
+    return name.removeprefix(BUILT_IN_PREFIX)
 
 
 class _Resolver:
-    def __init__(self, query: str, known: Known, statuses: tuple[str, ...], now_us: int) -> None:
+    def __init__(
+        self,
+        query: str,
+        known: Known,
+        words: Mapping[str, tuple[str, ...]],
+        now_us: int,
+        is_encrypted: Callable[[], bool],
+    ) -> None:
         self._query = query
         self._known = known
-        self._statuses = statuses
+        self._words = words
+        """The possible values of the fields that have only a few."""
+        self._is_encrypted = is_encrypted
         self._now_us = now_us
 
     def _bad(self, field: QueryField, problem: str) -> BadQuery:
@@ -110,7 +155,7 @@ class _Resolver:
     def _find(self, field: QueryField) -> tuple[QueryField, frozenset[AttributeKind]]:
         """Return a field's stored spelling and its kinds, preferring an exact match of case."""
         if field.name in FIELDS:
-            return field, frozenset((FIELDS[field.name],))
+            return self._built_in(field)
         kinds = self._known.get(field.name)
         if kinds:
             return field, kinds
@@ -119,12 +164,39 @@ class _Resolver:
             raise self._bad(field, f"{field.name!r} can be {' or '.join(same)}; write one of them")
         if same:
             return QueryField(same[0], field.at), self._known[same[0]]
-        names = {name.lower(): name for name in (*self._known, *FIELDS)}
+        if (prefixed := BUILT_IN_PREFIX + field.name.lower()) in FIELDS:
+            return self._built_in(QueryField(prefixed, field.at))
+        fields = list(FIELDS if "." in field.name else map(_short, FIELDS))
+        names = {name.lower(): name for name in (*fields, *self._known)}
         near = difflib.get_close_matches(field.name.lower(), names, n=3, cutoff=0.6)
         hint = f"did you mean {' or '.join(names[name] for name in near)}?"
         if not near:
-            hint = f"the fields are {', '.join((*FIELDS, *sorted(self._known)[:20]))}"
+            hint = f"the fields are {', '.join((*fields, *sorted(self._known)[:20]))}"
         raise self._bad(field, f"no run has {field.name!r}; {hint}")
+
+    def _built_in(self, field: QueryField) -> tuple[QueryField, frozenset[AttributeKind]]:
+        if field.name in (ERROR, ERROR_TYPE) and self._is_encrypted():
+            raise self._bad(
+                field,
+                "errors cannot be searched, because payloads are encrypted: neither the type nor"
+                " the text of an error is indexed. Use step, attempt or state",
+            )
+        return field, frozenset((FIELDS[field.name],))
+
+    def group(self, field: QueryField) -> QueryField:
+        """Check that runs can be grouped by a field, and resolve its name."""
+        prefixed = BUILT_IN_PREFIX + field.name.lower()
+        if field.name not in GROUPS and prefixed not in GROUPS:
+            *others, last = map(_short, GROUPS)
+            raise self._bad(field, f"runs can be grouped by {', '.join(others)} or {last}")
+        found, _ = self._find(field)
+        if found.name not in GROUPS:
+            raise self._bad(
+                field,
+                f"{found.name!r} is a search attribute, and runs cannot be grouped by those; for"
+                f" the built-in field, write {prefixed}",
+            )
+        return found
 
     def order(self, order: Order) -> Order:
         """Check that runs can be sorted by the order's field, and resolve its name."""
@@ -174,25 +246,25 @@ class _Resolver:
                     raise self._bad(field, "both ends of BETWEEN must have the same type")
                 return Between(field, low, high)
             case StartsWith():
-                if TEXT not in kinds or field.name == STATUS:
+                if TEXT not in kinds or field.name in self._words:
                     raise self._bad(
                         field,
                         f"STARTS WITH cannot be used with {field.name!r}; it needs a text field"
-                        " other than status",
+                        " other than status and state",
                     )
                 return test
             case Contains():
-                if LIST not in kinds:
+                if LIST not in kinds and field.name != ERROR:
                     raise self._bad(field, f"{field.name!r} is not a list; compare it with =")
                 return test
 
     def _check_ordered(self, field: QueryField, kinds: frozenset[AttributeKind]) -> None:
-        if kinds <= {BOOL} or field.name == STATUS:
+        if kinds <= {BOOL} or field.name in self._words:
             raise self._bad(field, f"{field.name!r} has no order; compare it with = or !=")
 
     def _value(self, field: QueryField, kinds: frozenset[AttributeKind], value: Value) -> Value:
-        if field.name == STATUS:
-            return self._status(field, value)
+        if field.name in self._words:
+            return self._word(field, value)
         if isinstance(value, Now):
             value = Instant(self._now_us + value.offset_us)
         if isinstance(value, str) and TEXT not in kinds and TIME in kinds:
@@ -207,11 +279,16 @@ class _Resolver:
         what = f"{name!r} is {wanted}, written {samples}"
         raise self._bad(field, f"{what}; it cannot be compared with a {_WORDS[kind_of(value)]}")
 
-    def _status(self, field: QueryField, value: Value) -> str:
-        for status in self._statuses:
-            if isinstance(value, str) and _letters(value) == _letters(status):
-                return status
-        raise self._bad(field, f"a status is one of {', '.join(self._statuses)}; got {value!r}")
+    def _word(self, field: QueryField, value: Value) -> str:
+        words = self._words[field.name]
+        for word in words:
+            if isinstance(value, str) and _letters(value) == _letters(word):
+                return word
+        problem = f"a {_short(field.name)} is one of {', '.join(words)}; got {value!r}"
+        for name, others in self._words.items():
+            if value in others:
+                problem += f". Write {_short(name)} = {value!r}"
+        raise self._bad(field, problem)
 
 
 def _letters(status: str) -> str:
@@ -226,6 +303,3 @@ def _by_kind(field: QueryField, values: Sequence[Value]) -> Condition:
         of_kind.setdefault(kind_of(value), []).append(value)
     tests = tuple(Among(field, tuple(found)) for found in of_kind.values())
     return tests[0] if len(tests) == 1 else AnyOf(tests)
-
-
-__all__ = ["FIELDS", "GROUPS", "HELD", "Known", "kind_of", "resolve"]

@@ -14,6 +14,8 @@ _OTHER_SPELLINGS = {"==": "=", "<>": "!=", "≠": "!=", "≤": "<=", "≥": ">="
 _SYMBOLS = (*_OTHER_SPELLINGS, "!=", "<=", ">=", "=", "<", ">", "(", ")", ",", "+", "-")
 _TYPOGRAPHIC_QUOTES = {**dict.fromkeys("‘’‚", "’‘'"), **dict.fromkeys("“”„", '”“"')}
 """For each opening quote that editors and chat programs put in, the quotes that can close it."""
+BUILT_IN_PREFIX = "run."
+"""It marks a field as built in. No name of a search attribute has a dot."""
 _NAMES = frozenset(ascii_letters + digits + "_")
 _NUMBERS = _NAMES | frozenset(".:+-")
 
@@ -83,6 +85,8 @@ def _next(query: str, at: int) -> tuple[Token, int]:
         return Token(TokenKind.NUMBER, query[at:end], at), end
     if char in _NAMES:
         end = _end(query, at, _NAMES)
+        if query[at : end + 1].lower() == BUILT_IN_PREFIX:
+            end = _end(query, end + 1, _NAMES)
         return Token(TokenKind.NAME, query[at:end], at), end
     for symbol in _SYMBOLS:
         if query.startswith(symbol, at):

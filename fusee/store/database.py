@@ -20,6 +20,7 @@ from fusee.base.checksum import hash_of_id
 from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause
 from fusee.engine.projection.retention import GONE_AT_ONCE_MAX, forget
 from fusee.log.batch import BatchKind
+from fusee.store.derived import DERIVED, note_applied
 from fusee.store.location import sync_directory_of
 from fusee.store.rows import (
     delete_runs,
@@ -72,6 +73,7 @@ class Database:
         execute("BEGIN IMMEDIATE")
         try:
             state = self._take(batches)
+            note_applied(self.connection, state.applied_op)
             if is_savepoint:
                 sync_directory_of(self.connection)
             execute(_WRITE_STATE, (_encode(state), checksum_of(digest_of(state)), self._file_op))
@@ -127,6 +129,8 @@ class Database:
             rows.update(read_runs(self.connection, cold, self.pause))
         changes = fold.finish(rows)
         write_runs(self.connection, changes, self.pause)
+        for table in DERIVED:
+            table.write(self.connection, changes, self.pause)
         self._remember(changes)
         self.changed_rows += len(changes)
         return self._delete(fold.state, fold.deleted)
@@ -145,8 +149,14 @@ class Database:
             return state
         gone = read_gone(self.connection, {hash_of_id(row.id) for row, _ in runs})
         state, left = forget(state, runs, gone)
-        delete_runs(self.connection, [row for row, _ in runs])
-        for row, _ in runs:
+        rows = [row for row, _ in runs]
+        for table in DERIVED:
+            table.delete(self.connection, rows)
+        delete_runs(self.connection, rows)
+        for table in DERIVED:
+            if table.after_delete is not None:
+                table.after_delete(self.connection, rows)
+        for row in rows:
             self._hot.pop((row.id, row.ordinal), None)
         if left:
             write_gone(self.connection, left.values())

@@ -17,6 +17,7 @@ from fusee.engine.projection.fold import paced
 from fusee.store.failures import is_damage
 from fusee.store.index_check import check_attributes, check_indexed
 from fusee.store.rows import PAGE, journals_of, read_all_gone
+from fusee.store.summaries import check_summaries
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -80,17 +81,18 @@ class StoreScrubber:
         """Check the next rows. Return whether the pass is complete."""
         if self._id_hash is None:
             before, size_bytes = self._number, 0
-            runs: list[RunRow] = []
+            runs: list[tuple[RunRow, bytes]] = []
             found = journals_of(self._connection, PAGE, (self._number, ROWS))
             for row, turns in paced(found, self._pause):
                 self._number = row.number
-                runs.append(row)
+                runs.append((row, turns))
                 size_bytes += len(turns) + len(row.search)
                 if size_bytes >= BYTES_MAX:
                     break
             if self._number > before:
                 check_indexed(self._connection, before, self._number)
-                check_attributes(self._connection, before, runs)
+                check_attributes(self._connection, before, [row for row, _ in runs])
+                check_summaries(self._connection, before, runs, self._pause)
                 return False
             self._id_hash = -1
         gone = read_all_gone(self._connection, self._id_hash, ROWS)

@@ -18,6 +18,7 @@ import msgspec
 from fusee.base.errors import DirectoryRefused
 from fusee.base.logging import logger
 from fusee.engine.projection.fold import StoreState, checksum_of, digest_of
+from fusee.store import derived
 from fusee.store.database import Database
 from fusee.store.schema import APPLICATION_ID, SCHEMA_VERSION, TABLES
 from fusee.store.sqlite_version import check_schema_error
@@ -129,10 +130,26 @@ def _open_as_it_is(place: DatabaseLocation, group_id: bytes, base_op: int) -> Da
     connection = place.connect()
     try:
         state = _check(connection, group_id, base_op)
+        if not derived.is_current(connection, state.applied_op):
+            _migrate(place, connection, state, base_op)
         return Database(connection, state, _file_op(connection))
     except BaseException:
         connection.close()
         raise
+
+
+def _migrate(
+    place: DatabaseLocation, connection: sqlite3.Connection, state: StoreState, base_op: int
+) -> None:
+    """Rebuild the derived tables of a store that another release has written (RS-34)."""
+
+    def on_damage() -> None:
+        if base_op == 0:
+            raise _InvalidDatabase(CONDEMNED)
+        place.mark_damaged()
+
+    LOGGER.info("%s was written by another release, so its runs are indexed again", place.name)
+    derived.rebuild(connection, state.applied_op, on_damage)
 
 
 def _check_file(place: DatabaseLocation) -> None:
@@ -168,6 +185,7 @@ def create_database(
     connection.execute(f"PRAGMA application_id = {APPLICATION_ID}")
     # Use one transaction, so that a crash cannot leave tables without the version.
     connection.executescript(f"BEGIN; {TABLES} PRAGMA user_version = {SCHEMA_VERSION}; COMMIT")
+    derived.rebuild(connection, state.applied_op)
     database = Database(connection, state)
     database.apply((), is_savepoint=True)
     return database

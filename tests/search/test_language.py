@@ -130,7 +130,7 @@ def test_what_does_not_parse_is_shown_at_its_place(query: str, place: int, says:
         ("ORDER BY Tags", "cannot be sorted"),
         ("ORDER BY Size", "its values are texts and numbers"),
         ("ORDER BY workflow", "sorted by started, closed or an attribute"),
-        ("GROUP BY Total", "grouped by status, workflow, version or held"),
+        ("GROUP BY Total", "grouped by status, workflow, version, held, state,"),
     ],
 )
 def test_what_fits_no_run_is_an_error_and_not_an_empty_list(query: str, says: str) -> None:

@@ -93,6 +93,8 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     journal: bytes
     is_described: bool = False
     """Whether the search attributes of an existing row have changed."""
+    groups: Sequence[Group] = ()
+    """The groups whose records are `journal`, if a fold has made the change."""
 
 
 class StoreState(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -354,7 +356,7 @@ def _grow(row: RunRow, groups: list[Group]) -> Change:
         search=_attributes_after(row.search, groups) if all_marks & DESCRIBES else row.search,
     )
     is_described = row.turns > 0 and grown.search != row.search
-    return Change(grown, digest_of(grown), row.journal_bytes, journal, is_described)
+    return Change(grown, digest_of(grown), row.journal_bytes, journal, is_described, groups)
 
 
 def _attributes_after(search: str, groups: Iterable[Group]) -> str:

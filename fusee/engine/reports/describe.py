@@ -13,6 +13,7 @@ import msgspec
 from fusee.base.durations import instant
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
 from fusee.engine.program import Wait
+from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.control_info import ControlEvent, control_fields
 from fusee.engine.reports.link_info import ChildInfo, link_fields
 from fusee.engine.run_state import FinishedRun, RunState, records_of
@@ -157,6 +158,8 @@ class RunInfo(msgspec.Struct, frozen=True):
     steps have from there on. Otherwise empty, and all keys have the run's own ordinal."""
     search: dict[str, Any] = {}
     """The values of the run's search attributes, by name."""
+    state: OpenState | None = None
+    """What the run is doing; None once it has ended."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -198,6 +201,20 @@ class RunListRow(msgspec.Struct, frozen=True):
     closed_at: datetime | None
     attributes: Attributes = {}
     """The search attributes as they are stored, and `parent` and `schedule`. Prefer `search`."""
+    state: OpenState | None = None
+    """What the run is doing; None once it has ended."""
+    step: str | None = None
+    """The name of the step that the run retries, or whose error has failed it. Of several retried
+    steps, it is the one with the most attempts."""
+    attempt: int | None = None
+    """The number of that step's current or next attempt; in a failed run, of its last one."""
+    error: str | None = None
+    """The last error of that step, or the error of the failed run: its type, and up to 300
+    characters of its message. None if payloads are encrypted."""
+    error_type: str | None = None
+    """The name of that error's class, without its module."""
+    has_later_run: bool = False
+    """Whether a later run of the same ID exists, such as a retry of this one."""
 
     @property
     def search(self) -> dict[str, Any]:
@@ -208,23 +225,6 @@ class RunListRow(msgspec.Struct, frozen=True):
 def status_word(status: Status | None) -> RunStatus:
     """Return the public word for a status; None is an open run."""
     return RunStatus.RUNNING if status is None else RunStatus[status.name]
-
-
-def row(run: RunState | FinishedRun) -> RunListRow:
-    """Return a run as a row of a list."""
-    started = run.facts()
-    held = run.held if isinstance(run, RunState) else None
-    closed = run.closed() if run.closed_status is not None else None
-    return RunListRow(
-        run.workflow_id,
-        run.ordinal,
-        started.workflow,
-        started.version,
-        status_word(run.closed_status),
-        held.reason if held else None,
-        instant(started.at_us),
-        instant(closed.at_us) if closed else None,
-    )
 
 
 def describe(run: RunState | FinishedRun, limits: JournalLimits | None = None) -> RunInfo:
@@ -246,6 +246,10 @@ def describe_history(
     for signal in history.unread():
         unread[signal.name] = unread.get(signal.name, 0) + 1
     closed = history.closed
+    pending = [] if closed else _pending(run, history)
+    is_finishing = (
+        isinstance(run, RunState) and run.is_open and bool(run.finishing or history.stage)
+    )
     return RunInfo(
         id=run.workflow_id,
         ordinal=run.ordinal,
@@ -258,7 +262,7 @@ def describe_history(
         held_text=held.text if held else None,
         unread_signals=unread,
         newest_unread_signal=_newest_unread(run, history),
-        pending=[] if closed else _pending(run, history),
+        pending=pending,
         error=failure_text(closed.payload)
         if closed and closed.payload and _failed(closed)
         else None,
@@ -276,13 +280,39 @@ def describe_history(
         journal_bytes=size_bytes_in(history),
         journal_operations_max=None if limits is None else limits.operations,
         journal_bytes_max=None if limits is None else limits.size_bytes,
-        finishing=isinstance(run, RunState)
-        and run.is_open
-        and bool(run.finishing or history.stage),
+        finishing=is_finishing,
+        state=_state(run, history, pending, is_finishing=is_finishing)
+        if isinstance(run, RunState) and run.is_open
+        else None,
         search=values_of(_attributes_of(history)),
         **control_fields(history, turns),
         **link_fields(run.ordinal, history, turns),
     )
+
+
+def _state(
+    run: RunState, history: History, pending: Sequence[PendingOperation], *, is_finishing: bool
+) -> OpenState:
+    """Return the state of an open run. Lists have it from the run's `Summary` instead."""
+    control = history.control
+    if run.held is not None:
+        return OpenState.HELD
+    if control is not None and control.is_paused:
+        return OpenState.PAUSED
+    if control is not None and control.cancel is None and not history.has_turns:
+        idle_since_us = run.parked().at_us if run.parked_turns else history.started.at_us
+        if run.program is None and idle_since_us < control.start_us:
+            return OpenState.DELAYED
+    steps = [
+        one
+        for one in pending
+        if one.kind in ("step", "completion") and one.position not in history.completions
+    ]
+    if any(one.attempt > 1 for one in steps):
+        return OpenState.RETRYING
+    if is_finishing:
+        return OpenState.FINISHING
+    return OpenState.ACTIVE if steps else OpenState.WAITING
 
 
 def _attributes_of(history: History) -> Attributes:
@@ -582,6 +612,5 @@ __all__ = [
     "describe",
     "instant",
     "journal",
-    "row",
     "text_of",
 ]

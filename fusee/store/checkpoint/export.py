@@ -29,6 +29,7 @@ from fusee.engine.projection.fold import (
 )
 from fusee.engine.projection.retention import GoneRow
 from fusee.log.superblock import Checkpoint
+from fusee.store import derived
 from fusee.store.rows import PAGE, journals_of, read_all_gone, write_gone, write_runs
 from fusee.store.schema import SCHEMA_VERSION
 from fusee.store.validation import create_database, read_state, set_journal
@@ -186,6 +187,7 @@ class StoreBuilder:
             open_count=self._open_count,
             content=(self._content % DIGEST_SPACE).to_bytes(DIGEST_BYTES),
         )
+        derived.rebuild(database.connection, database.state.applied_op)
         database.apply((), is_savepoint=True)
         set_journal(database.connection, "WAL")
         return database

@@ -17,26 +17,30 @@ from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
+from fusee.base.checksum import hash_of_id
 from fusee.base.durations import instant
 from fusee.base.errors import BadQuery, RunStoreDamaged
 from fusee.base.limits import PAGE_RUNS_MAX
 from fusee.engine.projection.fold import RunRow as StoredRow
+from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunListRow, RunStatus
 from fusee.engine.reports.list_types import NO_CODE, RunCount, RunPage
 from fusee.engine.reports.page_types import StatusCounts
-from fusee.engine.run_table import HIDDEN_IDS
+from fusee.engine.run_table import ENCRYPTION_MARKER, HIDDEN_IDS
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.search.cursor import Cursor, cursor_text, hash_of, read_cursor
-from fusee.search.expressions import All, AnyOf, Compare, IsNull, Not, QueryField, narrowed
+from fusee.search.expressions import All, Among, AnyOf, Compare, IsNull, Not, QueryField, narrowed
 from fusee.search.parser import parse
-from fusee.search.resolve import resolve
+from fusee.search.resolve import ATTEMPT, HAS_LATER_RUN, STATE, resolve
 from fusee.search.tokenizer import bad
 from fusee.store.failures import is_damage, unreadable
 from fusee.store.rows import check_row, read_transaction
 from fusee.store.search.sql import (
     CODE,
+    COMPUTED,
     HELD_RUNS,
     STATUSES,
     WHY_HELD,
@@ -49,12 +53,14 @@ from fusee.store.search.sql import (
     where,
 )
 from fusee.store.sqlite_version import MATERIALIZED
+from fusee.store.summaries import LATER_RUN_EXISTS, read_summaries
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
     from fusee.engine.reports.list_types import HoldReasons, ListRequest
     from fusee.search.expressions import Condition, Order, Search
+    from fusee.store.summaries import SummaryRow
 
 RARE_RUNS = 1_000
 """A condition is selective below this many runs, which take milliseconds to fetch and sort."""
@@ -72,7 +78,14 @@ _GROUPS = {
     "workflow": "runs.workflow",
     "version": "runs.version",
     "held": WHY_HELD,
+    **COMPUTED,
+    ATTEMPT: f"CAST({COMPUTED[ATTEMPT]} AS TEXT)",
+    HAS_LATER_RUN: f"iif({LATER_RUN_EXISTS}, 'true', 'false')",
 }
+_WITH_LATER_RUN = (
+    "SELECT json_group_array(number) FROM runs"
+    f" WHERE number IN (SELECT value FROM json_each(?)) AND {LATER_RUN_EXISTS}"
+)
 _encode_json = msgspec.json.Encoder().encode
 
 
@@ -153,7 +166,7 @@ class SearchExecutor:
             now_us, declared = cursor.now_us, {**cursor.keys, **declared}
         with self._read_transaction():
             keys = _Keys(self._connection, declared)
-            resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
+            resolved = self._resolve(search, wanted.query, keys, now_us)
             self._held = _held_runs(held)
             start = self._start(resolved.where)
             if (schedules := self._hidden_schedules(resolved)) is not None:
@@ -166,7 +179,7 @@ class SearchExecutor:
                 found += (values for values in page if values[_ID_COLUMN] not in HIDDEN_IDS)
                 if len(found) > wanted.limit:
                     break
-            rows = [self._row(values[:-2], held) for values in found[: wanted.limit]]
+            rows = self._rows([values[:-2] for values in found[: wanted.limit]], held)
         next_cursor = None
         if len(found) > wanted.limit:
             *_, number, value = found[wanted.limit - 1]
@@ -184,7 +197,7 @@ class SearchExecutor:
             )
         with self._read_transaction():
             keys = _Keys(self._connection, wanted.keys)
-            resolved = resolve(search, wanted.query, keys, tuple(STATUSES), now_us)
+            resolved = self._resolve(search, wanted.query, keys, now_us)
             self._held = _held_runs(held)
             hidden: Counter[Any] = Counter()
             if (schedules := self._hidden_schedules(resolved)) is not None:
@@ -211,7 +224,7 @@ class SearchExecutor:
         reasons: Counter[str] = Counter()
         partial: list[str] = []
         with self._read_transaction():
-            resolved = resolve(search, query, _Keys(self._connection, {}), tuple(STATUSES), now_us)
+            resolved = self._resolve(search, query, _Keys(self._connection, {}), now_us)
             self._held = _held_runs(held)
             parts = [(resolved, list(STATUSES))]
             if resolved.where is None:
@@ -249,6 +262,11 @@ class SearchExecutor:
             query = "SELECT DISTINCT shard, workflow, version FROM runs WHERE status = 0"
             return self._connection.execute(query).fetchall()
 
+    def is_encrypted(self) -> bool:
+        """Return whether the directory encrypts payloads, so that the store knows no errors."""
+        marker = parameter(hash_of_id(ENCRYPTION_MARKER))
+        return bool(self._execute(sql("SELECT 1 FROM gone WHERE id_hash = {}", marker)))
+
     def interrupt(self) -> None:
         """Interrupt the running query, which then raises. Any thread may call this."""
         self._connection.interrupt()
@@ -273,6 +291,18 @@ class SearchExecutor:
             if isinstance(error, RunStoreDamaged):
                 raise
             raise unreadable(error) from error
+
+    def _resolve(self, search: Search, query: str, keys: _Keys, now_us: int) -> Search:
+        states = tuple(state.value for state in OpenState)
+        return resolve(
+            search,
+            query,
+            keys,
+            tuple(STATUSES),
+            now_us,
+            states=states,
+            is_encrypted=self.is_encrypted,
+        )
 
     def _execute(self, statement: Sql) -> list[Any]:
         if " held" in statement.text:  # Safe, because the SQL text never contains user input.
@@ -339,32 +369,57 @@ class SearchExecutor:
         in_order = [start for start, is_in_order in starts if is_in_order]
         return _Start(in_order[0], is_rare=False) if in_order else None
 
-    def _row(self, values: tuple[Any, ...], held: HoldReasons) -> RunListRow:
-        *columns, checksum = values
-        row = StoredRow(*columns)
-        check_row(row, checksum)
+    def _rows(self, found: Sequence[tuple[Any, ...]], held: HoldReasons) -> list[RunListRow]:
+        runs = [StoredRow(*values[:-1]) for values in found]
+        for run, values in zip(runs, found, strict=True):
+            check_row(run, values[-1])
+        asked = _encode_json([run.number for run in runs]).decode()
+        ((numbers,),) = self._execute(Sql(_WITH_LATER_RUN, (asked,)))
+        followed = msgspec.json.decode(numbers, type=set[int])
+        summaries = read_summaries(self._connection, runs)
+        if self.is_encrypted():  # The errors from before it was turned on are left out too.
+            summaries = [replace(one, error_type="", error_text="") for one in summaries]
+        return [
+            self._row(run, summary, held, has_later_run=run.number in followed)
+            for run, summary in zip(runs, summaries, strict=True)
+        ]
+
+    def _row(
+        self, row: StoredRow, summary: SummaryRow, held: HoldReasons, *, has_later_run: bool
+    ) -> RunListRow:
         lacks_code = self.code is not None and (row.workflow, row.version) not in self.code
+        reason = state = None
+        if not row.status:
+            reason = held.get((row.id, row.ordinal), NO_CODE if lacks_code else None)
+            state = OpenState(summary.state) if reason is None else OpenState.HELD
         return RunListRow(
             row.id,
             row.ordinal,
             row.workflow,
             row.version,
             _WORDS[row.status],
-            None
-            if row.status
-            else held.get((row.id, row.ordinal), NO_CODE if lacks_code else None),
+            reason,
             instant(row.started_us),
             instant(row.closed_us) if row.closed_us else None,
             read_attributes(row.search),
+            state,
+            summary.step or None,
+            summary.attempt or None,
+            ": ".join(filter(None, (summary.error_type, summary.error_text))) or None,
+            summary.error_type or None,
+            has_later_run,
         )
 
 
 def _tests_held(condition: Condition | None) -> bool:
-    """Return whether a condition uses the field `held`."""
+    """Return whether a condition uses the field `held`, or names that state."""
     if isinstance(condition, All | AnyOf):
         return any(map(_tests_held, condition.conditions))
     if isinstance(condition, Not):
         return _tests_held(condition.condition)
+    if isinstance(condition, Compare | Among) and condition.field.name == STATE:
+        states = condition.values if isinstance(condition, Among) else (condition.value,)
+        return OpenState.HELD in states
     return condition is not None and condition.field == _HELD
 
 

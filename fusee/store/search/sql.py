@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Literal, NamedTuple, cast
 
+from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.record.attributes import AttributeKind
 from fusee.record.kinds import Status
@@ -24,7 +25,18 @@ from fusee.search.expressions import (
     QueryField,
     StartsWith,
 )
-from fusee.search.resolve import FIELDS, HELD, kind_of
+from fusee.search.resolve import (
+    ATTEMPT,
+    ERROR,
+    ERROR_TYPE,
+    FIELDS,
+    HAS_LATER_RUN,
+    HELD,
+    STATE,
+    STEP,
+    kind_of,
+)
+from fusee.store.summaries import LATER_RUN_EXISTS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -85,6 +97,36 @@ _WITHOUT_CODE = f"SELECT number FROM runs WHERE {_LACKS_CODE}"
 WHY_HELD = (
     f"iif({_LACKS_CODE}, {_NO_CODE}, (SELECT reason FROM held WHERE held.number = runs.number))"
 )
+_HELD_NUMBERS = f"SELECT number FROM held UNION ALL {_WITHOUT_CODE}"
+
+_SUMMARY_COLUMNS = {
+    ATTEMPT: ("attempt", "attempt != 0"),
+    STEP: ("step", "step != ''"),
+    ERROR_TYPE: ("error_type", "error_type != ''"),
+    ERROR: ("(error_type || iif(error_text = '', '', ': ' || error_text))", "error_type != ''"),
+}
+"""For each field that `summaries` has: its value, and the condition for having one."""
+_OF_SUMMARY = "FROM summaries WHERE summaries.number = runs.number"
+COMPUTED = {
+    STATE: (
+        "CASE WHEN runs.status != 0 THEN NULL"
+        f" WHEN runs.number IN (SELECT number FROM held) OR {_LACKS_CODE} THEN '{OpenState.HELD}'"
+        f" ELSE coalesce((SELECT state {_OF_SUMMARY}),"
+        f" iif(runs.awake, '{OpenState.ACTIVE}', '{OpenState.WAITING}')) END"
+    ),
+    HAS_LATER_RUN: f"({LATER_RUN_EXISTS})",
+    **{
+        name: f"(SELECT {value} {_OF_SUMMARY} AND {has_one})"
+        for name, (value, has_one) in _SUMMARY_COLUMNS.items()
+    },
+}
+"""The values of the fields that are not columns, for a row of `runs`. NULL stands for none."""
+_WITHOUT_SUMMARY: dict[Value, str] = {
+    OpenState.HELD: _HELD_NUMBERS,
+    OpenState.ACTIVE: "SELECT number FROM runs WHERE awake = 1",
+    OpenState.WAITING: "SELECT number FROM runs WHERE status = 0",
+}
+"""The candidates for the states that the index of `summaries` does not find."""
 
 _IS_HELD = Not(IsNull(QueryField(HELD)))
 _IS_OPEN = IsNull(QueryField("closed"))
@@ -165,8 +207,7 @@ def numbers(condition: Condition) -> tuple[Sql, bool] | None:
         case IsNull() if condition == _IS_OPEN:
             return Sql(f"SELECT number FROM runs WHERE status = {STATUSES['running']}"), True
         case Not() | IsNull():
-            held = Sql(f"SELECT number FROM held UNION ALL {_WITHOUT_CODE}")
-            return (held, False) if condition == _IS_HELD else None
+            return (Sql(_HELD_NUMBERS), False) if condition == _IS_HELD else None
         case _:
             return _numbers(condition)
 
@@ -191,6 +232,11 @@ def _numbers(condition: Test) -> tuple[Sql, bool] | None:
     if name == "closed":
         test = _compared("closed_us", condition)
         return sql("SELECT number FROM runs WHERE closed_us > 0 AND {}", test), False
+    if name == STATE:
+        return _numbers_in_state(condition)
+    if name in _SUMMARY_COLUMNS:
+        is_indexed = is_equal and name in (STEP, ERROR_TYPE)
+        return sql("SELECT number FROM summaries WHERE {}", _summary_test(condition)), is_indexed
     if name in _INDEXED:
         test = _compared(_COLUMNS[name], _stored(condition))
         return sql("SELECT number FROM runs WHERE {}", test), is_equal
@@ -199,7 +245,33 @@ def _numbers(condition: Test) -> tuple[Sql, bool] | None:
     return sql("SELECT number FROM attributes WHERE {}", _attribute(condition)), is_equal
 
 
+def _numbers_in_state(test: Test) -> tuple[Sql, bool]:
+    assert isinstance(test, Compare | Among), "a state has no order"
+    states = dict.fromkeys(test.values if isinstance(test, Among) else (test.value,))
+    selects = [
+        Sql(_WITHOUT_SUMMARY[state])
+        if state in _WITHOUT_SUMMARY
+        else sql("SELECT number FROM summaries WHERE state = {}", parameter(state))
+        for state in states
+    ]
+    return joined(" UNION ALL ", selects), len(states) == 1 and OpenState.HELD not in states
+
+
 # ---------------------------------------------------------------- single tests
+
+
+def _summary_test(test: Test) -> Sql:
+    """Return the condition on a row of `summaries`."""
+    value, has_one = _SUMMARY_COLUMNS[test.field.name]
+    if isinstance(test, Contains):
+        return sql(f"{has_one} AND instr({value}, {{}}) > 0", parameter(test.item))
+    compared = _compared(value, test)
+    is_equal = isinstance(test, Among) or (isinstance(test, Compare) and test.how == "=")
+    if test.field.name == ERROR and (is_equal or (isinstance(test, Compare) and test.how == "!=")):
+        # An error equals its whole text, and also its type alone.
+        pattern = "({} OR {})" if is_equal else "{} AND {}"
+        compared = sql(pattern, compared, _compared("error_type", test))
+    return sql(f"{has_one} AND {{}}", compared)
 
 
 def _row_test(test: Test) -> Sql:
@@ -214,6 +286,12 @@ def _row_test(test: Test) -> Sql:
         if has_none:
             return Sql("runs.closed_us = 0")
         return sql("(runs.closed_us > 0 AND {})", _compared("runs.closed_us", test))
+    if name in COMPUTED:
+        if has_none:
+            return Sql(f"{COMPUTED[name]} IS NULL")
+        if name in _SUMMARY_COLUMNS:
+            return sql(f"EXISTS (SELECT 1 {_OF_SUMMARY} AND {{}})", _summary_test(test))
+        return sql("coalesce({}, false)", _compared(COMPUTED[name], test))
     if name in FIELDS:
         if has_none:
             return Sql("false")

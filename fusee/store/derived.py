@@ -1,0 +1,86 @@
+"""Derived tables: functions of the runs and their journals, which each store keeps for itself.
+
+Replicas neither compare nor exchange them, and older releases ignore them. They can therefore
+change without a format level (RS-32). The table `derived` says which definitions they have, and up
+to which batch they were maintained. If either is not the store's, they are rebuilt (RS-34).
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from typing import TYPE_CHECKING, NamedTuple
+from zlib import crc32
+
+from fusee.store import summaries
+from fusee.store.sqlite_version import STRICT
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from fusee.engine.projection.fold import Change, RunRow
+
+
+class DerivedTable(NamedTuple):
+    """One or more tables, and the functions that maintain them inside the store's transactions."""
+
+    names: tuple[str, ...]
+    schema: tuple[str, ...]
+    """The statements that create the tables, their indexes and their triggers."""
+    fill: Callable[[sqlite3.Connection, Callable[[], object]], None]
+    """Fills the empty tables. It reports damaged runs to its second argument, and goes on."""
+    write: Callable[[sqlite3.Connection, Sequence[Change], Callable[[], None]], None]
+    """Follows changes that `runs` already has. Its last argument yields the GIL."""
+    delete: Callable[[sqlite3.Connection, Sequence[RunRow]], None]
+    """Precedes a deletion from `runs`. If the same transaction ends a run, or starts and ends it,
+    neither `runs` nor `write` has seen that."""
+    after_delete: Callable[[sqlite3.Connection, Sequence[RunRow]], None] | None = None
+
+
+DERIVED = (
+    DerivedTable(
+        ("summaries",),
+        summaries.SCHEMA,
+        summaries.fill,
+        summaries.write,
+        summaries.delete,
+        summaries.update_predecessors,
+    ),
+)
+
+REVISION = 1
+"""Raise it when the same journals must give other rows in tables whose schema stays the same."""
+_VERSION = crc32(repr((REVISION, [table.schema for table in DERIVED])).encode())
+_CREATE = f"CREATE TABLE derived (version INTEGER NOT NULL, op INTEGER NOT NULL) {STRICT}"
+
+
+def is_current(connection: sqlite3.Connection, applied_op: int) -> bool:
+    """Return whether the derived tables are this build's, and have every batch of their store."""
+    if not connection.execute("SELECT 1 FROM sqlite_master WHERE name = 'derived'").fetchall():
+        return False
+    found = connection.execute("SELECT version, op FROM derived").fetchall()
+    return found == [(_VERSION, applied_op)]
+
+
+def note_applied(connection: sqlite3.Connection, applied_op: int) -> None:
+    """Record, within the store's transaction, that the derived tables have followed it."""
+    connection.execute("UPDATE derived SET op = ?", (applied_op,))
+
+
+def rebuild(
+    connection: sqlite3.Connection, applied_op: int, on_damage: Callable[[], object] = lambda: None
+) -> None:
+    """Create and fill all derived tables in one transaction. Raises `sqlite3.Error`."""
+    connection.execute("BEGIN IMMEDIATE")
+    try:
+        for name in ("derived", *(name for table in DERIVED for name in table.names)):
+            connection.execute(f"DROP TABLE IF EXISTS {name}")
+        for statement in (_CREATE, *(one for table in DERIVED for one in table.schema)):
+            connection.execute(statement)
+        for table in DERIVED:
+            table.fill(connection, on_damage)
+        connection.execute("INSERT INTO derived VALUES (?, ?)", (_VERSION, applied_op))
+        connection.execute("COMMIT")
+    except BaseException:
+        if connection.in_transaction:
+            connection.execute("ROLLBACK")
+        raise
