@@ -175,18 +175,18 @@ async def _carry_out(target: AdminTarget, request: Request) -> Answer:
             return messages.CountReply(await call(requests.CountRunsRequest(query)))
         case messages.AskRun():
             return await _describe_run(target, request)
-        case messages.SendSignal(workflow_id, name, payload, signal_id, ordinal):
+        case messages.SendSignal(workflow_id, name, payload, signal_id, ordinal, by, reason):
             check_id(workflow_id)
             check_id(signal_id, what="signal's ID")
             check_name(name, what="signal's name")
             signal = requests.SignalRequest(workflow_id, ordinal, name, payload, signal_id)
-            return messages.SignalAck(await call(signal))
+            return messages.SignalAck(await call(signal.with_actor(by, reason)))
         case messages.AskQuery(workflow_id, name, payload, ordinal):
             asked = requests.QueryRequest(check_id(workflow_id), ordinal, name, payload)
             return messages.QueryReply(await call(asked))
-        case messages.DeleteRun(workflow_id, ordinal):
+        case messages.DeleteRun(workflow_id, ordinal, by, reason):
             return messages.DeleteReply(
-                await call(requests.DeleteRequest(check_id(workflow_id), ordinal))
+                await call(requests.DeleteRequest(check_id(workflow_id), ordinal, by, reason))
             )
         case messages.AskTree(workflow_id, ordinal):
             return messages.TreeReply(await tree_of(target, check_id(workflow_id), ordinal))

@@ -9,7 +9,7 @@ from enum import StrEnum
 
 import msgspec
 
-from fusee.api.requests import ClientRequest
+from fusee.api.requests import By, ClientRequest, Reason
 from fusee.base.worker_report import WorkerReport
 from fusee.engine.commands.delete import Deleted
 from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
@@ -62,6 +62,8 @@ class SendSignal(OwnerMessage, frozen=True, tag="signal"):
     payload: bytes
     signal_id: str
     ordinal: Ordinal | None = None
+    by: By = ""
+    reason: Reason = ""
 
 
 class AskQuery(OwnerMessage, frozen=True, tag="query"):
@@ -78,6 +80,8 @@ class DeleteRun(OwnerMessage, frozen=True, tag="delete"):
 
     id: str
     ordinal: Ordinal | None = None
+    by: By = ""
+    reason: Reason = ""
 
 
 class AskTree(OwnerMessage, frozen=True, tag="tree"):

@@ -32,6 +32,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from fusee.api.archive_report import ArchiveReport
+from fusee.api.code_types import CodeTypes
 from fusee.api.run_options import RunOptions
 from fusee.base.errors import EngineError, RunNotFound, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
@@ -41,6 +42,7 @@ from fusee.base.limits import (
     HEARTBEAT_DETAILS_BYTES_MAX,
     LIMIT_SIZE_MAX,
     MESSAGES_PER_CALL_MAX,
+    NAME_BYTES_MAX,
     ORDINAL_MAX,
     PAGE_OPERATIONS_MAX,
     PAGE_RUNS_MAX,
@@ -61,6 +63,7 @@ from fusee.record.attributes import Attributes
 from fusee.record.completion_token import Token
 from fusee.record.group import decode_records, encode_records
 from fusee.record.kinds import Action, Closed
+from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.wire.calls import (
     CallReply,
     CallStruct,
@@ -78,6 +81,9 @@ from fusee.wire.calls import (
 
 R = TypeVar("R")
 RetryForm = Literal["same", "same_run", "flagged", "since"]
+By = Annotated[str, Meta(max_length=NAME_BYTES_MAX)]
+"""Who takes an operator's action; see `client.actor`."""
+Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX)]
 _encode = msgspec.msgpack.Encoder().encode
 _decoder_of = cache(msgspec.msgpack.Decoder)
 
@@ -155,6 +161,13 @@ class Request(CallStruct, Generic[R], frozen=True):
     def changes(self) -> bool:
         """Whether this very request may change anything."""
         return self.traits.changes
+
+    def with_actor(self, by: str, reason: str) -> Self:
+        """Return the request with `by` and `reason`, if it has these fields and they are empty."""
+        request: Any = self
+        if "by" not in self.__struct_fields__:
+            return self
+        return replace(self, by=request.by or by, reason=request.reason or reason)
 
     # ------------------------------------------------------------ retries
 
@@ -316,6 +329,12 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
         return self.workflow, self.version
 
     @property
+    def is_write_only(self) -> bool:
+        # The caller of an update goes on to ask for its result.
+        has_update = self.message is not None and self.message.is_update
+        return not has_update or self.workflow_id.startswith(SCHEDULE_ID_PREFIX)
+
+    @property
     def retry(self) -> RetryForm:
         return "same" if self.message is None else "since"
 
@@ -358,6 +377,8 @@ class SignalRequest(Request[bool], frozen=True, tag="signal"):
     signal_id: Id | None
     since: Annotated[int, Meta(ge=0, le=ORDINAL_MAX)] = 0
     """In a retry, the ordinal of the newest run at the first attempt; otherwise 0 (CA-7)."""
+    by: By = ""
+    reason: Reason = ""
 
     traits = Traits(
         changes=True,
@@ -412,6 +433,8 @@ class UpdateRequest(Request[UpdateReply], frozen=True, tag="update"):
     name: Name
     payload: Payload
     update_id: Id | None
+    by: By = ""
+    reason: Reason = ""
 
     traits = Traits(
         changes=True,
@@ -423,6 +446,10 @@ class UpdateRequest(Request[UpdateReply], frozen=True, tag="update"):
         is_unlimited=False,
         feature="an update",
     )
+
+    @property
+    def is_write_only(self) -> bool:
+        return self.workflow_id.startswith(SCHEDULE_ID_PREFIX)  # A schedule returns no user data.
 
     def summary(self) -> tuple[str, ...]:
         return "update", self.workflow_id, self.name, text_of(self.payload)[:80]
@@ -447,12 +474,18 @@ class UpdateResultRequest(Request[UpdateReply], frozen=True, tag="update_result"
         feature="an update",
     )
 
+    @property
+    def is_write_only(self) -> bool:
+        return self.workflow_id.startswith(SCHEDULE_ID_PREFIX)
+
 
 class DeleteRequest(Request[Deleted], frozen=True, tag="delete"):
     """Delete a run that has ended."""
 
     workflow_id: Id
     ordinal: Ordinal | None
+    by: By = ""
+    reason: Reason = ""
 
     traits = Traits(
         changes=True,
@@ -483,10 +516,11 @@ class ControlRequest(Request[ControlResult], frozen=True, tag="control"):
     workflow_id: Id
     ordinal: Ordinal | None
     verb: ControlVerb
-    reason: Annotated[str, Meta(max_length=REASON_CHARS_MAX)] = ""
+    reason: Reason = ""
     request_id: Annotated[bytes, Meta(min_length=16, max_length=16)] | None = None
     is_retry: bool = False
     """Whether an earlier attempt may have been executed."""
+    by: By = ""
 
     traits = Traits(
         changes=True,
@@ -749,6 +783,8 @@ class ChangeLimitRequest(Request[list[LimitInfo]], frozen=True, tag="change-limi
     request_id: Name
     per_us: DurationUs = 0
     burst: Annotated[int, Meta(ge=0, le=LIMIT_SIZE_MAX)] = 0
+    by: By = ""
+    reason: Reason = ""
 
     traits = Traits(
         changes=True,
@@ -901,6 +937,29 @@ class CheckStartRequest(Request[CheckedStart], frozen=True, tag="check-start"):
         return None if self.input is None else (self.workflow, self.version)
 
 
+class CodeTypesRequest(Request[CodeTypes], frozen=True, tag="code-types"):
+    """Return the types of the code. An engine answers for itself, and a server asks its workers."""
+
+    workflow: str = ""
+    version: str = ""
+    """A server names the code that the answering worker must have."""
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.CODE_TYPES,
+        user_data="none",
+        executor="any_worker",
+        is_unlimited=False,
+        feature="describing the types of the workers' code",
+    )
+
+    @property
+    def needed_code(self) -> tuple[str, str] | None:
+        return (self.workflow, self.version) if self.workflow else None
+
+
 class EncryptedRequest(Request[bytes], frozen=True, tag="encrypted"):
     """Another request, encrypted. The reply is a `ValueReply` with its encrypted reply (EN-6)."""
 
@@ -965,6 +1024,8 @@ class ResetRequest(Request[ResetResult], frozen=True, tag="reset"):
     confirmed_to: Annotated[int, Meta(ge=0, le=EVERY_POSITION)] = 0
     """The caller agrees that operations with effects up to this position may run again."""
     is_dry_run: bool = False
+    by: By = ""
+    reason: Reason = ""
 
     traits = Traits(
         changes=True,
@@ -990,6 +1051,8 @@ class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
     request_id: Annotated[bytes, Meta(min_length=16, max_length=16)] | None
     member: Ordinal
     """The run that the caller knows. The run with `ordinal` must be in the same chain."""
+    by: By = ""
+    reason: Reason = ""
 
     traits = Traits(
         changes=True,

@@ -91,6 +91,10 @@ class FormatLevel(IntEnum):
     """A backup includes the segments that follow those which its head names."""
     LATER_CALLS = 5
     """A run that started below level 4 can call children, cancellations and completions."""
+    ACTORS = 5
+    """The record of an operator's action says who took it and why."""
+    CODE_TYPES = 5
+    """A server asks its workers for the types of their workflows and messages."""
     TOKEN_CHECKS = 5
     """The primary answers a request that only checks a completion token."""
     DATABASE = 5

@@ -43,6 +43,12 @@ def check_name(value: str, what: str = "name") -> str:
     return check_id(value, what, NAME_BYTES_MAX)
 
 
+def storable_name(text: str) -> str:
+    """Return a name that another program has chosen in a form that a record can hold."""
+    data = text.replace("\0", "").encode(errors="replace")[:NAME_BYTES_MAX]
+    return data.decode(errors="ignore").strip() or "unnamed"
+
+
 def check_ordinal(value: int | None) -> int | None:
     """Validate a run number, where None means the newest run. Raises `ValueError`."""
     if value is not None and (type(value) is not int or not 0 < value <= ORDINAL_MAX):
@@ -51,7 +57,7 @@ def check_ordinal(value: int | None) -> int | None:
 
 
 def check_reason(reason: object) -> str:
-    """Return the reason for cancelling, terminating, pausing or resuming a run, if it is valid."""
+    """Return the reason for an operator's action, if it is valid."""
     if not isinstance(reason, str):
         raise TypeError(f"a reason is a string, not a {type(reason).__name__}")
     if len(reason) > REASON_CHARS_MAX:

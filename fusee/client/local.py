@@ -27,9 +27,11 @@ from fusee.base.errors import (
     RunStoreDamaged,
     UnknownWorkflow,
 )
+from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import Ticket
 from fusee.base.limits import INDEX_IDLE_S, PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
 from fusee.base.version import __version__
+from fusee.client.actor import log_action
 from fusee.client.results import UnobservedFailures, within
 from fusee.client.waiters import fail_in_batches
 from fusee.engine.commands import complete, delete, restore_pause, start
@@ -53,8 +55,8 @@ from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
 from fusee.record.codec.payload import large_payload
-from fusee.record.kinds import AnyRecord, Closed, Outcome, Started, Status
-from fusee.record.schedules import SCHEDULE_WORKFLOW
+from fusee.record.kinds import NO_ACTOR, Actor, AnyRecord, Closed, Outcome, Started, Status
+from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.wire.calls import StartMessage, StartReply
 
 if TYPE_CHECKING:
@@ -186,6 +188,10 @@ class LocalDispatcher:
         """
         for kind in self._handlers if request_type is None else (request_type,):
             self._handlers[kind] = partial(wrapper, self._handlers[kind])
+
+    def actor_of(self, by: str, reason: str) -> Actor:
+        """Return what the record of an action may hold at the group's level (K-4, CT-14)."""
+        return Actor(by, reason) if self.format_level >= FormatLevel.ACTORS else NO_ACTOR
 
     # ------------------------------------------------------------ waiting
 
@@ -416,12 +422,14 @@ class LocalDispatcher:
         )
 
     async def _signal(self, request: requests.SignalRequest) -> bool:
-        workflow_id, ordinal, name, payload, _, since = astuple(request)
+        workflow_id, ordinal, name, payload, _, since, by, reason = astuple(request)
         await self.admit()
         unique = request.id_or_new(self.entropy)
         send = partial(
             signal_command.signal, self.core, workflow_id, ordinal, name, unique, payload, since
         )
+        if by:
+            send = partial(send, actor=self.actor_of(by, reason))
         signalled = await self._send_signal(workflow_id, send, may_start=False)
         if len(payload) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
@@ -445,6 +453,7 @@ class LocalDispatcher:
             request.reason,
             request.id_or_new(self.entropy),
             is_retry=request.is_retry and request.request_id is not None,
+            by=self.actor_of(request.by, "").by,
         )
         await self.committed(ticket)
         if not result.has_changed:
@@ -473,7 +482,7 @@ class LocalDispatcher:
         return await self._with_state(request.workflow_id, result)
 
     async def _retry(self, request: requests.RetryRequest) -> ResetResult:
-        workflow_id, ordinal, _, member = astuple(request)
+        workflow_id, ordinal, member = request.workflow_id, request.ordinal, request.member
         await self.admit()
         unique = request.id_or_new(self.entropy)
         result, ticket = await self.call_or_refuse(
@@ -501,7 +510,7 @@ class LocalDispatcher:
         return result
 
     async def _update(self, request: requests.UpdateRequest) -> UpdateReply:
-        workflow_id, ordinal, name, payload, _ = astuple(request)
+        workflow_id, ordinal, name, payload, _, by, reason = astuple(request)
         await self.admit()
         if update_command.is_suspended_schedule(self.core, workflow_id):
             raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
@@ -516,6 +525,9 @@ class LocalDispatcher:
                 f"update {given!r} of {workflow_id!r} came again with another name or value; the"
                 " caller gets the result of the first"
             )
+        if workflow_id.startswith(SCHEDULE_ID_PREFIX) and reply.stage is not UpdateStage.REFUSED:
+            schedule = workflow_id.removeprefix(SCHEDULE_ID_PREFIX)
+            log_action(f"sent {name!r} to schedule {schedule!r}", by, reason)
         return reply
 
     async def _update_result(self, request: requests.UpdateResultRequest) -> UpdateReply:
@@ -544,7 +556,10 @@ class LocalDispatcher:
         await self.admit()
         deleted, ticket = await self.call_or_refuse(delete.delete, self.core, workflow_id, ordinal)
         await self.committed(ticket)
-        if not deleted.was_there:
+        if deleted.was_there:
+            run = f"{workflow_id}/{deleted.ordinal}"
+            log_action(f"deleted run {run!r}", request.by, request.reason)
+        else:
             await self.confirmed()
         return deleted
 
@@ -602,13 +617,20 @@ class LocalDispatcher:
         return limits
 
     async def _change_limit(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
-        name, size, request_id, per_us, burst = astuple(request)
+        name, size, request_id, per_us, burst, *_ = astuple(request)
         await self.admit()
         await self.committed(
             await self.call_or_refuse(
                 change_limit, self.core, name, size, per_us, burst, request_id
             )
         )
+        return self.report_change(request)
+
+    def report_change(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
+        """Log a committed change of a limit, and return the limit's new state."""
+        name, size = request.name, request.size
+        text = f"reset limit {name!r}" if size is None else f"set limit {name!r} to {size}"
+        log_action(text, request.by, request.reason)
         return [info for info in permits_of(self.core).describe() if info.name == name]
 
     async def _namespace(self, request: requests.NamespaceRequest) -> str:

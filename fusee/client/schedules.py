@@ -39,6 +39,7 @@ from fusee.base.limits import (
     SCHEDULE_TIMES_MAX,
 )
 from fusee.base.names import check_name, check_reason
+from fusee.client.actor import attributed
 from fusee.client.updates import result_of, send_update
 from fusee.engine.commands.restore_pause import RESTORED
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW, SUMMARY
@@ -181,7 +182,7 @@ class ScheduleClient:
     async def _send(self, name: str, update: Update[Any, O], payload: bytes, update_id: str) -> O:
         request = UpdateRequest(id_of(name), None, update.name, payload, update_id)
         try:
-            reply = await send_update(self._caller, request)
+            reply = await send_update(self._caller, attributed(request))
             return update.decode_result(result_of(request.workflow_id, update.name, reply))
         except (RunNotFound, WorkflowFinished):
             raise _not_found(name) from None

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest
+from fusee.client.actor import attributed
 from fusee.sdk.limits import BaseLimit, check_count, check_limit_name, check_period
 
 if TYPE_CHECKING:
@@ -56,7 +57,9 @@ class Limits:
             UpgradeRequired: The group is below format level 4.
             ValueError: A number or the period is invalid, or the limit has a key.
         """
-        await self._client().call(change_request(limit, size, per, burst, self._new_id()))
+        await self._client().call(
+            attributed(change_request(limit, size, per, burst, self._new_id()))
+        )
 
     async def reset(self, limit: Limit | RateLimit | str) -> None:
         """Remove the change of a limit, so that the code's definition applies again.
@@ -67,7 +70,9 @@ class Limits:
         Raises:
             UnknownLimit: The engine knows no such limit.
         """
-        await self._client().call(ChangeLimitRequest(_name_of(limit), None, self._new_id()))
+        await self._client().call(
+            attributed(ChangeLimitRequest(_name_of(limit), None, self._new_id()))
+        )
 
 
 class SyncLimits:

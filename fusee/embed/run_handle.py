@@ -21,7 +21,8 @@ from fusee.api.requests import (
 )
 from fusee.base.durations import seconds
 from fusee.base.format_levels import call_at_level
-from fusee.base.names import check_id, check_name, check_reason
+from fusee.base.names import check_id, check_name
+from fusee.client.actor import ACTOR, attributed
 from fusee.client.results import outcome_of
 from fusee.client.updates import send_update
 from fusee.embed.update_handle import UpdateHandle, payload_of, reply_within
@@ -147,6 +148,8 @@ class Run(Generic[R]):
         typed = signal_of(signal)
         payload = call_at_level(self._client.format_level, typed.encode, value)
         request = SignalRequest(self.id, self.ordinal, typed.name, payload, signal_id)
+        if ACTOR.get() is not None:
+            request = attributed(request)
         input_differs = await self._client.call(request)
         return SignalDropped(signal_id or "") if input_differs else None
 
@@ -294,7 +297,7 @@ class Run(Generic[R]):
         return Run(self._client, self.id, ordinal, self._codec)
 
     async def _control(self, verb: ControlVerb, reason: str) -> None:
-        await self._client.call(ControlRequest(self.id, self.ordinal, verb, check_reason(reason)))
+        await self._client.call(attributed(ControlRequest(self.id, self.ordinal, verb), reason))
 
     @overload
     async def update(

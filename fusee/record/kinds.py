@@ -112,6 +112,16 @@ class Stage(IntEnum):
     """The run waits only for steps, children or its outbox."""
 
 
+class Actor(msgspec.Struct, frozen=True):
+    """Who took an operator's action, and why. Records hold it in their own two fields."""
+
+    by: str = ""
+    reason: str = ""
+
+
+NO_ACTOR = Actor()
+
+
 class Record(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Base of all records."""
 
@@ -215,6 +225,9 @@ class SignalReceived(Record, frozen=True, tag=6):
     payload: bytes
     at_us: int
     sender: str = ""
+    by: str = ""
+    reason: str = ""
+    """Who sent it and why, if an operator did. From format level 5 on (K-4)."""
 
 
 class Drawn(Record, frozen=True, tag=7):
@@ -358,6 +371,9 @@ class Resumed(Record, frozen=True, tag=34):
     at_us: int
     crashes: int
     request_id: bytes = b""
+    by: str = ""
+    reason: str = ""
+    """Who asked for the retry, and why. From format level 5 on (K-4)."""
 
 
 class Hung(Record, frozen=True, tag=49):
@@ -393,6 +409,9 @@ class Reset(Record, frozen=True, tag=35):
     """The number of records in each of the groups that follow the first one and hold the copy."""
     notifies_parent: bool = False
     """The run is a child, and tells its parent that it is open. From format level 5 on (K-4)."""
+    by: str = ""
+    reason: str = ""
+    """Who asked for the reset or the retry, and why. From format level 5 on (K-4)."""
 
 
 class Configured(Record, frozen=True, tag=12):
@@ -432,6 +451,8 @@ class Controlled(Record, frozen=True, tag=13):
     at_us: int
     reason: str = ""
     request_id: bytes = b""
+    by: str = ""
+    """Who made the request. From format level 5 on (K-4)."""
 
 
 CANCEL_POSITION = -3

@@ -9,6 +9,7 @@ from fusee.admin.handler import answer_request, encode_answer
 from fusee.admin.messages import OwnerInfo, Refusal, RefusalKind, decode_request
 from fusee.api.requests import (
     CheckStartRequest,
+    CodeTypesRequest,
     Request,
     StartRequest,
 )
@@ -100,6 +101,12 @@ class OwnerTarget:
             request = cast("Request[R]", await checked)
         elif isinstance(sent, CheckStartRequest) and (code := self._known_code()) is not None:
             return cast("R", await check_arguments(code, sent))
+        elif (
+            isinstance(sent, CodeTypesRequest) and (code := self._known_code()) and not code.others
+        ):
+            from fusee.client.code_types import code_types  # A late import (LI-1).
+
+            return cast("R", code_types(code.registry))
         return await self._runtime.client.call(request)
 
     async def answer(self, body: bytes) -> bytes:

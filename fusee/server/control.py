@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.errors import Overloaded
+from fusee.base.format_levels import FormatLevel
 from fusee.engine.commands.control import ControlResult, find_request, run_to_control
 from fusee.engine.control import state_of
 from fusee.engine.encryption import has_marker
@@ -50,8 +51,9 @@ class ControlRecorder:
         if request.is_retry and (earlier := find_request(core, workflow_id, request_id)):
             return ControlResult(earlier.ordinal)
         run = run_to_control(core, workflow_id, request.ordinal, action)
+        by = request.by if core.log.format_level >= FormatLevel.ACTORS else ""
         if action is Action.TERMINATE:
-            self._terminate(run, request.reason, request_id)
+            self._terminate(run, request.reason, request_id, by)
             return ControlResult(run.ordinal)
         if run.is_copy_pending:  # No record may come before the rest of its copy (RE-3).
             text = f"run {run.key} is being reset, which only a worker can finish; start a worker"
@@ -63,7 +65,8 @@ class ControlRecorder:
             is_paused = action is Action.PAUSE
             has_changed = is_paused != state.is_paused
         if has_changed:
-            self._append(run, [Controlled(action, self._time_for(run), request.reason, request_id)])
+            record = Controlled(action, self._time_for(run), request.reason, request_id, by)
+            self._append(run, [record])
         return ControlResult(run.ordinal, has_changed, is_paused)
 
     def apply_policies(self) -> None:
@@ -89,11 +92,11 @@ class ControlRecorder:
             elif state_of(child).cancel is None and not child.is_copy_pending:
                 self._append(child, [Controlled(Action.CANCEL, self._time_for(child), reason)])
 
-    def _terminate(self, run: RunState, reason: str, request_id: bytes) -> None:
+    def _terminate(self, run: RunState, reason: str, request_id: bytes, by: str = "") -> None:
         now_us = self._time_for(run)
         records: list[AnyRecord] = [Closed(Status.TERMINATED, now_us, reason=reason)]
         if request_id:
-            records.insert(0, Controlled(Action.TERMINATE, now_us, reason, request_id))
+            records.insert(0, Controlled(Action.TERMINATE, now_us, reason, request_id, by))
         receivers = list(read_links(run).receivers(run.facts().parent, Status.TERMINATED))
         for link in receivers:
             if isinstance(link, ChildLink) and (policy := close_policy_for(self._core, run, link)):

@@ -14,18 +14,19 @@ import msgspec
 from msgspec.structs import replace
 
 from fusee.api import requests
+from fusee.api.code_types import CodeTypes
 from fusee.api.encryption import KEY_NEEDED, without_key
 from fusee.api.envelopes import Unread
 from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.forwarding import value_of
-from fusee.engine.commands.limits import permits_of
 from fusee.engine.commands.namespace import namespace_groups, read_namespace
 from fusee.engine.commands.restore_pause import PAUSE_ID, end_pause, means_paused, resume_groups
 from fusee.engine.encryption import has_marker
 from fusee.engine.run_table import NAMESPACE_ID
 from fusee.record.encryption.turns import unreadable_in
 from fusee.record.kinds import Status
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.server.control import ControlRecorder
 from fusee.server.reign import can_read
 from fusee.server.routing import no_worker_has
@@ -79,6 +80,7 @@ class ServerHandlers:
         local.wrap(self._route)
         local.register(requests.ChangeLimitRequest, self._change_limit)
         local.register(requests.CheckStartRequest, self._check_start)
+        local.register(requests.CodeTypesRequest, self._code_types)
         local.register(requests.EndRestorePauseRequest, self._end_restore_pause)
         local.register(requests.NamespaceRequest, self._namespace)
         local.register(requests.RelayRequest, self._relay)
@@ -184,6 +186,24 @@ class ServerHandlers:
             raise NotPrimary(end.text)
         return request.result_of(value_of(_reply_of(end.reply)))
 
+    async def _code_types(self, request: requests.CodeTypesRequest) -> CodeTypes:
+        """Collect the types of each workflow from a worker that has its preferred version."""
+        from fusee.client.code_types import merged  # A late import (LI-1).
+
+        reign, found = self._reign(), CodeTypes()
+        names = {name for worker in reign.leases.workers.values() for name, _ in worker.code}
+        for name in sorted(names - {SCHEDULE_WORKFLOW}):
+            code, known = (name, reign.preferred_version(name)), found.workflows.get(name)
+            if known is None or known.version != code[1]:
+                end = await self._ask(reign, None, _encode(requests.CodeTypesRequest(*code)), code)
+                if isinstance(end, Retry):
+                    raise NotPrimary(end.text)
+                answer = request.result_of(value_of(_reply_of(end.reply)))
+                settled = {one: types for one, types in found.workflows.items() if one < name}
+                found = merged(found, answer)
+                found.workflows.update(settled)
+        return found
+
     async def _relay(self, request: requests.RelayRequest) -> bytes:
         """Have a worker answer an encrypted request of the command line."""
         if not request.is_retry:
@@ -220,7 +240,7 @@ class ServerHandlers:
         await self._local.admit()
         permits = self._reign().permits
         await self._local.committed(await self._local.call_or_refuse(permits.change, request))
-        return [info for info in permits_of(self._core).describe() if info.name == request.name]
+        return self._local.report_change(request)
 
     async def _namespace(self, request: requests.NamespaceRequest) -> str:
         request.check_level(self._local.format_level)

@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
 
 from fusee.base.errors import ConfigError
-from fusee.web.identity import ALL_ROLES, AccessDenied, Identity, parse_roles, storable_name
+from fusee.base.names import storable_name
+from fusee.web.identity import ALL_ROLES, AccessDenied, Identity, parse_roles
 from fusee.web.token_file import TokenFile
 
 if TYPE_CHECKING:

@@ -6,7 +6,6 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.base.errors import ConfigError
-from fusee.base.limits import NAME_BYTES_MAX
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -68,9 +67,3 @@ def parse_roles(words: Iterable[str], origin: str) -> frozenset[Role]:
         return frozenset(Role(word.lower()) for word in words)
     except ValueError:
         raise ConfigError(f"{origin}: unknown role; the roles are {', '.join(Role)}") from None
-
-
-def storable_name(text: str) -> str:
-    """Return a name that another program has chosen in a form that a record can hold."""
-    data = text.replace("\0", "").encode(errors="replace")[:NAME_BYTES_MAX]
-    return data.decode(errors="ignore").strip() or "unnamed"

@@ -12,6 +12,7 @@ from fusee.api.requests import (
 )
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import EngineStopped, KeyMissing
+from fusee.client.actor import ACTOR, attributed
 from fusee.runtime.admin_target import OwnerTarget
 
 if TYPE_CHECKING:
@@ -99,6 +100,8 @@ class EngineTarget:
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request, on the primary if this engine is a backup."""
+        if ACTOR.get() is not None:
+            request = attributed(request)
 
         def call(runtime: Runtime) -> Awaitable[R]:
             owner = OwnerTarget(runtime)

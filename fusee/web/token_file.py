@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.base.errors import ConfigError
 from fusee.base.logging import logger
+from fusee.base.names import storable_name
 from fusee.base.text import decode_text, stripped
-from fusee.web.identity import ALL_ROLES, Role, parse_roles, storable_name
+from fusee.web.identity import ALL_ROLES, Role, parse_roles
 
 if TYPE_CHECKING:
     from collections.abc import Callable

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from msgspec.structs import replace
 
-from fusee.api.requests import CheckStartRequest, DeleteRequest, MessagesRequest
+from fusee.api.requests import CheckStartRequest, CodeTypesRequest, DeleteRequest, MessagesRequest
 from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.limits import SHARD_COUNT
@@ -22,6 +22,7 @@ from fusee.engine.run_index import IndexMiss
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection
 
+    from fusee.api.code_types import CodeTypes
     from fusee.api.requests import CheckedStart, Request
     from fusee.base.remote_versions import RemoteVersions
     from fusee.client.local import Handler, LocalDispatcher
@@ -65,6 +66,7 @@ class WorkerHandlers:
         local.wrap(self._delete, DeleteRequest)
         local.wrap(self._execute_as_owner)
         local.register(CheckStartRequest, self._check_start)  # It needs code, and no shard.
+        local.register(CodeTypesRequest, self._code_types)
 
     async def _execute_as_owner(self, handler: Handler, request: Request[Any]) -> Any:
         workflow_id = request.routing_id
@@ -129,6 +131,11 @@ class WorkerHandlers:
     async def _wait_for_parent(self, workflow_id: str) -> None:
         """Answer the retry or reset of a child once its parent has linked it again (CH-7)."""
         await self._local.wait(partial(when_notified, self._core, workflow_id))
+
+    async def _code_types(self, request: CodeTypesRequest) -> CodeTypes:
+        from fusee.client.code_types import code_types  # A late import (LI-1).
+
+        return code_types(self._registry)
 
     async def _check_start(self, request: CheckStartRequest) -> CheckedStart:
         return check_own_arguments(self._registry, request, self._local.format_level)

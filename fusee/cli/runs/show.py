@@ -211,7 +211,9 @@ def _print_control(info: RunInfo) -> None:
             click.echo(f"{label}: {visible(text)}")
     for event in info.control_events:
         reason = f": {visible(event.reason)}" if event.reason else ""
-        click.echo(f"{event.action.replace('_', ' ')} at {timestamp(event.at)}{reason}")
+        action = f"{event.action.replace('_', ' ')} {visible(event.name)}".rstrip()
+        by = f" by {visible(event.by)}" if event.by else ""
+        click.echo(f"{action} at {timestamp(event.at)}{by}{reason}")
 
 
 def _children_text(info: RunInfo) -> str:

@@ -94,6 +94,10 @@ class Target(msgspec.Struct):
             CommandFailed: The engine refused the request, or a change failed. A read also raises
                 the errors that `failure_of` converts.
         """
+        if request.changes:
+            from fusee.client.actor import attributed  # A list does not need it (LI-1).
+
+            request = attributed(request)
         changes = not is_repeatable and (request.changes or bool(advice))
         message, expected, result_of = _message_for(request, translates=self.translates)
         try:
@@ -268,14 +272,16 @@ def _message_for(
             return runs, messages.RunListReply, lambda reply: RunPage(reply.rows, reply.cursor)
         case requests.CountRunsRequest(query, keys) if not keys:
             return messages.AskCount(query), messages.CountReply, lambda reply: reply.count
-        case requests.SignalRequest(workflow_id, ordinal, name, payload, str(signal_id), since=0):
-            signal = messages.SendSignal(workflow_id, name, payload, signal_id, ordinal)
+        case requests.SignalRequest(
+            workflow_id, ordinal, name, payload, str(signal_id), 0, by, reason
+        ):
+            signal = messages.SendSignal(workflow_id, name, payload, signal_id, ordinal, by, reason)
             return signal, messages.SignalAck, lambda reply: reply.value_differs
         case requests.QueryRequest(workflow_id, ordinal, name, payload):
             asked = messages.AskQuery(workflow_id, name, payload, ordinal)
             return asked, messages.QueryReply, lambda reply: reply.payload
-        case requests.DeleteRequest(workflow_id, ordinal):
-            delete = messages.DeleteRun(workflow_id, ordinal)
+        case requests.DeleteRequest(workflow_id, ordinal, by, reason):
+            delete = messages.DeleteRun(workflow_id, ordinal, by, reason)
             return delete, messages.DeleteReply, lambda reply: reply.deleted
         case _:
             call = messages.SendCall(request)

@@ -13,6 +13,7 @@ from fusee.base import errors
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
 from fusee.cli.target.offline import OfflineCaller
+from fusee.client.actor import attributed
 from fusee.offline.directory import read_superblock
 from fusee.web.target import GroupAddress
 
@@ -94,6 +95,7 @@ class CommandTarget:
 
     async def call(self, request: Request[R]) -> R:
         """Execute a request. Raises the errors that an engine in this process would raise."""
+        request = attributed(request)  # The thread does not get this context.
         return await asyncio.get_running_loop().run_in_executor(self._threads, self._call, request)
 
     def _call(self, request: Request[R]) -> R:

@@ -24,19 +24,21 @@ if TYPE_CHECKING:
     from fusee.engine.turn_split import Part
 
 
-def cancel(core: Core, run: RunState, reason: str, request_id: bytes = b"") -> Ticket:
+def cancel(core: Core, run: RunState, reason: str, request_id: bytes = b"", by: str = "") -> Ticket:
     """Request that an open run be cancelled, unless that was requested before.
 
     The request is durable when the returned ticket commits.
     """
-    part = begin_cancel(core, run, reason, request_id)
+    part = begin_cancel(core, run, reason, request_id, by)
     if part is not None:
         core.append(*part)
         finish_cancel(core, run)
     return run.last_ticket
 
 
-def begin_cancel(core: Core, run: RunState, reason: str, request_id: bytes = b"") -> Part | None:
+def begin_cancel(
+    core: Core, run: RunState, reason: str, request_id: bytes = b"", by: str = ""
+) -> Part | None:
     """Return the group that requests the cancellation, or None if it was requested before.
 
     The caller must append the group and call `finish_cancel` before any turn runs.
@@ -44,7 +46,7 @@ def begin_cancel(core: Core, run: RunState, reason: str, request_id: bytes = b""
     assert run.is_open, "only an open run can be cancelled"
     if state_of(run).cancel is not None:
         return None
-    return run, [Controlled(Action.CANCEL, core.log.now_us(), reason, request_id)], 0
+    return run, [Controlled(Action.CANCEL, core.log.now_us(), reason, request_id, by)], 0
 
 
 def finish_cancel(core: Core, run: RunState) -> None:

@@ -50,6 +50,7 @@ def control(
     request_id: bytes,
     *,
     is_retry: bool,
+    by: str = "",
 ) -> tuple[ControlResult, Ticket]:
     """Apply a request to the open run of a chain. Raises `CommandRefusal`, and appends nothing.
 
@@ -63,13 +64,15 @@ def control(
     run = run_to_control(core, workflow_id, ordinal, action)
     group_count = len(run.groups)
     if action is Action.TERMINATE:
-        return ControlResult(run.ordinal), terminate(core, run, reason, request_id=request_id)
+        return ControlResult(run.ordinal), terminate(
+            core, run, reason, request_id=request_id, by=by
+        )
     if action is Action.CANCEL:
-        ticket = cancel(core, run, reason, request_id)
+        ticket = cancel(core, run, reason, request_id, by)
     else:
         assert action in (Action.PAUSE, Action.RESUME), "only the engine times a run out"
-        is_paused = action is Action.PAUSE
-        ticket = _set_paused(core, run, is_paused=is_paused, reason=reason, request_id=request_id)
+        record = Controlled(action, core.log.now_us(), reason, request_id, by)
+        ticket = _set_paused(core, run, record)
     has_changed = len(run.groups) > group_count
     if action is Action.CANCEL and reason and not has_changed and not core.encryption.encrypts:
         why = "" if core.encryption.encrypts else f", with the reason {reason!r}"
@@ -79,18 +82,14 @@ def control(
     return ControlResult(run.ordinal, has_changed, state_of(run).is_paused, held), ticket
 
 
-def _set_paused(
-    core: Core, run: RunState, *, is_paused: bool, reason: str = "", request_id: bytes = b""
-) -> Ticket:
+def _set_paused(core: Core, run: RunState, record: Controlled) -> Ticket:
     """Pause or resume an open run, unless it is in that state. Return the ticket to wait for.
 
     A paused run takes no turn and starts no attempt of a step. Attempts that are running finish,
     and their outcomes are recorded for the code to receive after the run is resumed (CT-4).
     """
-    if state_of(run).is_paused == is_paused:
+    if state_of(run).is_paused == (record.action == Action.PAUSE):
         return run.last_ticket
-    action = Action.PAUSE if is_paused else Action.RESUME
-    record = Controlled(action, core.log.now_us(), reason, request_id)
     core.append(run, [record])
     note_appended(core, run, record)
     if run.held is None:

@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from fusee.engine.encryption import unreadable_error
 from fusee.engine.finishing import check_call
 from fusee.engine.lookup import CommandRefusal, find_open, ticket_of
@@ -24,6 +26,7 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.run_table import RunTable
+    from fusee.record.kinds import Actor
 
 
 RUNS_SINCE_MAX = 100
@@ -48,6 +51,7 @@ def signal(
     signal_id: str,
     payload: bytes,
     since: int = 0,
+    actor: Actor | None = None,
 ) -> SignalAccepted:
     """Record a signal. Raises `CommandRefusal`, and then appends nothing.
 
@@ -83,6 +87,8 @@ def signal(
     if signals.stage:
         check_call(core, run, signals, name)
     record = next_signal(core, run, signals, name, signal_id, payload, sender="")
+    if actor is not None:
+        record = replace(record, by=actor.by, reason=actor.reason)
     signals.add(record)
     ticket = core.append(run, [record])
     core.wake()

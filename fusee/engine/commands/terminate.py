@@ -33,9 +33,10 @@ def terminate(
     reason: str,
     status: Status = Status.TERMINATED,
     request_id: bytes = b"",
+    by: str = "",
 ) -> Ticket:
     """Close an open run with `status`. The end is durable when the returned ticket commits."""
-    ticket = core.append(*begin_termination(core, run, reason, status, request_id))
+    ticket = core.append(*begin_termination(core, run, reason, status, request_id, by))
     finish_termination(core, run)
     return ticket
 
@@ -46,6 +47,7 @@ def begin_termination(
     reason: str,
     status: Status = Status.TERMINATED,
     request_id: bytes = b"",
+    by: str = "",
 ) -> Part:
     """Mark an open run as closed, and return its last group. Its ID is free for a new run.
 
@@ -56,7 +58,7 @@ def begin_termination(
     now_us = core.log.now_us()
     records: list[AnyRecord] = [Closed(status, now_us, reason=reason)]
     if request_id:
-        records.insert(0, Controlled(Action.TERMINATE, now_us, reason, request_id))
+        records.insert(0, Controlled(Action.TERMINATE, now_us, reason, request_id, by))
     core.table.close(run, status)
     return run, records, CLOSES
 

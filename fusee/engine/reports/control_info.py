@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.base.durations import instant
-from fusee.record.kinds import Action, Controlled
+from fusee.record.kinds import Action, Controlled, Reset, Resumed, SignalReceived
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -18,25 +18,52 @@ if TYPE_CHECKING:
 
 EVENTS_MAX = 20
 """How many of the newest control events a description lists."""
+_EVENT_KINDS = frozenset((Controlled, Reset, Resumed, SignalReceived))
 
 
 class ControlEvent(msgspec.Struct, frozen=True):
     """A change of a run's state from outside its code.
 
     Attributes:
-        action: "cancel", "terminate", "pause", "resume", or "time_out" at the run's deadline.
+        action: "cancel", "terminate", "pause", "resume", "reset", "retry", "signal" for an
+            operator's signal, or "time_out" at the run's deadline. A reset or a retry that starts
+            a new run is an event of that run.
         at: When it was recorded.
         reason: The reason that the caller gave, or "".
+        by: Who asked for it; see `acting_as`. It is "" if the engine or another run did, or if the
+            group could not record names yet.
+        name: The name of a signal, or "".
     """
 
     action: str
     at: datetime
     reason: str = ""
+    by: str = ""
+    name: str = ""
+
+
+def event_of(record: AnyRecord) -> ControlEvent | None:
+    """Return the event that a record stands for, if it is a request from outside."""
+    name = ""
+    if isinstance(record, Controlled):
+        action = Action(record.action).name.lower()
+    elif isinstance(record, Reset):
+        action = "retry" if record.is_retry else "reset"
+    elif isinstance(record, Resumed) and record.request_id:
+        action = "retry"
+    elif isinstance(record, SignalReceived) and record.by:
+        action, name = "signal", record.name
+    else:
+        return None
+    return ControlEvent(action, instant(record.at_us), record.reason, record.by, name)
 
 
 def control_fields(history: History, turns: Iterable[Sequence[AnyRecord]]) -> dict[str, Any]:
     """Return the fields of `RunInfo` that describe the control state, by name."""
-    fields: dict[str, Any] = {}
+    records = (one for turn in turns for one in turn if type(one) in _EVENT_KINDS)
+    # A reset copies earlier requests behind its own record.
+    events = sorted(filter(None, map(event_of, records)), key=lambda event: event.at)
+    fields: dict[str, Any] = {"control_events": events[-EVENTS_MAX:]}
     if history.status_text:
         fields["status_text"] = history.status_text.decode(errors="replace")
     if history.closed is not None and history.closed.reason:
@@ -45,17 +72,12 @@ def control_fields(history: History, turns: Iterable[Sequence[AnyRecord]]) -> di
     if state is None:
         return fields
     options = state.options
-    records = [record for turn in turns for record in turn if isinstance(record, Controlled)]
     return fields | {
         "cancel_requested": state.cancel is not None,
         "paused": state.is_paused and history.closed is None,
         "memo": _decode_memo(options.memo),
         "delayed_until": instant(options.start_us) if options.start_us else None,
         "deadline": instant(options.deadline_us) if options.deadline_us else None,
-        "control_events": [
-            ControlEvent(Action(record.action).name.lower(), instant(record.at_us), record.reason)
-            for record in records[-EVENTS_MAX:]
-        ],
     }
 
 

@@ -23,7 +23,7 @@ from fusee.base.limits import (
     PAGE_RUN_VALUE_CHARS_MAX,
     TREE_RUNS_MAX,
 )
-from fusee.engine.reports.control_info import EVENTS_MAX
+from fusee.engine.reports.control_info import EVENTS_MAX, event_of
 from fusee.engine.reports.describe import (
     describe_history,
     entries_of,
@@ -42,7 +42,6 @@ from fusee.record.kinds import (
     AttemptFailed,
     ChildStarted,
     Completed,
-    Controlled,
     Delivered,
     Described,
     Drawn,
@@ -96,7 +95,7 @@ class JournalIndex:
         self._cancelled_after: int | None = None
         self._size_bytes = 0
         self._attributes = dict(self._history.started.attributes)
-        self._controls: deque[Controlled] = deque(maxlen=EVENTS_MAX)
+        self._controls: deque[AnyRecord] = deque(maxlen=EVENTS_MAX)
         self._patches: dict[str, None] = {}
         self._signalled: dict[str, None] = {}
         self._links = Links(ordinal)
@@ -199,6 +198,8 @@ class JournalIndex:
         self._forget_delivered()
 
     def _add_record(self, turn: int, record: AnyRecord) -> None:
+        if event_of(record) is not None:
+            self._controls.append(record)
         match record:
             case Scheduled() | Drawn() | Described():
                 self._add_call(turn, record)
@@ -217,8 +218,6 @@ class JournalIndex:
                 turns.append(turn)
             case SignalReceived():
                 self._signal_turns[record.number] = turn
-            case Controlled():
-                self._controls.append(record)
             case _:
                 pass
 

@@ -139,6 +139,11 @@ class CallSignature:
         ]
         return f"{self.name}{self._signature.replace(parameters=parameters)}"
 
+    @property
+    def parameters(self) -> list[tuple[str, Codec, Any]]:
+        """For each parameter: its key in a payload, its codec, and its default."""
+        return [(param.key, param.codec, param.default) for param in self._params]
+
     def _param(self, index: int, parameter: Parameter, resolve: _Resolver) -> _Param:
         try:
             return self._typed(index, parameter, resolve(parameter.name, parameter.annotation))

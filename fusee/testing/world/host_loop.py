@@ -79,6 +79,8 @@ class HostLoop(WorkflowLoop):
     """The event loop of one process, or of the scenario and clients outside."""
 
     runs_workflow_code = False
+    simulated_user = "simulation"
+    """Replaces `user@host` in the records of operators' actions."""
 
     def __init__(
         self,

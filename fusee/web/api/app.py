@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import uuid
+from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
@@ -16,6 +17,7 @@ from starlette.routing import Route
 
 from fusee.base.logging import logger
 from fusee.base.names import check_id
+from fusee.client.actor import acting_as
 from fusee.record.failure.recorded import text_of
 from fusee.web.api import PREFIX
 from fusee.web.api.openapi import openapi_document
@@ -25,7 +27,7 @@ from fusee.web.api.routes.completions import check_token
 from fusee.web.api.schemas import ErrorDetail, ErrorResponse
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.guard import RequestGuard
-from fusee.web.identity import AccessDenied, identity_of
+from fusee.web.identity import AccessDenied, Role, identity_of
 from fusee.web.values import parse_json
 
 if TYPE_CHECKING:
@@ -100,7 +102,9 @@ async def _answer(target: WebTarget, route: ApiRoute, request: Request) -> Respo
         if route.role is None and data:
             await check_token(target, path["token"])
         body = _body(route, data)
-        answer = await route.handler(ApiCall(target, path, parameters, body, key, identity))
+        reason = getattr(body, "reason", "") or getattr(parameters, "reason", "")
+        with acting_as(identity.name, reason) if route.role is Role.OPERATE else nullcontext():
+            answer = await route.handler(ApiCall(target, path, parameters, body, key, identity))
         return _json(200, answer, headers)
     except AccessDenied as denied:
         return _refusal(denied)

@@ -14,8 +14,8 @@ from fusee.base.names import check_id, check_name, check_reason
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reset_types import Reapply
 from fusee.record.failure.recorded import text_of
-from fusee.web.access import AccessDenied
 from fusee.web.errors import INTERNAL_ERROR, status_of
+from fusee.web.identity import AccessDenied, Role
 from fusee.web.ui.formats import link
 from fusee.web.ui.page import Page, PageCall
 from fusee.web.values import parse_json, payload_of
@@ -34,6 +34,7 @@ class RunAction(NamedTuple):
     effect: str
     done: str
     is_destructive: bool = False
+    role: Role = Role.OPERATE
 
 
 ACTIONS = {
@@ -43,6 +44,7 @@ ACTIONS = {
             "signal",
             "The run receives this signal. It cannot be taken back.",
             "The signal is recorded.",
+            role=Role.CALL,
         ),
         RunAction(
             "retry",
@@ -113,6 +115,7 @@ async def _action_and_run(call: PageCall) -> tuple[RunAction, RunInfo]:
     action = ACTIONS.get(call.parameters.get("do", ""))
     if action is None:
         raise ValueError(f"there is no such action; the actions are: {', '.join(ACTIONS)}")
+    call.identity.require(action.role)
     page = await call.target.call(requests.JournalPageRequest(*call.run(), first=0, limit=1))
     return action, page.info
 
@@ -148,7 +151,7 @@ def _request_id(form: Mapping[str, str]) -> bytes:
 def _reset_request(
     call: PageCall, info: RunInfo, form: Mapping[str, str], *, is_dry_run: bool
 ) -> requests.ResetRequest:
-    fields = PageCall(call.target, form, call.allows_actions)
+    fields = PageCall(call.target, form, call.allows_actions, call.identity)
     text = form.get("to", "").strip()
     position = fields.number("to", requests.EVERY_POSITION) if text.isdecimal() else None
     choices: dict[str, Reapply] = {choice: choice for choice in get_args(Reapply)}

@@ -20,10 +20,11 @@ from fusee.base.checksum import hash128
 from fusee.base.durations import instant
 from fusee.base.logging import logger
 from fusee.base.version import __version__
+from fusee.client.actor import acting_as
 from fusee.record.failure.recorded import text_of
-from fusee.web.access import AccessDenied
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.guard import RequestGuard
+from fusee.web.identity import AccessDenied, identity_of
 from fusee.web.ui import actions, csrf, formats, operations, run_list, runs
 from fusee.web.ui.page import Page, PageCall
 
@@ -59,7 +60,7 @@ def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASG
     """Return the application that serves the pages."""
 
     def call_of(request: Request) -> PageCall:
-        return PageCall(target, request.query_params, config.actions)
+        return PageCall(target, request.query_params, config.actions, identity_of(request.scope))
 
     async def show(function: PageFunction, request: Request) -> Response:
         try:
@@ -72,7 +73,9 @@ def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASG
             body = (await request.body()).decode()
             form = dict(parse_qsl(body, max_num_fields=FORM_FIELDS_MAX, errors="strict"))
             csrf.check_token(request, form)
-            outcome = await actions.execute(call_of(request), form)
+            call = call_of(request)
+            with acting_as(call.identity.name, form.get("reason", "")):
+                outcome = await actions.execute(call, form)
         except Exception as error:
             outcome = _error_page(request, error)
         if isinstance(outcome, str):

@@ -11,6 +11,7 @@ from fusee.base.names import check_id
 if TYPE_CHECKING:
     from collections.abc import Mapping
 
+    from fusee.web.identity import Identity, Role
     from fusee.web.target import WebTarget
 
 
@@ -21,6 +22,11 @@ class PageCall:
     target: WebTarget
     parameters: Mapping[str, str]
     allows_actions: bool
+    identity: Identity
+
+    def may(self, role: Role) -> bool:
+        """Return whether to offer the client the actions that need a role."""
+        return self.allows_actions and role in self.identity.roles
 
     def number(self, name: str, highest: int) -> int | None:
         """Return a parameter that counts from 1, or None if it is absent. Raises `ValueError`."""

@@ -1,0 +1,156 @@
+"""Find the types of the registered workflows, and of the messages that their code can reach."""
+
+from __future__ import annotations
+
+import inspect
+import sys
+from types import CodeType, FunctionType, ModuleType
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from fusee.api.code_types import CallTypes, CodeTypes
+from fusee.base.errors import EncodeError, PayloadError
+from fusee.record.codec.exact import plain_payload
+from fusee.record.codec.json_schema import DEFINITIONS, SchemaBuilder, with_references
+from fusee.sdk.messages import Query, Signal, Update
+from fusee.sdk.workflow import Workflow
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Iterator
+
+    from fusee.record.codec.json_schema import Schema
+    from fusee.sdk.registry import Registry
+
+    Message = Signal[Any] | Query[Any, Any] | Update[Any, Any]
+
+VISITED_MAX = 5_000
+"""How many functions, classes and modules are searched for messages, the nearest first."""
+
+
+def code_types(registry: Registry) -> CodeTypes:
+    """Return the types of a registry's code. Messages that share a name get a union."""
+    builder = SchemaBuilder()
+    names = sorted({name for name, _ in registry.code})
+    found = CodeTypes(
+        {name: _workflow_types(builder, registry.newest(name)) for name in names},
+        definitions=builder.definitions,
+    )
+    for message in sorted(_messages_of(registry), key=lambda one: one.name):
+        try:
+            codecs = (message.codec,) if isinstance(message, Signal) else message.codecs
+        except EncodeError:
+            continue  # Nobody can send it.
+        given, *result = (builder.schema_of(codec.plan) for codec in codecs)
+        kinds = {Signal: found.signals, Query: found.queries, Update: found.updates}
+        table = next(table for kind, table in kinds.items() if isinstance(message, kind))
+        _add(table, message.name, CallTypes(given, *result[:1] or [{}]))
+    return found
+
+
+def merged(first: CodeTypes, second: CodeTypes) -> CodeTypes:
+    """Return the types of two workers. For a workflow that both have, the second counts."""
+    shared = first.definitions.keys() & second.definitions.keys()
+    if any(first.definitions[name] != second.definitions[name] for name in shared):
+        suffix = f"_{len(first.workflows)}"  # Other classes have the same names.
+        plain = with_references(msgspec.to_builtins(second), lambda n: DEFINITIONS + n + suffix)
+        plain["definitions"] = {name + suffix: one for name, one in plain["definitions"].items()}
+        second = msgspec.convert(plain, CodeTypes)
+    tables = dict(first.signals), dict(first.queries), dict(first.updates)
+    for table, added in zip(tables, (second.signals, second.queries, second.updates), strict=True):
+        for name, types in added.items():
+            _add(table, name, types)
+    definitions = first.definitions | second.definitions
+    return CodeTypes(first.workflows | second.workflows, *tables, definitions)
+
+
+def _add(table: dict[str, CallTypes], name: str, types: CallTypes) -> None:
+    known = table.get(name, types)
+    table[name] = CallTypes(_either(known.input, types.input), _either(known.result, types.result))
+
+
+def _either(one: Schema, other: Schema) -> Schema:
+    return one if one == other else {"anyOf": [one, other]}
+
+
+def _workflow_types(builder: SchemaBuilder, workflow: Workflow[Any, Any]) -> CallTypes:
+    properties: dict[str, Schema] = {}
+    required: list[str] = []
+    for key, codec, default in workflow.signature.parameters:
+        properties[key] = builder.schema_of(codec.plan)
+        if default is not inspect.Parameter.empty:
+            try:
+                value = msgspec.json.decode(plain_payload(codec.encode(default)) or b"null")
+                msgspec.msgpack.encode(value)  # The answer is sent in this form.
+            except (PayloadError, OverflowError):
+                continue
+            properties[key]["default"] = value
+        elif key.isidentifier():  # Not "*" or "**".
+            required.append(key)
+    given = {
+        "type": "object",
+        "properties": properties,
+        "required": required,
+        "additionalProperties": False,
+    }
+    result = builder.schema_of(workflow.signature.result_codec.plan)
+    return CallTypes(given, result, workflow.version, inspect.cleandoc(workflow.__doc__ or ""))
+
+
+def _messages_of(workflows: Iterable[Workflow[Any, Any]]) -> Iterator[Message]:
+    """Yield the messages in the workflows' modules, and those that their code reaches by name.
+
+    That follows calls of helper functions, and attributes of modules and classes.
+    """
+    functions = [inspect.unwrap(workflow.fn) for workflow in workflows]
+    scopes = {id(one): one for fn in functions if (one := getattr(fn, "__globals__", None))}
+    values = [value for scope in scopes.values() for value in list(scope.values())]
+    # Ask for types, because `isinstance` would wake a lazy proxy.
+    ahead = [*(one for one in values if _is_message(one)), *functions]
+    seen = set(map(id, ahead))
+    for count, value in enumerate(ahead):
+        if _is_message(value):
+            yield value
+        elif count < VISITED_MAX:
+            added = {id(one): one for one in _used_by(value) if id(one) not in seen}
+            seen |= added.keys()
+            ahead += added.values()
+
+
+def _is_message(value: object) -> bool:
+    return issubclass(type(value), Signal | Query | Update)
+
+
+def _used_by(value: Any) -> Iterator[Any]:
+    """Yield the messages, functions and classes that a function or a class names."""
+    found: list[Any] = []
+    if issubclass(type(value), type):
+        found = [one for cls in value.__mro__[:-1] for one in vars(cls).values()]
+    elif type(value) is FunctionType:
+        names = dict.fromkeys(_names_in(value.__code__))
+        scopes = [value.__globals__]
+        for scope in scopes:
+            for one in (scope[name] for name in names if name in scope):
+                if type(one) is not ModuleType:
+                    found.append(one)
+                elif all(vars(one) is not other for other in scopes):
+                    scopes.append(vars(one))
+        found.append(vars(value).get("__wrapped__"))
+    for one in found:
+        if _is_message(one):
+            yield one
+        elif issubclass(type(one), Workflow):
+            yield one.fn
+        elif issubclass(type(one), staticmethod | classmethod):
+            yield one.__func__
+        elif issubclass(type(one), FunctionType | type):
+            package = str(one.__module__).partition(".")[0]
+            if package != "fusee" and package not in sys.stdlib_module_names:
+                yield one
+
+
+def _names_in(code: CodeType) -> Iterator[str]:
+    yield from code.co_names
+    for inner in code.co_consts:
+        if isinstance(inner, CodeType):
+            yield from _names_in(inner)
