@@ -12,11 +12,16 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import UpgradeRequired
 from fusee.base.format_levels import FormatLevel
+from fusee.base.limits import GROUP_BYTES_MAX, PAYLOAD_BYTES_MAX
 from fusee.sdk.ops.patches import is_past_journal
 from fusee.sdk.ops.repeated_updates import IN_REPETITION
 
 if TYPE_CHECKING:
+    from fusee.journal.history import History
     from fusee.sdk.activation import Activation
+
+_SPLIT_BYTES_MIN = (GROUP_BYTES_MAX - PAYLOAD_BYTES_MAX) // 2
+"""The first group of a turn that is split has more than this, and a crash may keep only that."""
 
 
 def check_later_call(activation: Activation, feature: str) -> None:
@@ -45,4 +50,19 @@ def _is_allowed(activation: Activation) -> bool:
         turn = history.delivery_count - len(history.deliveries)
         return (turn, machine.next_position) >= history.first_later_call
     is_committed = activation.services.group_level() >= FormatLevel.LATER_CALLS
-    return is_committed and is_past_journal(activation)
+    if not (is_committed and is_past_journal(activation)):
+        return False
+    return history is None or _may_be_incomplete(history, machine.now_us)
+
+
+def _may_be_incomplete(history: History, turn_us: int) -> bool:
+    """Return whether the journal may lack the end of its last turn, which began at `turn_us`.
+
+    A complete turn would have recorded the call. So it was refused, and a query may have shown what
+    the code did about that.
+    """
+    reset = history.reset
+    is_cut = reset is not None and history.position_last < reset.position and turn_us <= reset.at_us
+    calls = (call for call in history.scheduled.values() if call.at_us == turn_us)
+    may_be_split = sum(call.size_bytes for call in calls) > _SPLIT_BYTES_MIN
+    return not history.has_turns or is_cut or may_be_split

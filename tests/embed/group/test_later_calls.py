@@ -128,6 +128,29 @@ async def test_a_refusal_that_an_update_has_reported_is_not_taken_back():
 
 
 @workflow
+async def shows_refusal(ctx: Context) -> str:
+    end = ctx.wait_for("end")
+    seen = await attempt(ctx, "child")
+    ctx.on_query("seen")(lambda: seen)
+    await end
+    return seen
+
+
+@in_loop
+async def test_a_refusal_at_the_end_of_the_last_turn_is_not_taken_back():
+    async with three(shows_refusal, child) as (group, replicas):
+        set_level(replicas, 3)
+        run = await replicas[2].engine.start(shows_refusal, "s")
+        assert await run.query("seen") == "refused"
+
+        set_level(replicas, ALLOWING)
+        group.elect(replicas[1])
+        await run.signal("end")
+
+        assert await run.result() == "refused"
+
+
+@workflow
 async def zone_of(ctx: Context, when: datetime) -> str:
     return str(when.tzinfo)
 
