@@ -151,6 +151,8 @@ class RunParker:
         for due in found:
             if due.ordinal <= core.table.last_gone(due.workflow_id):
                 continue  # The run has ended, but the store has not applied that yet.
+            if not core.owns(due.workflow_id):
+                continue  # A worker has given up the shard since it asked.
             key = TimerKey(*due, PARKED_POSITION)
             run = core.table.remembered(due.workflow_id)
             # What memory knows of a run is newer.
