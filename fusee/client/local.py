@@ -77,6 +77,7 @@ ADMISSION_TIMEOUT_S = 30.0
 FINISHING_WAIT_S = 25.0
 """How long a signal waits for a finishing run that no timer ends. A retrying caller gives up after
 30 s, and must get the refusal before that."""
+NOT_OWNED = "the shard of this ID has moved to another worker"
 _CLOCK_STEP_S = 0.01
 """A loop may fire a timer slightly before its time."""
 REPLAY_POLLS_MAX, REPLAY_POLL_S = 200, 0.005
@@ -215,6 +216,13 @@ class LocalDispatcher:
         finally:
             self._waiters.discard(future)
 
+    async def wait_for_index(self, miss: IndexMiss) -> None:
+        """Wait for the answer to a worker's look-up. Raises `NotPrimary` for another's ID."""
+        self._check_usable()
+        if not self.core.owns(miss.workflow_id):
+            raise NotPrimary(NOT_OWNED)
+        await self.wait(lambda take: miss.when_known(partial(take, None)))
+
     async def confirmed(self) -> None:
         """Wait until a quorum confirms that this engine is still the primary (Q-1, CA-2, K-2).
 
@@ -320,8 +328,13 @@ class LocalDispatcher:
         while True:
             try:
                 return self.guarded(send)
-            except CommandRefusal as raised:
+            except (CommandRefusal, IndexMiss) as raised:
                 refused = raised.with_traceback(None)
+            if isinstance(refused, IndexMiss):
+                # If the whole request were executed again, its 25 s would begin again.
+                await self.wait_for_index(refused)
+                await self.admit()
+                continue
             if not isinstance(refused, RunFinishing):
                 raise await self._error_of(refused)
             if refused.closes_soon:

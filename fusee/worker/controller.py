@@ -58,7 +58,7 @@ class WorkerController:
         self._takes_shards = hello.takes_shards
         self._generation = fork.generation
         self.local = local = parts.create_dispatcher(self._check_usable, link.confirm)
-        handlers = WorkerHandlers(local, parts.registry, parts.loop, self._check_usable)
+        handlers = WorkerHandlers(local, parts.registry, parts.loop)
         handlers.register(parts.remote_versions)
         with_runs = handlers.with_runs
         self.router = router = WorkerRouter(local, link, parts.loop, self._check_usable)

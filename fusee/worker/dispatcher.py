@@ -13,6 +13,7 @@ from fusee.api.requests import CheckStartRequest, CodeTypesRequest, DeleteReques
 from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineError, NotPrimary
 from fusee.base.limits import SHARD_COUNT
+from fusee.client.local import NOT_OWNED
 from fusee.client.start_check import check_own_arguments
 from fusee.engine.outbox.dispatch import when_sent
 from fusee.engine.outbox.receiver import receive_all
@@ -31,8 +32,6 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-NOT_OWNED = "the shard of this ID has moved to another worker"
-
 
 class WorkerHandlers:
     """The handlers by which a worker's `LocalDispatcher` differs from an engine's.
@@ -47,13 +46,11 @@ class WorkerHandlers:
         local: LocalDispatcher,
         registry: Registry,
         loop: asyncio.AbstractEventLoop,
-        check_usable: Callable[[], None],
     ) -> None:
         self._local = local
         self._core = local.core
         self._registry = registry
         self._loop = loop
-        self._check_usable = check_usable
         self._scopes: defaultdict[int, dict[asyncio.Timeout, None]] = defaultdict(dict)
         """By shard, a timeout without a deadline around each request, by which it can be ended."""
 
@@ -81,20 +78,13 @@ class WorkerHandlers:
                         return await handler(request)
                     except IndexMiss as raised:
                         miss = raised.with_traceback(None)
-                    await self._wait_for_index(miss)
+                    await self._local.wait_for_index(miss)
         except TimeoutError:
             if not scope.expired():
                 raise
         finally:
             scopes.pop(scope, None)
         raise NotPrimary(NOT_OWNED)
-
-    async def _wait_for_index(self, miss: IndexMiss) -> None:
-        """Wait for the answer to a look-up. Raises `NotPrimary` for another worker's ID."""
-        self._check_usable()
-        if not self._core.owns(miss.workflow_id):
-            raise NotPrimary(NOT_OWNED)
-        await self._local.wait(lambda take: miss.when_known(partial(take, None)))
 
     async def with_runs(self, work: Callable[[], T]) -> T:
         """Call `work`, and call it again each time that a look-up that it missed is answered."""
@@ -103,7 +93,7 @@ class WorkerHandlers:
                 return work()
             except IndexMiss as raised:
                 miss = raised.with_traceback(None)
-            await self._wait_for_index(miss)
+            await self._local.wait_for_index(miss)
 
     async def _receive(self, request: MessagesRequest) -> list[Receipt]:
         """Apply the messages of another run. Their receipts leave once that is committed."""

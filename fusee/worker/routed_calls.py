@@ -12,12 +12,12 @@ from fusee.api.requests import AnyRequest, StartRequest
 from fusee.base.errors import EngineStopped, NotPrimary, Overloaded
 from fusee.base.limits import ROUTED_ANSWER_BYTES_MAX
 from fusee.client.encryption import encode_message
+from fusee.client.local import NOT_OWNED
 from fusee.client.request_executor import RequestExecutor, error_reply
 from fusee.client.start_check import KnownCode
 from fusee.wire.body import body_decoder
 from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import Answer, Retry
-from fusee.worker.dispatcher import NOT_OWNED
 
 if TYPE_CHECKING:
     import asyncio

@@ -14,7 +14,7 @@ from fusee.base.limits import FORWARDED_CALLS_MAX, SHARD_COUNT
 from tests.server.scripted import id_in, with_manual_time
 from tests.support.aio import spin
 from tests.support.steps import Held
-from tests.worker.deployment import GRACE_S, deployed, id_of, pass_time, shards_of, until
+from tests.worker.deployment import GRACE_S, deployed, id_of, in_time, pass_time, shards_of, until
 from tests.worker.flows import BlockedThread, one_step, sleeper, takes_two
 
 
@@ -158,6 +158,57 @@ async def test_parked_runs_leave_memory_and_wake_at_their_time(tmp_path, moves):
         await pass_time(150)
 
         assert await far.result() == "awake"
+
+
+async def park_all(client, worker):
+    while list(worker.runtime.core.table.in_memory()):
+        await pass_time(1)
+        await client.count()
+
+
+@with_manual_time
+async def test_due_times_that_arrive_after_their_shard_was_given_up_arm_no_timer(tmp_path):
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, sleeper)
+        client, core = await site.join(), worker.runtime.core
+        moving = await first_to_move(site, worker, sleeper)
+        await client.start(sleeper, moving, 55.0)
+        await park_all(client, worker)
+        site.pipe(worker).to_server.hold()
+        worker.runtime.scheduler.parking.read_again()
+        await site.join(sleeper)
+        await until(lambda: not core.owns(moving))
+
+        site.pipe(worker).to_server.resume()
+        await until(lambda: not worker.runtime.scheduler.parking.is_reading)
+
+        assert not [key for key in core.timers.live if key.workflow_id]
+
+
+@workflow
+async def never_done(ctx: Context) -> None:
+    @ctx.on_update("wait")
+    async def on_wait() -> None:
+        await ctx.wait_for("never")
+
+    await ctx.wait_for("end")
+
+
+@with_manual_time
+async def test_a_signal_is_refused_in_time_although_its_finishing_run_leaves_memory(tmp_path):
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, never_done)
+        client = await site.join()
+        run = await client.start(never_done, "run")
+        await run.start_update("wait")
+        await run.signal("end")
+
+        late = asyncio.ensure_future(run.signal("late"))
+        await park_all(client, worker)
+        assert not late.done()
+
+        with pytest.raises(fusee.WorkflowFinished, match="none of its code can read"):
+            await in_time(late)
 
 
 @with_manual_time
