@@ -14,17 +14,16 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import SEARCHES_MAX
-from fusee.engine.run_state import RunState
 from fusee.io.host.background import BREAKS_MAX, END_S_MAX, run_in_background
 from fusee.store.failures import unreadable
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Sequence
 
     from fusee.engine.core import Core
     from fusee.engine.reports.list_types import HoldReasons, ListRequest, RunCount, RunPage
     from fusee.engine.reports.page_types import StatusCounts
-    from fusee.engine.run_state import FinishedRun
+    from fusee.engine.run_table import RunTable
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake
     from fusee.store.location import DatabaseLocation
@@ -120,7 +119,7 @@ class SearchService:
             async with self._lock:
                 self._stored.index.check_trusted()
                 core = self._core
-                held, now_us = held_of(core.table.in_memory()), core.log.now_us()
+                held, now_us = held_of(core.table), core.log.now_us()
                 executor = self._executor = self._executor or self._connect()
                 executor.code = self.code
 
@@ -184,10 +183,7 @@ class SearchService:
             self._executor.interrupt()
 
 
-def held_of(runs: Iterable[RunState | FinishedRun]) -> HoldReasons:
-    """Return the reason for each of these runs that is held."""
-    return {
-        (run.workflow_id, run.ordinal): run.held.reason
-        for run in runs
-        if isinstance(run, RunState) and run.held is not None and run.is_open
-    }
+def held_of(table: RunTable) -> HoldReasons:
+    """Return the reason for each run that is held."""
+    runs = table.held_runs()
+    return {(run.workflow_id, run.ordinal): run.held.reason for run in runs if run.held}

@@ -79,7 +79,7 @@ def reload(core: Core, run: RunState) -> None:
 def hold(core: Core, run: RunState, held: Hold) -> None:
     """Hold a run that cannot continue. It has not failed, and uses no CPU."""
     record_inbox(core, run)
-    run.held = held
+    core.table.hold(run, held)
     control = run.control
     unload(core, run)
     if run.is_open:

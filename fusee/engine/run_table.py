@@ -25,6 +25,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Container, Iterator
 
     from fusee.engine.run_index import RunIndex, StoredRun
+    from fusee.engine.run_state import Hold
     from fusee.engine.timers import TimerKey
     from fusee.record.kinds import Started
 
@@ -55,6 +56,7 @@ class RunTable:
         "_absent",
         "_gone",
         "_gone_ops",
+        "_held_ids",
         "_is_encrypted",
         "_latest",
         "_leaving",
@@ -102,6 +104,8 @@ class RunTable:
         """The last ID that was looked up and has no newest run (it is unused, or that run was
         deleted), with its last ordinal. This is a cache: a start looks its ID up several times.
         """
+        self._held_ids: dict[str, None] = {}
+        """The IDs of the open runs that have been held. Some may have been released since."""
         self._gone: dict[str, set[int]] = {}
         """By ID, the runs that were deleted and that the store may still have."""
         self._gone_ops: deque[tuple[int, str, int]] = deque()
@@ -297,6 +301,13 @@ class RunTable:
         runs = self._latest.values()
         return [run for run in runs if isinstance(run, RunState) and run.closed_status is None]
 
+    def held_runs(self) -> list[RunState]:
+        """Return the open runs in memory that are held. This does not look at the other runs."""
+        runs = map(self._latest.get, self._held_ids)
+        held = [run for run in runs if isinstance(run, RunState) and run.held and run.is_open]
+        self._held_ids = {run.workflow_id: None for run in held}
+        return held
+
     def all(self) -> Iterator[RunState | FinishedRun]:
         """Iterate over all users' runs: first copies of the stored ones, then those in memory."""
         in_memory = [run for run in self.in_memory() if run.workflow_id not in HIDDEN_IDS]
@@ -337,12 +348,22 @@ class RunTable:
         assert run.closed_status is None
         run.closed_status = status
         self.open_count -= 1
+        if self._held_ids:
+            self._held_ids.pop(run.workflow_id, None)
+
+    def hold(self, run: RunState, held: Hold) -> None:
+        """Note that a run is held."""
+        run.held = held
+        if run.is_open:
+            self._held_ids[run.workflow_id] = None
 
     def undo_close(self, run: RunState) -> None:
         """Reopen a run whose end was not committed."""
         assert run.closed_status is not None
         run.closed_status = run.end = None
         self.open_count += 1
+        if run.held is not None:
+            self.hold(run, run.held)
 
     def undo_start(self, run: RunState) -> None:
         """Remove a run whose start was not committed. Its ordinal and request ID are free again."""

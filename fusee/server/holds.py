@@ -43,7 +43,7 @@ class HeldRuns:
             else:
                 self._missing.pop(run, None)
             if reason:
-                run.held = Hold(reason, f"worker {session.name} holds this run")
+                self._core.table.hold(run, Hold(reason, f"worker {session.name} holds this run"))
                 self._by_shard[run.shard].add(run)
             else:
                 run.held = None
