@@ -18,7 +18,7 @@ from typing import Any
 from bench.__main__ import new_parser, run
 from bench.rows import Row, checked, failed_row, progress
 
-FEATURES = ("children", "schedules", "encryption", "web_ui", "backup", "history")
+FEATURES = ("children", "bulk", "schedules", "encryption", "web_ui", "backup", "history")
 """Modules with `measure(place, quick=...) -> list[Row]`."""
 
 

@@ -85,6 +85,7 @@ if TYPE_CHECKING:
     from fusee.embed.update_handle import UpdateHandle
     from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus
+    from fusee.engine.reports.list_types import BulkResult
     from fusee.record.codec.payload import register_type
     from fusee.record.failure.encode import is_error
     from fusee.record.failure.snapshot import Snapshot
@@ -121,6 +122,7 @@ __all__ = [
     "Backlogged",
     "BackupConfig",
     "BadQuery",
+    "BulkResult",
     "Child",
     "ChildLimitExceeded",
     "Cluster",
@@ -234,6 +236,7 @@ _HOMES = {
     "fusee.embed.sync": ("SyncEngine", "SyncRun", "SyncUpdateHandle"),
     "fusee.embed.update_handle": ("UpdateHandle",),
     "fusee.engine.reports.describe": ("JournalEntry", "RunInfo", "RunStatus"),
+    "fusee.engine.reports.list_types": ("BulkResult",),
     "fusee.record.failure.encode": ("is_error",),
     "fusee.record.codec.payload": ("register_type",),
     "fusee.record.failure.snapshot": ("Snapshot",),

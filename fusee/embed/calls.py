@@ -17,12 +17,13 @@ from fusee.sdk.messages import SignalSender, UpdateSender, signal_of, update_of
 from fusee.wire.calls import StartMessage
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Mapping
+    from collections.abc import Callable, Iterable, Mapping
 
+    from fusee.embed.bulk import Bulk, NamedRun
     from fusee.embed.options import StartOptions
     from fusee.embed.schedules import Schedules
     from fusee.engine.commands.start import OnConflict, Reuse
-    from fusee.engine.reports.list_types import RunCount
+    from fusee.engine.reports.list_types import BulkResult, RunCount
     from fusee.engine.reports.tree import RunTree
     from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.retry import Duration
@@ -262,6 +263,30 @@ class EngineCalls(CompletionCalls):
         """
         wanted = matching(query, match)
         return await self._client().call(CountRunsRequest(wanted.query, wanted.keys))
+
+    def bulk(
+        self,
+        runs: str | Iterable[str | NamedRun],
+        *,
+        match: Iterable[SearchChange] = (),
+        request_id: str | None = None,
+        progress: Callable[[BulkResult], object] | None = None,
+    ) -> Bulk:
+        """Return an object that cancels, retries, signals or otherwise acts on many runs.
+
+        Args:
+            runs: A query, as for `runs`; it needs a condition, such as `"run > 0"` for all runs.
+                Or a list of workflow IDs, handles, or rows of a list.
+            match: Search attributes that the runs of the query must have.
+            request_id: Makes a call safe to repeat in another process, as after a crash. The
+                default is a new ID, which serves for a repetition on the returned object.
+            progress: A function that gets the outcomes so far, after every 100 runs or fewer. It
+                is called on the engine's loop, so it must not block.
+        """
+        from fusee.embed.bulk import Bulk  # A late import (LI-1).
+
+        request_id = self._new_id() if request_id is None else request_id
+        return Bulk(self._client, runs, match, request_id, progress)
 
     async def tree(self, workflow_id: str, ordinal: int | None = None) -> RunTree:
         """Return a run together with the runs that are linked to it.

@@ -16,6 +16,7 @@ from fusee.embed.limits import SyncLimits
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterable, Mapping
 
+    from fusee.embed.bulk import NamedRun, SyncBulk
     from fusee.embed.loop_bridge import LoopBridge
     from fusee.embed.run_handle import Run, SignalDropped
     from fusee.embed.run_list import RunList
@@ -23,7 +24,7 @@ if TYPE_CHECKING:
     from fusee.embed.update_handle import UpdateHandle
     from fusee.engine.commands.start import OnConflict, Reuse
     from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
-    from fusee.engine.reports.list_types import RunCount
+    from fusee.engine.reports.list_types import BulkResult, RunCount
     from fusee.engine.reports.tree import RunTree
     from fusee.engine.reset_types import Reapply
     from fusee.sdk.messages import QueryCaller, SignalSender, UpdateSender
@@ -188,6 +189,20 @@ class SyncEngine:
         """Return how many runs match; see `Engine.count`."""
         values = tuple(match)  # A lazy iterable, such as a query set, belongs to this thread.
         return self._bridge.call(lambda: self._engine.count(query, match=values))
+
+    def bulk(
+        self,
+        runs: str | Iterable[str | NamedRun],
+        *,
+        match: Iterable[SearchChange] = (),
+        request_id: str | None = None,
+        progress: Callable[[BulkResult], object] | None = None,
+    ) -> SyncBulk:
+        """Return an object that acts on many runs; see `Engine.bulk`."""
+        from fusee.embed.bulk import SyncBulk  # A late import (LI-1).
+
+        calls = self._engine.bulk(runs, match=match, request_id=request_id, progress=progress)
+        return SyncBulk(calls, self._bridge)
 
     def tree(self, workflow_id: str, ordinal: int | None = None) -> RunTree:
         """Return a run with the runs that it is linked with; see `Engine.tree`."""

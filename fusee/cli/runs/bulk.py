@@ -1,6 +1,6 @@
-"""Apply a command to every run that matches a query, one run at a time and at a limited rate.
+"""The options, the prompt and the messages of a command that acts on many runs.
 
-The actions are idempotent, so repeating an interrupted command finishes the job.
+`fusee.client.bulk` selects the runs and sends the requests, here one at a time, at a limited rate.
 """
 
 from __future__ import annotations
@@ -8,31 +8,29 @@ from __future__ import annotations
 import re
 import sys
 import time
-from collections.abc import Callable, Container, Iterable
-from contextlib import redirect_stdout
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
+from collections.abc import Callable, Coroutine, Generator, Iterable
+from contextlib import contextmanager, redirect_stdout
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 
 import click
-import msgspec
 
-from fusee.admin.messages import RefusalKind
-from fusee.api.requests import CountRunsRequest
+from fusee.admin.messages import Refusal, RefusalKind
 from fusee.base.durations import seconds
+from fusee.base.format_levels import INITIAL_LEVEL
 from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of
 from fusee.cli.options import SECONDS_MAX
 from fusee.cli.output import print_note, visible
-from fusee.cli.runs.list import RunListPrinter, parsed, run_exists
-from fusee.search.expressions import as_of, text_of
+from fusee.cli.runs.list import parsed
 
 if TYPE_CHECKING:
+    from fusee.api.requests import Request
     from fusee.cli.target.caller import Target
-    from fusee.engine.projection.fold import RunKey
+    from fusee.engine.reports.list_types import BulkResult
 
 F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")
 _RATE = re.compile(r"\s*([0-9]+(?:\.[0-9]+)?)\s*(?:(?:/|per )\s*([A-Za-z]+)\s*)?")
 _REFUSALS = (ExitCode.REFUSED, ExitCode.NOT_FOUND)
-_CHAIN_ENDED = (RefusalKind.FINISHED, RefusalKind.NOT_FOUND)
 
 
 class BulkOptions(NamedTuple):
@@ -97,102 +95,104 @@ def bulk_options(which: str) -> Callable[[F], F]:
     return add
 
 
+class _BlockingCaller:
+    """A `Caller` that needs no event loop. It passes each request for a run to `send`."""
+
+    format_level = INITIAL_LEVEL
+
+    def __init__(self, target: Target, kind: type, send: Callable[[Any], object]) -> None:
+        self._target, self._kind, self._send = target, kind, send
+
+    async def call(self, request: Request[T]) -> T:
+        """See `Caller.call`."""
+        if type(request) is self._kind:
+            return cast("T", self._send(request))
+        no_engine = f"no process has {self._target.directory} open: start your application"
+        return self._target.call(request, no_engine=no_engine)
+
+
+def _complete(work: Coroutine[Any, Any, T]) -> T:
+    """Run a coroutine that only awaits a `_BlockingCaller`, so that Ctrl-C ends it at once."""
+    try:
+        work.send(None)
+    except StopIteration as ended:
+        return cast("T", ended.value)
+    raise AssertionError("a blocking caller never suspends")
+
+
+def _refusal_of(error: Exception) -> Refusal:
+    if isinstance(error, CommandFailed):
+        return Refusal(error.kind, error.message)
+    return Refusal(RefusalKind.INTERNAL, "")
+
+
 def for_each(
     target: Target,
-    bulk: BulkOptions,
+    options: BulkOptions,
     what: str,
-    act: Callable[[RunKey], object],
+    template: Request[Any],
+    send: Callable[[Any], object],
     resume_hint: str = "",
-    *,
-    follows_chains: bool = False,
-) -> int:
-    """Apply `act` to the runs that match a query, in the query's order. Return their number.
+) -> BulkResult:
+    """Have `send` execute a request for each run of a query, in the query's order.
 
-    Fails like `each`. Set `follows_chains` if the query selects running runs and `act` reaches the
-    newest run of a continue-as-new chain through any run of that chain (CN-4). An ID has at most
-    one running run, so that run is checked against the query again, while `act` gets the listed
-    run. If the two are not in the same chain, the engine refuses.
+    `what` completes "add --yes to ...". This fails like `each`.
     """
-    no_engine = f"no process has {target.directory} open: start your application"
-    in_any_order = msgspec.structs.replace(parsed(bulk.query), order=None)
-    total = target.call(CountRunsRequest(text_of(in_any_order)), no_engine=no_engine).total
-    if not total:
-        return 0
-    if not bulk.is_agreed and not sys.stdin.isatty():
-        raise CommandFailed(ExitCode.USAGE, f"{total} runs match; add --yes to {what}")
+    from fusee.client import bulk  # It imports asyncio.
+
+    caller = _BlockingCaller(target, type(template), send)
     # List the runs before the prompt: the user does not agree to runs that match only later.
-    runs, still_matches = _select_runs(target, bulk.query, follows_chains)
-    if runs and not bulk.is_agreed:
-        # This adds two conditions. If the query becomes too long, fail before the prompt.
-        still_matches(runs[0])
+    selection = _complete(bulk.select(caller, template, options.query))
+    if selection.runs and not options.is_agreed:
+        total = len(selection.runs)
+        if not sys.stdin.isatty():
+            raise CommandFailed(ExitCode.USAGE, f"{total} runs match; add --yes to {what}")
         with redirect_stdout(sys.stderr):  # Older versions of click write a space to stdout.
-            click.confirm(f"{what}: {len(runs)} runs?", abort=True, err=True)
-    named = ((f"{run[0]}/{run[1]}", run) for run in runs)
-    outdated = _CHAIN_ENDED if follows_chains else ()
-    return each(named, act, bulk.pause_s, resume_hint, still_matches, outdated)
+            click.confirm(f"{what}: {total} runs?", abort=True, err=True)
+    call = bulk.BulkCall(caller, template, selection, is_serial=True, refusal_of=_refusal_of)
+    due_s = time.monotonic()
+    try:
+        while (run := call.next_run) is not None:
+            with _at_run(str(run), call.result.done + call.result.unchanged, resume_hint):
+                time.sleep(max(0.0, due_s - time.monotonic()))
+                due_s = max(due_s + options.pause_s, time.monotonic())
+                for failure in _complete(call.step()):
+                    print_note(f"{run}: {failure.message}")
+    finally:
+        if unmatched := call.result.skipped - (call.superseded - selection.superseded):
+            print_note(f"skipped {unmatched} runs that no longer match")
+        if call.superseded:
+            print_note(f"skipped {call.superseded} runs that are not the newest of their ID")
+    result = call.result
+    _check_none_refused(result.done + result.unchanged, result.failed, resume_hint)
+    return result
 
 
-def _select_runs(
-    target: Target, query: str, follows_chains: bool
-) -> tuple[list[RunKey], Callable[[RunKey], bool]]:
-    """Return the matching runs, and a function that checks whether one of them still matches."""
-    # Fix the value of `now`, or runs would age out of `started > now - 1h` while they wait.
-    search = as_of(parsed(query), time.time_ns() // 1000)
-    runs: list[RunKey] = []
-    # Remember each attribute's type: the query must stay valid after the last run with that
-    # attribute is deleted.
-    keys: dict[str, int] = {}
-    for row in RunListPrinter(target, text_of(search)).rows(None):
-        runs.append((row.id, row.ordinal))
-        named = (name for name in row.attributes if name.lower() in query.lower())
-        keys |= {name: int(row.attributes[name].kind) for name in named}
-    if follows_chains:
-        runs = newest_of_each(runs)
-    return runs, lambda run: run_exists(target, *run, search.where, keys, or_later=follows_chains)
-
-
-def newest_of_each(runs: list[RunKey]) -> list[RunKey]:
-    """Keep the newest run of each ID. A run that continues as new may be on two pages of a list."""
-    newest = dict(sorted(runs))
-    return [run for run in runs if newest[run[0]] == run[1]]
-
-
-def each(
-    runs: Iterable[tuple[str, T]],
-    act: Callable[[T], object],
-    pause_s: float = 0.0,
-    resume_hint: str = "",
-    still_matches: Callable[[T], bool] = lambda _: True,
-    outdated: Container[str] = (),
-) -> int:
-    """Apply `act` to each `(name, run)` pair. Return the number of runs that it succeeded for.
+def each(names: Iterable[str], act: Callable[[str], object]) -> None:
+    """Apply `act` to each run that the user has named.
 
     Each refusal is printed, and the command fails at the end. If the command is interrupted, the
-    message says how many runs were done and how to resume. A refusal whose kind is in `outdated`
-    only means that the run no longer matches.
+    message says how many runs were done.
     """
-    done = refused = skipped = 0
-    where, due_s = "", time.monotonic()
-    try:
-        for name, run in runs:
-            where = f", at {visible(name)}"
-            time.sleep(max(0.0, due_s - time.monotonic()))
-            due_s = max(due_s + pause_s, time.monotonic())
+    done = refused = 0
+    for name in names:
+        with _at_run(name, done):
             try:
-                if still_matches(run):
-                    act(run)
-                    done += 1
-                else:
-                    skipped += 1
+                act(name)
+                done += 1
             except CommandFailed as failure:
-                if failure.kind in outdated:
-                    skipped += 1
-                elif failure.exit_code in _REFUSALS:
-                    refused += 1
-                    print_note(f"{name}: {failure.message}")
-                else:
+                if failure.exit_code not in _REFUSALS:
                     raise
-            where = ""
+                refused += 1
+                print_note(f"{name}: {failure.message}")
+    _check_none_refused(done, refused)
+
+
+@contextmanager
+def _at_run(name: str, done: int, resume_hint: str = "") -> Generator[None]:
+    """If the command ends at this run, say how far it has come and how to resume it."""
+    try:
+        yield
     except KeyboardInterrupt:
         print_note(f"interrupted after {done} runs{resume_hint}")
         raise
@@ -200,11 +200,10 @@ def each(
         failed = error if isinstance(error, CommandFailed) else failure_of(error)
         if failed is None:
             raise
-        text = f"after {done} runs{where}: {failed.message}{resume_hint}"
+        text = f"after {done} runs, at {visible(name)}: {failed.message}{resume_hint}"
         raise CommandFailed(ExitCode(failed.exit_code), text) from None
-    finally:
-        if skipped:
-            print_note(f"skipped {skipped} runs that no longer match")
+
+
+def _check_none_refused(done: int, refused: int, resume_hint: str = "") -> None:
     if refused:
         raise CommandFailed(ExitCode.FAILED, f"{done} runs done, {refused} refused{resume_hint}")
-    return done

@@ -14,7 +14,6 @@ from fusee.cli.exit_codes import CommandFailed
 from fusee.cli.options import REASON, RUN_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
-from fusee.cli.runs.list import combined
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import target_options
 from fusee.engine.reports.list_types import NO_CODE
@@ -106,7 +105,7 @@ def _make_command(verb: _Verb) -> click.Command:
         if query is None:
             _apply_to_named(target, verb, reason, names, ordinal, output)
         else:
-            bulk = BulkOptions(combined(query, "running", None), pause_s, is_agreed)
+            bulk = BulkOptions(query, pause_s, is_agreed)
             _apply_to_matching(target, verb, reason, bulk, output)
 
     return command
@@ -157,7 +156,7 @@ def _apply_to_named(
         if len(names) == 1:
             act(names[0])
         else:
-            each(((name, name) for name in names), act)
+            each(names, act)
     finally:
         if results:
             _print_results(verb, results, output)
@@ -188,14 +187,12 @@ def _print_results(verb: _Verb, results: list[tuple[str, ControlResult]], output
 def _apply_to_matching(
     target: Target, verb: _Verb, reason: str, bulk: BulkOptions, output: str
 ) -> None:
-    changed = 0
+    def send(request: ControlRequest) -> ControlResult:
+        return _send(target, verb, reason, request.workflow_id, request.ordinal)
 
-    def act(run: tuple[str, int]) -> None:
-        nonlocal changed
-        changed += _send(target, verb, reason, *run).has_changed
-
-    hint = "; to continue, repeat the command"
-    unchanged = for_each(target, bulk, verb.question, act, hint, follows_chains=True) - changed
+    template, hint = ControlRequest("", None, verb.name), "; to continue, repeat the command"
+    result = for_each(target, bulk, verb.question, template, send, hint)
+    changed, unchanged = result.done, result.unchanged
     if output == JSON:
         print_json({"action": verb.name, "changed": changed, "unchanged": unchanged})
     elif output == TSV:

@@ -11,10 +11,8 @@ from fusee.api.requests import DeleteRequest
 from fusee.cli.options import RUN_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
-from fusee.cli.runs.list import parsed
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
-from fusee.search.expressions import Compare, Not, QueryField, narrowed, text_of
 
 if TYPE_CHECKING:
     from fusee.engine.commands.delete import Deleted
@@ -51,7 +49,7 @@ def delete(
     if ordinal is not None and len(names) != 1:
         ctx.fail("--run names a run of one ID; write ID/N for several, and run = 2 with --query")
     if query is not None:
-        _delete_all(target, BulkOptions(_of_ended(query), pause_s, is_agreed), output)
+        _delete_all(target, BulkOptions(query, pause_s, is_agreed), output)
         return
     gone: list[tuple[str, str, bool]] = []
 
@@ -63,7 +61,7 @@ def delete(
         if len(names) == 1:
             act(names[0])
         else:
-            each(((name, name) for name in names), act)
+            each(names, act)
     finally:
         if gone:
             _print(gone, output)
@@ -74,18 +72,15 @@ def _delete(target: Target, name: str, ordinal: int | None) -> tuple[str, Delete
 
 
 def _delete_all(target: Target, bulk: BulkOptions, output: str) -> None:
-    done = for_each(target, bulk, "delete them permanently", lambda run: _delete(target, *run))
+    send = functools.partial(target.call, advice=_ADVICE)
+    result = for_each(target, bulk, "delete them permanently", DeleteRequest("", None), send)
+    done = result.done + result.unchanged
     if output == JSON:
         print_json({"deleted": done})
     elif output == TSV:
         print_tsv(("DELETED",), [(str(done),)])
     else:
         click.echo(f"deleted {done} runs")
-
-
-def _of_ended(query: str) -> str:
-    is_open = Compare(QueryField("status"), "=", "running")
-    return text_of(narrowed(parsed(query), [Not(is_open)]))
 
 
 def _print(gone: list[tuple[str, str, bool]], output: str) -> None:

@@ -57,9 +57,7 @@ query_option = click.option(
 class RunListPrinter:
     """Reads a list of runs page by page, from the engine or from the files."""
 
-    def __init__(self, target: Target, query: str, keys: dict[str, int] | None = None) -> None:
-        """`keys` is passed on to `ListRunsRequest`."""
-        self._keys = keys or {}
+    def __init__(self, target: Target, query: str) -> None:
         self._target = target
         self._query = query
         self.cursor: str | None = None
@@ -69,7 +67,7 @@ class RunListPrinter:
         self.cursor = cursor
         while limit is None or limit > 0:
             size = PAGE_RUNS_MAX if limit is None else min(limit, PAGE_RUNS_MAX)
-            found = self._target.call(ListRunsRequest(self._query, size, self.cursor, self._keys))
+            found = self._target.call(ListRunsRequest(self._query, size, self.cursor))
             self.cursor = found.cursor
             yield from found.rows
             if limit is not None:
@@ -78,23 +76,12 @@ class RunListPrinter:
                 return
 
 
-def run_exists(
-    target: Target,
-    workflow_id: str,
-    ordinal: int | None = None,
-    where: Condition | None = None,
-    keys: dict[str, int] | None = None,
-    *,
-    or_later: bool = False,
-) -> bool:
-    """Return whether an ID has a run that matches `where`.
-
-    With `ordinal`, only that run counts, or with `or_later` that run and later ones.
-    """
+def run_exists(target: Target, workflow_id: str, ordinal: int | None = None) -> bool:
+    """Return whether an ID has a run, or with `ordinal` whether it has that run."""
     tests = [Compare(QueryField("id"), "=", workflow_id)]
     if ordinal is not None:
-        tests.append(Compare(QueryField("run"), ">=" if or_later else "=", ordinal))
-    return any(RunListPrinter(target, text_of(narrowed(Search(where), tests)), keys).rows(1))
+        tests.append(Compare(QueryField("run"), "=", ordinal))
+    return any(RunListPrinter(target, text_of(narrowed(Search(), tests))).rows(1))
 
 
 def next_retained_run(target: Target, workflow_id: str, ordinal: int) -> int | None:

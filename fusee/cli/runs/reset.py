@@ -5,32 +5,25 @@ from __future__ import annotations
 import os
 import sys
 from contextlib import redirect_stdout
-from typing import TYPE_CHECKING, get_args
+from typing import get_args
 
 import click
 import msgspec
 from msgspec.structs import replace
 
 from fusee.api.requests import EVERY_POSITION, NewestRequest, ResetRequest, RetryRequest
-from fusee.cli.options import NAME, RUN_ID, output_option, run_option
+from fusee.base.checksum import hash128
+from fusee.cli.options import NAME, RUN_ID, SIGNAL_ID, output_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
-from fusee.cli.runs.list import parsed
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.reset_types import Reapply, ResetResult
-from fusee.search.expressions import narrowed, text_of
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
 
 Done = list[tuple[str, ResetResult]]
 
 _ADVICE = "the request may or may not be durable. Check with `fusee runs show` before you repeat it"
-_FAILED_OR_HELD = "status = 'failed' OR held IS NOT NULL"
-_TIMED_OUT = "timed_out"
 
 
 def _position(ctx: click.Context, param: click.Parameter, value: str) -> int | str:
@@ -93,17 +86,21 @@ def reset(
     confirmed_to = EVERY_POSITION if repeat_effects else 0
     done: Done = []
 
-    def act(workflow_id: str, number: int) -> None:
-        request = ResetRequest(
-            workflow_id, number, os.urandom(16), to, reapply, version, confirmed_to, dry_run
-        )
+    template = ResetRequest("", 1, os.urandom(16), to, reapply, version, confirmed_to, dry_run)
+
+    def send(request: ResetRequest) -> ResetResult:
         if query is None and not (repeat_effects or dry_run) and sys.stdin.isatty():
             request = _confirmed(target, request)
-        done.append((workflow_id, target.call(request, advice=_ADVICE)))
+        done.append((request.workflow_id, target.call(request, advice=_ADVICE)))
+        return done[-1][1]
 
-    bulk = None if query is None else BulkOptions(query, pause_s, is_agreed or dry_run)
     try:
-        _apply(target, name, ordinal, bulk, "reset them", act)
+        if query is None:
+            workflow_id, number = _named_run(target, name, ordinal)
+            send(replace(template, workflow_id=workflow_id, ordinal=number))
+        else:
+            options = BulkOptions(query, pause_s, is_agreed or dry_run)
+            for_each(target, options, "reset them", template, send)
     except BaseException:
         if done:
             _print_resets(done, output, is_dry_run=dry_run)
@@ -114,6 +111,13 @@ def reset(
 @click.command("retry")
 @click.argument("name", metavar="[ID]", type=RUN_ID, required=False)
 @bulk_options("failed or held")
+@click.option(
+    "--id",
+    "request_id",
+    type=SIGNAL_ID,
+    metavar="REQUEST_ID",
+    help="Repeating the command with the same ID retries no run twice. [default: a new ID]",
+)
 @run_option
 @target_options
 @output_option
@@ -124,6 +128,7 @@ def retry(
     query: str | None,
     pause_s: float,
     is_agreed: bool,
+    request_id: str | None,
     ordinal: int | None,
     target: Target,
     output: str,
@@ -137,24 +142,26 @@ def retry(
     _check_selection(ctx, name, query, ordinal)
     done: Done = []
 
-    def act(workflow_id: str, number: int) -> None:
-        request = RetryRequest(workflow_id, number, os.urandom(16), number)
-        done.append((workflow_id, target.call(request, advice=_ADVICE)))
+    unique = request_id or os.urandom(16).hex()
+    template = RetryRequest("", 1, hash128(unique.encode()), 1)
 
-    bulk = None
-    if query is not None:
-        # A time limit may end runs on purpose, so the query must ask for those runs.
-        timed_out = f" OR status = '{_TIMED_OUT}'" if f"'{_TIMED_OUT}'" in query.lower() else ""
-        where = parsed(_FAILED_OR_HELD + timed_out).where
-        assert where is not None
-        bulk = BulkOptions(text_of(narrowed(parsed(query), [where])), pause_s, is_agreed)
+    def send(request: RetryRequest) -> ResetResult:
+        done.append((request.workflow_id, target.call(request, advice=_ADVICE)))
+        return done[-1][1]
+
     try:
-        _apply(target, name, ordinal, bulk, "retry them", act)
+        if query is None:
+            workflow_id, number = _named_run(target, name, ordinal)
+            send(replace(template, workflow_id=workflow_id, ordinal=number, member=number))
+        else:
+            hint = f"; to resume, repeat the command with --id {unique}, and none is retried twice"
+            options = BulkOptions(query, pause_s, is_agreed)
+            for_each(target, options, "retry them", template, send, hint)
     except BaseException:
         if done:
             _print_retries(done, output, is_bulk=True)
         raise
-    _print_retries(done, output, is_bulk=bulk is not None)
+    _print_retries(done, output, is_bulk=query is not None)
 
 
 def _check_selection(
@@ -166,38 +173,14 @@ def _check_selection(
         ctx.fail("--run names a run of one ID; with --query write run = 2")
 
 
-def _apply(
-    target: Target,
-    name: str | None,
-    ordinal: int | None,
-    bulk: BulkOptions | None,
-    question: str,
-    act: Callable[[str, int], None],
-) -> None:
-    """Call `act` for the named run, or for each run that matches and is the newest of its ID."""
-    if bulk is None:
-        assert name is not None
-        act(
-            *resolve_and_ask(target, name, ordinal, lambda id_, n: (id_, n or _newest(target, id_)))
-        )
-        return
-    followed = 0
+def _named_run(target: Target, name: str | None, ordinal: int | None) -> tuple[str, int]:
+    """Return the ID and the ordinal of the run that the user has named."""
+    assert name is not None
 
-    def act_if_newest(run: tuple[str, int]) -> None:
-        nonlocal followed
-        # A failed run stays failed after its retry, so a repeated command finds it again.
-        if _newest(target, run[0]) == run[1]:
-            act(*run)
-        else:
-            followed += 1
+    def with_ordinal(workflow_id: str, number: int | None) -> tuple[str, int]:
+        return workflow_id, number or target.call(NewestRequest(workflow_id))
 
-    for_each(target, bulk, question, act_if_newest)
-    if followed:
-        print_note(f"skipped {followed} runs that are not the newest of their ID")
-
-
-def _newest(target: Target, workflow_id: str) -> int:
-    return target.call(NewestRequest(workflow_id))
+    return resolve_and_ask(target, name, ordinal, with_ordinal)
 
 
 def _confirmed(target: Target, request: ResetRequest) -> ResetRequest:

@@ -28,7 +28,6 @@ from fusee.cli.output import (
     print_warning,
 )
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
-from fusee.cli.runs.list import combined
 from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
 from fusee.engine.reports.describe import RunInfo
@@ -84,20 +83,21 @@ def signal(
         ctx.fail("--run names a run of one ID; with --query write run = 2")
     sent = 0
 
-    def send(run: tuple[str, int]) -> None:
+    def send(request: SignalRequest) -> bool:
         nonlocal sent
         # Warn about the first run only. That shows a typo early enough for Ctrl-C.
-        _send(target, SignalRequest(*run, name, payload, unique), warns=sent == 0)
+        value_differs = _send(target, request, warns=sent == 0)
         sent += 1
+        return value_differs
 
     done = for_each(
         target,
-        BulkOptions(combined(query, "running", None), pause_s, is_agreed),
+        BulkOptions(query, pause_s, is_agreed),
         f"send them signal {name!r}",
+        SignalRequest("", None, name, payload, unique),
         send,
         f"; to resume, repeat the command with --id {unique}, and no run gets the signal twice",
-        follows_chains=True,
-    )
+    ).done
     if output == JSON:
         print_json({"signalled": done, "id": unique})
     elif output == TSV:

@@ -25,6 +25,7 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import REPEATED_LISTED_MAX
+from fusee.engine.commands.control import RETRY_RUNS_MAX, has_request
 from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.encryption import unreadable_error
 from fusee.engine.journal_copy import all_records, append_copy, group_sizes
@@ -122,7 +123,7 @@ def retry(
     if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
         return repeated
     earlier = core.table.find(workflow_id, ordinal)
-    if earlier is not None and _has_released(earlier, request_id):
+    if earlier is not None and _was_retried(core, earlier, request_id):
         return ResetResult(ordinal), ticket_of(core, earlier)
     run = _newest_run(core, workflow_id, ordinal)
     if run.first_ordinal > member:
@@ -281,10 +282,14 @@ def _find_successor(
     return result, ticket_of(core, run)
 
 
-def _has_released(run: RunState | FinishedRun, request_id: bytes) -> bool:
-    """Return whether a run has recorded a request. The ID is random, so a byte search suffices."""
-    parts = run.groups if isinstance(run, RunState) else [run.journal]
-    return any(request_id in bytes(part) for part in parts)
+def _was_retried(core: Core, run: RunState | FinishedRun, request_id: bytes) -> bool:
+    """Return whether a request has released or started a run, or an earlier run of its chain.
+
+    A repeated bulk call names the run that its first attempt has led to (BK-2).
+    """
+    before = max(run.first_ordinal - 1, run.ordinal - RETRY_RUNS_MAX)
+    chain = (core.table.find(run.workflow_id, one) for one in range(run.ordinal, before, -1))
+    return any(one is not None and has_request(one, request_id) for one in chain)
 
 
 # ---------------------------------------------------------------- a held run

@@ -103,3 +103,29 @@ class RunCount(msgspec.Struct, frozen=True, eq=False):
     __rtruediv__ = _on_total(lambda total, other: other / total)
     __rfloordiv__ = _on_total(lambda total, other: other // total)
     __rmod__ = _on_total(lambda total, other: other % total)
+
+
+class BulkFailure(msgspec.Struct, frozen=True):
+    """A run that has refused a bulk call, and is unchanged."""
+
+    id: str
+    ordinal: int | None
+    """None if the caller has named the run by its ID alone."""
+    message: str
+
+
+class BulkResult(msgspec.Struct, frozen=True):
+    """The outcome of a bulk call. At its end, the four counts add up to `total`."""
+
+    total: int
+    """How many runs the call has selected."""
+    done: int = 0
+    """How many have got the call, now or in an earlier attempt with the same request ID."""
+    unchanged: int = 0
+    """How many were in the wanted state already, such as paused runs in a pause."""
+    skipped: int = 0
+    """How many had ended, had got a later run, or no longer matched when it was their turn."""
+    failed: int = 0
+    """How many have refused the call."""
+    failures: list[BulkFailure] = []
+    """The first 1,000 of those, with their reasons."""

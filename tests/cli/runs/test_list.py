@@ -10,7 +10,7 @@ import pytest
 
 from fusee import Context, Retry, SearchKey, workflow
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.runs.bulk import each, newest_of_each
+from fusee.cli.runs.bulk import each
 from tests.support.owners import live
 
 size = SearchKey[int]("Size")
@@ -203,22 +203,21 @@ def test_a_run_is_watched_and_shown_by_the_name_that_is_printed(fusee, shop_dir)
 def stopped(error):
     """Return what is told when the third of some runs ends a command."""
 
-    def act(number):
-        if number == 2:
+    def act(name):
+        if name == "r2":
             raise error
 
-    runs = ((f"r{number}", number) for number in range(5))
-    return each(runs, act, resume_hint="; repeat it")
+    return each((f"r{number}" for number in range(5)), act)
 
 
-def test_a_command_to_many_that_is_cut_off_says_how_far_it_came_and_how_to_go_on(capsys):
+def test_a_command_to_many_that_is_cut_off_says_how_far_it_came(capsys):
     with pytest.raises(KeyboardInterrupt):
         stopped(KeyboardInterrupt())
-    assert capsys.readouterr().err == "note: interrupted after 2 runs; repeat it\n"
+    assert capsys.readouterr().err == "note: interrupted after 2 runs\n"
 
-    with pytest.raises(CommandFailed, match="after 2 runs, at r2: nobody listens; repeat it"):
+    with pytest.raises(CommandFailed, match="after 2 runs, at r2: nobody listens"):
         stopped(CommandFailed(ExitCode.UNAVAILABLE, "nobody listens"))
-    with pytest.raises(CommandFailed, match="4 runs done, 1 refused; repeat it"):
+    with pytest.raises(CommandFailed, match="4 runs done, 1 refused"):
         stopped(CommandFailed(ExitCode.REFUSED, "it is full"))
 
 
@@ -302,23 +301,6 @@ def test_a_signal_to_many_follows_a_chain_and_spares_a_later_run_of_the_id(start
         assert owner.call(goes_on.result) == "all"
         owner.call(lambda: later.signal("go", "its own"))
         assert owner.call(later.result) == "its own"
-
-
-def test_a_chain_that_was_listed_twice_is_taken_once():
-    assert newest_of_each([("b", 1), ("c", 1), ("a", 4), ("b", 2)]) == [
-        ("c", 1),
-        ("a", 4),
-        ("b", 2),
-    ]
-
-
-def test_each_run_is_looked_at_when_those_before_it_are_done(capsys):
-    done = []
-
-    each([("a", 1), ("b", 2), ("c", 3)], done.append, still_matches=lambda n: n - 1 not in done)
-
-    assert done == [1, 3]
-    assert capsys.readouterr().err == "note: skipped 1 runs that no longer match\n"
 
 
 def test_a_command_goes_on_when_it_has_deleted_the_last_run_with_an_attribute(fusee, shop_dir):

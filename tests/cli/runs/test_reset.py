@@ -146,3 +146,16 @@ def test_a_bulk_retry_takes_timed_out_runs_only_if_the_query_names_them(fusee, t
         for query, runs in (("id = 'a'", "1"), ("status = 'timed_out'", "2")):
             fusee("runs", "retry", "--query", query, "--yes", "--dir", tmp_path)
             assert fusee("runs", "count", "--dir", tmp_path).stdout.strip() == runs
+
+
+def test_a_bulk_retry_that_is_repeated_with_its_id_retries_no_run_twice(fusee, tmp_path):
+    checkout = checkout_of(Bank(down={"charge"}))
+    asked = ("runs", "retry", "--query", "run > 0", "--yes", "--id", "fix", "--dir", tmp_path)
+    with live(tmp_path, [checkout]) as owner:
+        run = owner.start(checkout, "a")
+        for _ in range(2):
+            with pytest.raises(WorkflowFailed):
+                owner.call(run.result)
+            assert fusee(*asked).exit_code == 0
+
+        assert owner.call(owner.engine.count) == 2

@@ -1,0 +1,95 @@
+"""Check that bulk calls scale: `python -m bench.bulk [COUNT]`.
+
+Prints the time of each call on COUNT runs, over that on a tenth as many, and exits with 1 if one
+is above 12. COUNT is 10,000 by default. Each time is the least of three trials on a new directory.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import sys
+import tempfile
+import time
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from bench.parked import id_of, until
+from bench.rows import Limit, Row, exit_code, table
+from fusee import BulkResult, Context, Engine, workflow
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable
+
+COUNT, COUNT_QUICK = 10_000, 200
+TRIALS = 3
+outages: list[str] = []
+
+
+async def charge() -> None:
+    if outages:
+        raise ConnectionError(outages[0])
+
+
+@workflow
+async def order(ctx: Context) -> None:
+    await ctx.step(charge)
+    await ctx.wait_for("never")
+
+
+async def times_s(directory: str, count: int) -> dict[str, float]:
+    """Return the time of each call on `count` runs."""
+    times: dict[str, float] = {}
+
+    async def measure_call(name: str, call: Awaitable[BulkResult]) -> None:
+        began_s = time.perf_counter()
+        result = await call
+        times[name] = time.perf_counter() - began_s
+        assert result.done == count, (name, result)
+
+    async with Engine.open(directory, workflows=[order]) as engine:
+        outages.append("the bank is down")
+        await asyncio.gather(*(engine.start(order, id_of("order", n)) for n in range(count)))
+        await until(lambda: not engine.runtime.core.table.open_count)
+        outages.clear()
+        await engine.count()  # The store catches up.
+        orders = engine.bulk("workflow = 'order'")
+        await measure_call("retry", orders.retry())
+        await measure_call("signal", orders.signal("note"))
+        await measure_call("pause", orders.pause())
+        await measure_call("terminate", orders.terminate())
+        await measure_call("delete", engine.bulk("run = 2").delete())
+    return times
+
+
+def least_times_s(place: Path, count: int, trials: int) -> dict[str, float]:
+    """Return the least time of each call in some trials."""
+    results = []
+    for _ in range(trials):
+        with tempfile.TemporaryDirectory(dir=place) as directory:
+            results.append(asyncio.run(times_s(directory, count)))
+    return {name: min(times[name] for times in results) for name in results[0]}
+
+
+def measure(place: Path, *, quick: bool, count: int = COUNT) -> list[Row]:
+    """Return one row for each call."""
+    logging.getLogger("fusee").setLevel(logging.CRITICAL)  # Each run fails once.
+    count, trials = (COUNT_QUICK, 1) if quick else (count, TRIALS)
+    few, many = (least_times_s(place, size, trials) for size in (count // 10, count))
+    return [
+        Row(
+            f"bulk_{name}_growth",
+            f"Bulk {name}: time of {count:,} runs, over that of {count // 10:,}",
+            f"{many[name] / few[name]:.1f}",
+            {"ratio": many[name] / few[name]},
+            [Limit("ratio", "", at_most=12)],
+            [f"{many[name]:.2f} s against {few[name]:.2f} s"],
+        )
+        for name in many
+    ]
+
+
+if __name__ == "__main__":
+    rows = measure(Path(), quick=False, count=int(sys.argv[1]) if len(sys.argv) > 1 else COUNT)
+    print(table(rows))
+    sys.exit(exit_code(rows))
