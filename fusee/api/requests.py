@@ -56,7 +56,7 @@ from fusee.engine.outbox.messages import AnyMessage, Receipt, StartChild
 from fusee.engine.permits import LimitInfo
 from fusee.engine.reports.describe import JournalEntry, RunInfo, text_of
 from fusee.engine.reports.list_types import PAGE_RUNS, RunCount, RunPage
-from fusee.engine.reports.page_types import JournalPage, StatusCounts
+from fusee.engine.reports.page_types import JournalPage, Overview, PeriodName, StatusCounts
 from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
@@ -1090,11 +1090,11 @@ class JournalPageRequest(Request[JournalPage], frozen=True, tag="journal-page"):
 
 
 class StatusCountsRequest(Request[StatusCounts], frozen=True, tag="status-counts"):
-    """Count the runs of a query by status and by hold."""
+    """Count the runs of a query by status, state and hold."""
 
     query: str
     up_to: Annotated[int, Meta(ge=1, le=EVERY_POSITION)] | None = COUNTED_RUNS
-    """Stop after this many runs, or without a condition after this many of each status."""
+    """Stop after this many runs, unless the query selects all runs or those of one workflow."""
 
     traits = Traits(
         changes=False,
@@ -1105,6 +1105,25 @@ class StatusCountsRequest(Request[StatusCounts], frozen=True, tag="status-counts
         executor="server",
         is_unlimited=False,
         feature="counting by status",
+    )
+
+
+class OverviewRequest(Request[Overview], frozen=True, tag="overview"):
+    """Return the open problems, and the activity of one page of workflows."""
+
+    period: PeriodName
+    first: str = ""
+    """The name of the first workflow."""
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.OVERVIEW,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+        feature="the overview",
     )
 
 

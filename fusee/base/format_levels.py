@@ -99,6 +99,8 @@ class FormatLevel(IntEnum):
     """The primary answers a request that only checks a completion token."""
     DATABASE = 5
     """The engine records a namespace, and says which runs' idempotency keys are still in use."""
+    OVERVIEW = 5
+    """The primary answers the request for the overview."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -66,7 +66,7 @@ if TYPE_CHECKING:
     from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.journal_reader import JournalReader
     from fusee.engine.reports.list_types import RunCount, RunPage
-    from fusee.engine.reports.page_types import JournalPage, StatusCounts
+    from fusee.engine.reports.page_types import JournalPage, Overview, StatusCounts
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -155,6 +155,7 @@ class LocalDispatcher:
             requests.ShowRequest: self._show,
             requests.JournalPageRequest: self._journal_page,
             requests.StatusCountsRequest: self._status_counts,
+            requests.OverviewRequest: self._overview,
             requests.NewestRequest: self._newest,
             requests.ListRunsRequest: self._runs,
             requests.CountRunsRequest: self._count,
@@ -737,6 +738,9 @@ class LocalDispatcher:
         await self.committed(run.last_ticket)
         await self.confirmed()
         return page
+
+    async def _overview(self, request: requests.OverviewRequest) -> Overview:
+        return await self._search(lambda search: search.overview(*astuple(request)))
 
     async def _status_counts(self, request: requests.StatusCountsRequest) -> StatusCounts:
         return await self._search(lambda search: search.count_statuses(*astuple(request)))

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.reports.list_types import HoldReasons, ListRequest, RunCount, RunPage
-    from fusee.engine.reports.page_types import StatusCounts
+    from fusee.engine.reports.page_types import Overview, PeriodName, StatusCounts
     from fusee.engine.run_table import RunTable
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake
@@ -104,6 +104,12 @@ class SearchService:
         """Count runs by status, up to a bound. Raises `BadQuery`, `Overloaded`, `StorageFull`."""
         return await self._answer(
             lambda executor, held, now_us: executor.count_statuses(query, up_to, held, now_us)
+        )
+
+    async def overview(self, period: PeriodName, first: str) -> Overview:
+        """Return the open problems and the workflows' activity. Raises like `count`."""
+        return await self._answer(
+            lambda executor, held, now_us: executor.overview(period, first, held, now_us)
         )
 
     async def open_code(self) -> list[tuple[int, str, str]]:

@@ -11,7 +11,7 @@ import sqlite3
 from typing import TYPE_CHECKING, NamedTuple
 from zlib import crc32
 
-from fusee.store import summaries
+from fusee.store import rollups, summaries
 from fusee.store.sqlite_version import STRICT
 
 if TYPE_CHECKING:
@@ -45,6 +45,7 @@ DERIVED = (
         summaries.delete,
         summaries.update_predecessors,
     ),
+    DerivedTable(rollups.NAMES, rollups.SCHEMA, rollups.fill, rollups.write, rollups.delete),
 )
 
 REVISION = 1

@@ -211,19 +211,18 @@ def test_long_values_and_many_attempts_are_shortened():
     assert (failing.entry.attempts, len(failing.failures)) == (100, PAGE_ATTEMPTS_MAX)
 
 
-def test_counts_stop_at_their_bound_and_say_so():
+def test_counts_without_a_rollup_stop_at_their_bound_and_say_so():
     async def main():
         async with Engine.open(":memory:", workflows=[ends]) as engine:
             for number in range(7):
                 with suppress(fusee.WorkflowFailed):
                     await engine.run(ends, f"run-{number}", number < 2)
-            asked = [("", 3), ("", None), ("workflow = 'ends'", 6), ("workflow = 'ends'", 8)]
+            asked = [("", 3), ("workflow = 'ends'", 3), ("run = 1", 6), ("run = 1", 8)]
             return [await engine.runtime.client.call(StatusCountsRequest(*one)) for one in asked]
 
-    bounded, exact, newest, complete = asyncio.run(main())
+    exact, of_workflow, newest, complete = asyncio.run(main())
 
-    assert (bounded.statuses, bounded.partial) == ({"completed": 3, "failed": 2}, ["completed"])
     assert (exact.statuses, exact.partial) == ({"completed": 5, "failed": 2}, [])
     assert newest.statuses == {"completed": 5, "failed": 1}
     assert "failed" in newest.partial
-    assert complete == exact
+    assert complete == of_workflow == exact

@@ -105,6 +105,8 @@ def test_a_mismatch_shows_both_operations(filled):
         ("run?id=order-1043", 200, "<td>coupon</td><td>1</td>"),
         ("run?id=order-1041", 200, "the payment gateway answered with 503"),
         ("run?id=order-1041&from=999", 200, "charge_card"),
+        ("overview", 200, "the payment gateway answered with 503"),
+        ("overview?period=2h", 400, "choose one of"),
         ("schedules", 200, "nightly-count"),
         ("schedule?name=nightly-count", 200, "02-29 02:30:00"),
         ("limits", 200, "8 at a time"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from msgspec.structs import astuple
+from msgspec.structs import astuple, replace
 
 from fusee.admin.messages import RunReply, TreeReply
 from fusee.api import requests
@@ -101,6 +101,10 @@ class OfflineCaller:
                 return lambda runs: _search(runs).count(ListRequest(query, keys=keys), {}, now_us)
             case requests.StatusCountsRequest(query, up_to):
                 return lambda runs: _search(runs).count_statuses(query, up_to, {}, now_us)
+            case requests.OverviewRequest(period, first):
+                return lambda runs: replace(
+                    _search(runs).overview(period, first, {}, now_us), knows_holds=False
+                )
             case requests.ShowRequest() as show:
                 return lambda runs: _describe(runs.table, show)
             case requests.JournalPageRequest() as page:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from typing import Literal, NamedTuple
 
 import msgspec
 
@@ -56,3 +57,80 @@ class StatusCounts(msgspec.Struct, frozen=True):
     held: dict[str, int]
     partial: list[str] = []
     """The statuses whose counts are lower bounds, because counting stopped at the limit."""
+    states: dict[str, int] | None = None
+    """The open runs by state. None if the engine is of a release that knows no states."""
+    workflows: list[str] = []
+    """The names of all workflows that have runs, whatever the query."""
+
+
+class Period(NamedTuple):
+    """A time that the overview shows: its latest intervals, of which the last has not ended."""
+
+    interval_s: int
+    intervals: int
+
+
+PeriodName = Literal["1h", "24h", "7d", "30d"]
+PERIODS: dict[PeriodName, Period] = {
+    "1h": Period(60, 60),
+    "24h": Period(1800, 48),
+    "7d": Period(3 * 3600, 56),
+    "30d": Period(12 * 3600, 60),
+}
+DURATION_BOUNDS_US = (
+    *(ms * 1000 for ms in (1, 2, 5, 10, 20, 50, 100, 200, 500)),
+    *(seconds * 1_000_000 for seconds in (1, 2, 5, 10, 30)),
+    *(minutes * 60_000_000 for minutes in (1, 2, 5, 10, 30)),
+    *(hours * 3_600_000_000 for hours in (1, 2, 6, 12, 24, 48, 7 * 24, 30 * 24)),
+)
+"""Each bin of durations ends before its bound. One more bin has all longer durations."""
+
+
+class WorkflowActivity(msgspec.Struct, frozen=True):
+    """The runs of one workflow that started, completed or failed in each interval of a period."""
+
+    workflow: str
+    started: list[int]
+    completed: list[int]
+    failed: list[int]
+    """It includes the runs that timed out."""
+    ended_otherwise: int
+    """The runs that were cancelled, terminated or continued in the period."""
+    durations: list[int]
+    """The runs that completed in the period, in the bins of `DURATION_BOUNDS_US`."""
+    open: int
+
+
+class ProblemGroup(msgspec.Struct, frozen=True):
+    """Runs that need attention for the same reason. A part that they lack is empty."""
+
+    kind: Literal["held", "retrying", "failed"]
+    workflow: str
+    count: int
+    reason: str = ""
+    """Why the runs are held."""
+    step: str = ""
+    error_type: str = ""
+    error_text: str = ""
+    """The message of one of the runs."""
+    has_one_text: bool = False
+    """Whether the group is defined by that message."""
+    other_texts: list[str] = []
+    """The messages of this type of error that have groups of their own."""
+
+
+class Overview(msgspec.Struct, frozen=True):
+    """The open problems, and the activity of some workflows in a period that begins at `since`."""
+
+    since: datetime
+    workflows: list[WorkflowActivity]
+    next_workflow: str | None
+    """The first workflow of the next page, if there is one."""
+    problem_counts: dict[str, int]
+    """The number of runs by `ProblemGroup.kind`."""
+    problems: list[ProblemGroup]
+    """The largest groups of each kind."""
+    is_encrypted: bool
+    """If so, no group has an error."""
+    knows_holds: bool = True
+    """False for a closed directory, because only an engine knows which runs are held."""

@@ -27,7 +27,7 @@ from fusee.engine.projection.fold import RunRow as StoredRow
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunListRow, RunStatus
 from fusee.engine.reports.list_types import NO_CODE, RunCount, RunPage
-from fusee.engine.reports.page_types import StatusCounts
+from fusee.engine.reports.page_types import PERIODS, StatusCounts
 from fusee.engine.run_table import ENCRYPTION_MARKER, HIDDEN_IDS
 from fusee.record.attributes import PARENT, AttributeKind, read_attributes
 from fusee.record.schedules import SCHEDULE, SCHEDULE_WORKFLOW, SUMMARY
@@ -38,6 +38,7 @@ from fusee.search.resolve import ATTEMPT, HAS_LATER_RUN, STATE, resolve
 from fusee.search.tokenizer import bad
 from fusee.store.failures import is_damage, unreadable
 from fusee.store.rows import check_row, read_transaction
+from fusee.store.search.overview import RollupReader
 from fusee.store.search.sql import (
     CODE,
     COMPUTED,
@@ -59,6 +60,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Generator, Sequence
 
     from fusee.engine.reports.list_types import HoldReasons, ListRequest
+    from fusee.engine.reports.page_types import Overview, PeriodName
     from fusee.search.expressions import Condition, Order, Search
     from fusee.store.summaries import SummaryRow
 
@@ -71,7 +73,6 @@ _COLUMNS = Sql(", ".join(f"runs.{name}" for name in (*StoredRow.__struct_fields_
 _WORDS = {number: RunStatus(word) for word, number in STATUSES.items()}
 _ID_COLUMN = StoredRow.__struct_fields__.index("id")
 _WORKFLOW = QueryField("workflow")
-_STATUS = QueryField("status")
 _HELD = QueryField("held")
 _GROUPS = {
     "status": "runs.status",
@@ -214,45 +215,59 @@ class SearchExecutor:
     def count_statuses(
         self, query: str, up_to: int | None, held: HoldReasons, now_us: int
     ) -> StatusCounts:
-        """Count the newest `up_to` runs of a list's query by status and hold. Raises `BadQuery`.
+        """Count the runs of a list's query by status, state and hold. Raises `BadQuery`.
 
-        Without a condition, the bound applies to each status, and every hold that the engine knows
-        is counted.
+        The rollups have the counts of all runs, and of one workflow. For any other query, only the
+        newest `up_to` runs are counted.
         """
         search = parse(query)
-        statuses: Counter[str] = Counter()
-        reasons: Counter[str] = Counter()
-        partial: list[str] = []
         with self._read_transaction():
             resolved = self._resolve(search, query, _Keys(self._connection, {}), now_us)
-            self._held = _held_runs(held)
-            parts = [(resolved, list(STATUSES))]
-            if resolved.where is None:
-                parts = [(narrowed(resolved, [Compare(_STATUS, "=", w)]), [w]) for w in STATUSES]
-            for part, words in parts:
-                groups = self._newest_by_status(part, up_to)
-                for status, reason, count in groups:
-                    statuses[str(_WORDS[status])] += count
-                    if reason is not None:
-                        reasons[reason] += count
-                if sum(count for _, _, count in groups) == up_to:
-                    partial += words
-        if resolved.where is None:
-            reasons |= Counter(held.values())
-        return StatusCounts(dict(statuses), dict(reasons), partial)
+            rollups = self._rollups(held)
+            match resolved.where:
+                case None:
+                    return rollups.counts(None)
+                case Compare(field, "=", str(workflow)) if field == _WORKFLOW:
+                    return rollups.counts(workflow)
+                case _:
+                    groups = self._newest_by_status(resolved, up_to)
+        statuses: Counter[str] = Counter()
+        states: Counter[str] = Counter()
+        reasons: Counter[str] = Counter()
+        for status, state, reason, count in groups:
+            statuses[str(_WORDS[status])] += count
+            if state is not None:
+                states[state] += count
+            if reason is not None:
+                reasons[reason] += count
+        partial = list(STATUSES) if statuses.total() == up_to else []
+        return StatusCounts(
+            dict(statuses), dict(reasons), partial, dict(states), rollups.workflows()
+        )
+
+    def overview(self, period: PeriodName, first: str, held: HoldReasons, now_us: int) -> Overview:
+        """Return the open problems, and the activity of the workflows from the name `first` on."""
+        with self._read_transaction():
+            return self._rollups(held).overview(
+                PERIODS[period], first, now_us, is_encrypted=self.is_encrypted()
+            )
+
+    def _rollups(self, held: HoldReasons) -> RollupReader:
+        self._held = _held_runs(held)
+        return RollupReader(self._execute, self.code)
 
     def _newest_by_status(
         self, search: Search, up_to: int | None
-    ) -> list[tuple[int, str | None, int]]:
-        """Return status, hold reason and count of each group among the newest matching runs."""
+    ) -> list[tuple[int, str | None, str | None, int]]:
+        """Return status, state, hold and count of each group among the newest matching runs."""
         start = self._start(search.where)
         tests: list[Condition] = [Compare(QueryField("id"), "!=", hidden) for hidden in HIDDEN_IDS]
         if (schedules := self._hidden_schedules(search)) is not None:
             tests.append(Not(schedules))
         newest = _by_number(narrowed(search, tests).where, start, None, is_descending=True)
         pattern = (
-            f"SELECT runs.status, iif(runs.status = 0, {WHY_HELD}, NULL), count(*)"
-            " FROM ({} LIMIT {}) AS runs GROUP BY 1, 2"
+            f"SELECT runs.status, {COMPUTED[STATE]}, iif(runs.status = 0, {WHY_HELD}, NULL),"
+            " count(*) FROM ({} LIMIT {}) AS runs GROUP BY 1, 2, 3"
         )
         return self._execute(sql(pattern, newest, parameter(up_to or -1)))
 

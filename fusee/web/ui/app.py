@@ -25,7 +25,7 @@ from fusee.record.failure.recorded import text_of
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.guard import RequestGuard
 from fusee.web.identity import AccessDenied, identity_of
-from fusee.web.ui import actions, csrf, formats, operations, run_list, runs
+from fusee.web.ui import actions, csrf, formats, operations, overview, run_list, runs
 from fusee.web.ui.page import Page, PageCall
 
 if TYPE_CHECKING:
@@ -46,6 +46,7 @@ CLUSTER_PAGES_MAX = 8
 """How many requests poll the replicas at a time. Each takes a descriptor for every replica."""
 PAGES: dict[str, PageFunction] = {
     "/": run_list.list_page,
+    "/overview": overview.overview_page,
     "/run": runs.run_page,
     "/action": actions.confirmation_page,
     "/schedules": operations.schedules_page,

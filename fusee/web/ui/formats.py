@@ -12,7 +12,7 @@ INDENTED_BRACKETS_MAX = 500
 """Indenting a deeply nested value takes space that is quadratic in its depth."""
 _TONES = {
     "good": ("completed", "healthy", "active", "backup"),
-    "busy": ("running", "pending", "primary", "finishing"),
+    "busy": ("running", "pending", "primary", "finishing", "started"),
     "wait": ("waiting", "delayed", "queued"),
     "bad": ("failed", "unavailable", "unreachable", "cannot start"),
     "warn": ("held", "retrying", "timed_out", "timed out", "degraded", "paused", "terminated"),

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import BadQuery
+from fusee.engine.projection.summary import OpenState
 from fusee.search.instants import parse_instant
 from fusee.search.parser import parse
 from fusee.web.ui.formats import equals, link
@@ -78,8 +79,11 @@ class RunFilter:
     def selection(self) -> list[str]:
         """Return the conditions on the state."""
         conditions = [equals("held", self.held)] if self.held else []
-        if self.state:
-            conditions.append(equals("status", self.state))
+        if self.state == OpenState.HELD:  # Every release knows this form.
+            conditions.append("held IS NOT NULL")
+        elif self.state:
+            field = "run.state" if self.state in tuple(OpenState) else "status"
+            conditions.append(equals(field, self.state))
         return conditions
 
 

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from fusee.api.requests import ListRunsRequest, StatusCountsRequest
 from fusee.base.errors import BadQuery, UpgradeRequired
 from fusee.base.limits import COUNTED_RUNS, ID_BYTES_MAX
+from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunStatus
 from fusee.search.parser import parse
 from fusee.web.ui.formats import equals, quoted
@@ -22,6 +23,8 @@ if TYPE_CHECKING:
     from fusee.web.ui.page import PageCall
 
 LISTED_RUNS = 50
+STATES = tuple(reversed(OpenState))
+"""The states of open runs, with those that need attention last."""
 _QUERY_SYNTAX = re.compile(
     r"[=<>≠≤≥]|\s(IN|IS|BETWEEN|STARTS|CONTAINS|BY)\b|\s['\"‘“„]", re.IGNORECASE
 )
@@ -40,7 +43,13 @@ async def list_page(call: PageCall) -> Page:
     """Return one page of the runs that match the search form."""
     wanted = RunFilter.of(call.parameters)
     cursor, is_exact = call.parameters.get("cursor") or None, "exact" in call.parameters
-    values = {"filter": wanted, "cursor": cursor, "periods": PERIODS, "statuses": RunStatus}
+    values = {
+        "filter": wanted,
+        "cursor": cursor,
+        "periods": PERIODS,
+        "statuses": RunStatus,
+        "states": STATES,
+    }
     try:
         meaning = await _meaning_of(call, wanted.q) if wanted.q else Meaning(wanted.query)
         scope, selection = wanted.scope(), wanted.selection()
@@ -54,7 +63,7 @@ async def list_page(call: PageCall) -> Page:
     except BadQuery as error:
         workflows = [wanted.workflow] if wanted.workflow else []
         return Page("runs.html", {**values, "workflows": workflows, "problem": str(error)}, 400)
-    names = {wanted.workflow, *(row.workflow for row in rows)}
+    names = {wanted.workflow, *(counts.workflows if counts else ()), *(r.workflow for r in rows)}
     found = {
         "problem": None,
         "query": query,
@@ -62,6 +71,7 @@ async def list_page(call: PageCall) -> Page:
         "next_cursor": page.cursor,
         "counts": counts,
         "is_exact": is_exact,
+        "lacks_states": counts is None or counts.states is None,
         "workflows": sorted(names - {""}),
         "is_also_query": meaning.whole_id is not None and _is_query(wanted.q),
         "now": datetime.now(UTC),

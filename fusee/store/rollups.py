@@ -1,0 +1,212 @@
+"""Maintain the rollups: derived tables of counts, whose size does not grow with the runs (RU-1).
+
+`totals` and `activity` follow the rows of `runs`. They are counted in Python, once for a whole
+transaction, because a trigger would run for every row. `state_counts` and `problems` follow
+`summaries` through triggers, which do nothing for a run that is active or waiting.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from bisect import bisect_right
+from collections import Counter
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from fusee.base.errors import RunStoreDamaged
+from fusee.engine.projection.fold import no_pause
+from fusee.engine.reports.page_types import DURATION_BOUNDS_US, PERIODS
+from fusee.record.kinds import Status
+from fusee.store.failures import is_damage
+from fusee.store.row_packer import RowPacker, Value
+from fusee.store.rows import decoded
+from fusee.store.sqlite_version import STRICT_WITHOUT_ROWID
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Sequence
+
+    from fusee.engine.projection.fold import Change, RunRow
+
+STARTED = 0
+"""The `status` under which the rollups count starts."""
+FILL_RUNS = 10_000
+"""How many runs `fill` counts at a time."""
+_COMPLETED = int(Status.COMPLETED)
+_MINUTE_US = 60_000_000
+_INTERVALS_KEPT = max(period.intervals for period in PERIODS.values())
+
+_GROUP = "state, workflow, step, error_type"
+_IS_PROBLEM = "({row}.state = 'retrying' OR {row}.state = '' AND {row}.has_later_run = 0)"
+_HAS_RARE_STATE = "{row}.state NOT IN ('', 'active', 'waiting')"
+_COUNT_STATE = """
+    INSERT INTO state_counts SELECT workflow, version, {row}.state, {sign} FROM runs
+    WHERE number = {row}.number
+    ON CONFLICT (workflow, version, state) DO UPDATE SET count = count + excluded.count;
+"""
+_OF_ROW = ", ".join(f"{{row}}.{column}" for column in _GROUP.split(", "))
+_COUNT_PROBLEM = f"""
+    INSERT INTO problems
+    VALUES (0, {_OF_ROW}, '', {{sign}}), (1, {_OF_ROW}, {{row}}.error_text, {{sign}})
+    ON CONFLICT (has_text, {_GROUP}, error_text) DO UPDATE SET count = count + excluded.count;
+"""
+
+
+def _trigger(name: str, event: str, row: str, condition: str, body: str) -> str:
+    """Return a trigger that adds the "new" row of `summaries`, or subtracts the "old" one."""
+    text = f"CREATE TRIGGER {name} AFTER {event} ON summaries WHEN {condition} BEGIN {body} END"
+    return text.format(row=row, sign=1 if row == "new" else -1)
+
+
+NAMES = ("totals", "activity", "state_counts", "problems")
+SCHEMA = (
+    f"""CREATE TABLE totals (
+    workflow TEXT NOT NULL,
+    version TEXT NOT NULL,
+    status INTEGER NOT NULL,
+    count INTEGER NOT NULL,
+    PRIMARY KEY (workflow, version, status)
+) {STRICT_WITHOUT_ROWID}""",
+    f"""CREATE TABLE activity (
+    interval_s INTEGER NOT NULL, -- One of {[period.interval_s for period in PERIODS.values()]}.
+    interval INTEGER NOT NULL, -- Counted from 1970.
+    workflow TEXT NOT NULL,
+    status INTEGER NOT NULL,
+    bin INTEGER NOT NULL, -- For completed runs, by the bounds {DURATION_BOUNDS_US}.
+    count INTEGER NOT NULL,
+    PRIMARY KEY (interval_s, interval, workflow, status, bin)
+) {STRICT_WITHOUT_ROWID}""",
+    f"""CREATE TRIGGER drop_old_activity AFTER INSERT ON activity BEGIN
+    DELETE FROM activity
+    WHERE interval_s = new.interval_s AND interval < new.interval - {_INTERVALS_KEPT};
+END""",
+    f"""CREATE TABLE state_counts (
+    workflow TEXT NOT NULL,
+    version TEXT NOT NULL,
+    state TEXT NOT NULL,
+    count INTEGER NOT NULL,
+    PRIMARY KEY (workflow, version, state)
+) {STRICT_WITHOUT_ROWID}""",
+    f"""CREATE TABLE problems (
+    has_text INTEGER NOT NULL,
+    state TEXT NOT NULL,
+    workflow TEXT NOT NULL,
+    step TEXT NOT NULL,
+    error_type TEXT NOT NULL,
+    error_text TEXT NOT NULL,
+    count INTEGER NOT NULL,
+    PRIMARY KEY (has_text, {_GROUP}, error_text)
+) {STRICT_WITHOUT_ROWID}""",
+    f"CREATE INDEX problems_by_count ON problems ({_GROUP}, count, error_text) WHERE has_text = 1",
+    f"""CREATE TRIGGER drop_empty_problem AFTER UPDATE ON problems WHEN new.count = 0 BEGIN
+    DELETE FROM problems WHERE (has_text, {_GROUP}, error_text)
+        = (new.has_text, {_OF_ROW.format(row="new")}, new.error_text);
+END""",
+    _trigger("add_state", "INSERT", "new", _HAS_RARE_STATE, _COUNT_STATE),
+    _trigger("drop_state", "DELETE", "old", _HAS_RARE_STATE, _COUNT_STATE),
+    _trigger("add_problem", "INSERT", "new", _IS_PROBLEM, _COUNT_PROBLEM),
+    _trigger("drop_problem", "DELETE", "old", _IS_PROBLEM, _COUNT_PROBLEM),
+    _trigger("add_changed_problem", "UPDATE", "new", _IS_PROBLEM, _COUNT_PROBLEM),
+    _trigger("drop_changed_problem", "UPDATE", "old", _IS_PROBLEM, _COUNT_PROBLEM),
+)
+"""The comments in `activity` make a change of its constants rebuild the tables.
+
+`problems` counts each run twice: by its type of error, and with `has_text` also by its message.
+"""
+
+_ADD = "DO UPDATE SET count = count + excluded.count"
+_ADD_TOTALS = RowPacker(
+    f"INSERT OR FAIL INTO totals {{rows}} ON CONFLICT (workflow, version, status) {_ADD}",
+    4,
+    (8, 250),
+)
+_ADD_ACTIVITY = RowPacker(
+    "INSERT OR FAIL INTO activity {rows}"
+    f" ON CONFLICT (interval_s, interval, workflow, status, bin) {_ADD}",
+    6,
+    (8, 50, 250),
+)
+
+
+class _Run(msgspec.Struct, array_like=True, gc=False):
+    """The columns of `runs` that are counted."""
+
+    number: int
+    workflow: str
+    version: str
+    started_us: int
+    status: int
+    closed_us: int
+
+
+_READ = f"SELECT json_group_array(json_array({', '.join(_Run.__struct_fields__)})) FROM "
+_READ_NEXT = _READ + "(SELECT * FROM runs WHERE number > ? ORDER BY number LIMIT ?)"
+_READ_SOME = _READ + "runs WHERE number IN (SELECT value FROM json_each(?))"
+_decode_runs = msgspec.json.Decoder(list[_Run]).decode
+
+
+def write(
+    connection: sqlite3.Connection, changes: Sequence[Change], pause: Callable[[], None]
+) -> None:
+    """Count the runs that start or end in these changes."""
+    started = [change.row for change in changes if not change.start]
+    ended = [change.row for change in changes if change.row.status and change.journal]
+    _count(connection, started, ended, 1, pause)
+
+
+def delete(connection: sqlite3.Connection, runs: Sequence[RunRow]) -> None:
+    """Subtract runs as they were counted: as `runs` has them, which may be open or not at all."""
+    numbers = msgspec.json.encode([run.number for run in runs]).decode()
+    stored = _read(connection, _READ_SOME, numbers)
+    _count(connection, stored, [run for run in stored if run.status], -1)
+
+
+def fill(connection: sqlite3.Connection, on_damage: Callable[[], object]) -> None:
+    """Count all stored runs. In a damaged store, counting ends at the first unreadable row."""
+    after = 0
+    try:
+        while runs := _read(connection, _READ_NEXT, after, FILL_RUNS):
+            _count(connection, runs, [run for run in runs if run.status], 1)
+            after = max(after + 1, runs[-1].number)
+    except (RunStoreDamaged, sqlite3.Error) as error:
+        if not is_damage(error):
+            raise
+        on_damage()
+
+
+def _read(connection: sqlite3.Connection, statement: str, *values: object) -> list[_Run]:
+    return decoded(_decode_runs, connection.execute(statement, values).fetchone())
+
+
+def _count(
+    connection: sqlite3.Connection,
+    started: Sequence[RunRow | _Run],
+    ended: Sequence[RunRow | _Run],
+    sign: int,
+    pause: Callable[[], None] = no_pause,
+) -> None:
+    """Add or subtract starts and ends. Only the first two statements cost time for each run."""
+    events = Counter(
+        [(run.workflow, run.version, STARTED, run.started_us // _MINUTE_US, 0) for run in started]
+    )
+    events.update(
+        [
+            (
+                run.workflow,
+                run.version,
+                run.status,
+                run.closed_us // _MINUTE_US,
+                bisect_right(DURATION_BOUNDS_US, run.closed_us - run.started_us),
+            )
+            for run in ended
+        ]
+    )
+    totals: Counter[tuple[Value, ...]] = Counter()
+    activity: Counter[tuple[Value, ...]] = Counter()
+    for (workflow, version, status, minute, duration), count in events.items():
+        totals[workflow, version, status] += sign * count
+        kind = workflow, status, duration if status == _COMPLETED else 0
+        for interval_s, _ in PERIODS.values():
+            activity[interval_s, minute * 60 // interval_s, *kind] += sign * count
+    for packer, counts in ((_ADD_TOTALS, totals), (_ADD_ACTIVITY, activity)):
+        packer.execute(connection, [v for key, n in counts.items() for v in (*key, n)], pause)

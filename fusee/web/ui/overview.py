@@ -1,0 +1,87 @@
+"""The overview: the open problems, and each workflow's runs over time."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.api.requests import OverviewRequest
+from fusee.base.errors import UpgradeRequired
+from fusee.engine.reports.page_types import PERIODS
+from fusee.web.ui.charts import TimeAxis, duration_rows, percentiles
+from fusee.web.ui.formats import equals, quoted
+from fusee.web.ui.page import Page
+
+if TYPE_CHECKING:
+    from fusee.engine.reports.page_types import ProblemGroup, WorkflowActivity
+    from fusee.web.ui.charts import Series
+    from fusee.web.ui.page import PageCall
+
+DEFAULT_PERIOD = "24h"
+KINDS = {
+    "held": "run.state = 'held'",
+    "retrying": "run.state = 'retrying'",
+    "failed": "status = 'failed' AND run.has_later_run = false",
+}
+"""The query for each kind of problem."""
+
+
+async def overview_page(call: PageCall) -> Page:
+    """Return the problems, and the charts of one page of workflows."""
+    name = call.parameters.get("period") or DEFAULT_PERIOD
+    first = call.parameters.get("from", "")
+    if name not in PERIODS:
+        raise ValueError(f"period={name[:40]!r}: choose one of {', '.join(PERIODS)}")
+    try:
+        overview = await call.target.call(OverviewRequest(name, first))
+    except UpgradeRequired as error:
+        return Page("overview.html", {"overview": None, "unavailable": str(error)})
+    axis = TimeAxis(overview.since, PERIODS[name])
+    values = {
+        "overview": overview,
+        "period": name,
+        "periods": PERIODS,
+        "first": first,
+        "kinds": KINDS,
+        "problems": [
+            (group, query_of(group, is_encrypted=overview.is_encrypted))
+            for group in overview.problems
+        ],
+        "axis": axis,
+        "workflows": [
+            (one, charts_of(one, axis), duration_rows(one.durations), percentiles(one.durations))
+            for one in overview.workflows
+        ],
+    }
+    return Page("overview.html", values)
+
+
+def query_of(group: ProblemGroup, *, is_encrypted: bool) -> str:
+    """Return the query that selects exactly the runs of a group (RU-2)."""
+    workflow = equals("workflow", group.workflow)
+    if group.kind == "held":
+        return f"{equals('held', group.reason)} AND {workflow}"
+    conditions = [KINDS[group.kind], workflow, _equals_or_none("run.step", group.step)]
+    if not is_encrypted:
+        conditions.append(_equals_or_none("run.error_type", group.error_type))
+    if group.has_one_text:
+        conditions.append(equals("run.error", f"{group.error_type}: {group.error_text}"))
+    if group.other_texts:
+        others = ", ".join(quoted(f"{group.error_type}: {text}") for text in group.other_texts)
+        conditions.append(f"run.error NOT IN ({others})")
+    return " AND ".join(conditions)
+
+
+def _equals_or_none(field: str, text: str) -> str:
+    return equals(field, text) if text else f"{field} IS NULL"
+
+
+def charts_of(activity: WorkflowActivity, axis: TimeAxis) -> list[Series]:
+    """Return the charts of a workflow's starts, completions and failures."""
+    workflow = equals("workflow", activity.workflow)
+    completed = f"{workflow} AND status = 'completed'"
+    failed = f"{workflow} AND status IN ('failed', 'timed_out')"
+    return [
+        axis.series("Started", activity.started, workflow, "started"),
+        axis.series("Completed", activity.completed, completed, "closed"),
+        axis.series("Failed", activity.failed, failed, "closed"),
+    ]
