@@ -455,6 +455,15 @@ RUNS = Dashboard(
             ),
             step_failures(WORKFLOW),
             Panel(
+                "Retrying runs by attempt",
+                "Should be 0 from attempt 5 on. The query state = 'retrying' finds the runs.",
+                "short",
+                {
+                    "attempt {{attempt}}": "sum by (attempt) (max by (workflow, attempt)"
+                    f" (fusee_runs_retrying{{{WORKFLOW}}}))"
+                },
+            ),
+            Panel(
                 "Time in step functions",
                 "If runs are slow and this is high, the cause is in the steps.",
                 "s",

@@ -30,6 +30,8 @@ tests:
       - {series: 'fusee_quorum_margin_replicas{cluster="one",replica="a"}', values: 0x26}
       - {series: 'process_start_time_seconds{job="fusee",cluster="c",instance="a"}', values: 0 0 0 0 stale _ 360x20}
       - {series: 'fusee_runs_held{cluster="c",instance="a",workflow="order",reason="no-code"}', values: 0+5x10 stale}
+      - {series: 'fusee_runs_retrying{cluster="c",instance="b",workflow="order",attempt="2-4"}', values: 40x26}
+      - {series: 'fusee_runs_retrying{cluster="c",instance="b",workflow="order",attempt="5-19"}', values: 3x9 0x16}
       - {series: 'fusee_build_info{cluster="c",instance="a",version="1"}', values: 1x9 stale}
       - {series: 'fusee_build_info{cluster="c",instance="b",version="2"}', values: 1x26}
       - {series: 'fusee_log_write_duration_seconds_bucket{cluster="c",instance="a",le="0.004096"}', values: 0+100x26}
@@ -130,6 +132,23 @@ tests:
             exp_annotations:
               summary: '7 runs of order are held in c (no-code)'
               runbook: docs/monitoring.md#fuseerunsheld
+
+  - name: runs keep retrying across a failover
+    interval: 30s
+    input_series:
+      - {series: 'fusee_runs_retrying{cluster="c",instance="a",workflow="order",attempt="5-19"}', values: 7x11 stale}
+      - {series: 'fusee_runs_retrying{cluster="c",instance="b",workflow="order",attempt="2-4"}', values: _x13 90x30}
+      - {series: 'fusee_runs_retrying{cluster="c",instance="b",workflow="order",attempt="5-19"}', values: _x13 2x30}
+      - {series: 'fusee_runs_retrying{cluster="c",instance="b",workflow="order",attempt="20+"}', values: _x13 5x30}
+    alert_rule_test:
+      - {alertname: FuseeRunsRetrying, eval_time: 14m, exp_alerts: []}
+      - alertname: FuseeRunsRetrying
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, workflow: order}
+            exp_annotations:
+              summary: '7 runs of order keep retrying a step in c'
+              runbook: docs/monitoring.md#fuseerunsretrying
 
   - name: a schedule misses a time, and another cannot start its run
     interval: 1m

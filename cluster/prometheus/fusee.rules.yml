@@ -135,6 +135,16 @@ groups:
         annotations:
           summary: '{{ $value }} runs of {{ $labels.workflow }} are held in {{ $labels.cluster }} ({{ $labels.reason }})'
           runbook: docs/monitoring.md#fuseerunsheld
+      # A few retries are normal. The range bridges a failover.
+      - alert: FuseeRunsRetrying
+        expr: >-
+          sum by (cluster, workflow) (max by (cluster, workflow, attempt) (
+          max_over_time(fusee_runs_retrying{attempt!="2-4"}[1m]))) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} runs of {{ $labels.workflow }} keep retrying a step in {{ $labels.cluster }}'
+          runbook: docs/monitoring.md#fuseerunsretrying
       # A schedule's series begin with its first event, which increase() alone would miss.
       - alert: FuseeScheduleMissed
         expr: >-

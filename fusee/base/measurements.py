@@ -31,6 +31,8 @@ SCHEDULE_LABELS_MAX = 200
 OTHER_WORKFLOW = "_other"
 """The label of workflows that are not registered, and of those beyond the first 200 (MX-3)."""
 ARCHIVE_OPERATIONS = ("get", "put", "list", "delete", "other")
+ATTEMPT_RANGES = {"2-4": "< 5", "5-19": "BETWEEN 5 AND 19", "20+": ">= 20"}
+"""The labels of retrying runs, each with its test of a run's attempt."""
 RUN_OUTCOMES = ("completed", "failed", "cancelled", "terminated", "timed_out", "continued")
 
 
@@ -132,6 +134,8 @@ class Measurements:
         self.open_runs: int | None = None
         self.held_runs: dict[tuple[str, str], int] | None = None
         """By workflow label and reason. It is replaced as a whole, never changed."""
+        self.retrying_runs: dict[tuple[str, str], int] | None = None
+        """By workflow label and range of attempts. It is replaced as a whole, never changed."""
         self.pending_timers: int | None = None
         self.limits: dict[str, LimitUsage] = {}
         """By name. It is replaced as a whole, never changed."""

@@ -2,7 +2,7 @@
 
 It runs only in an engine that has a health endpoint. It counts committed work with each tick, and
 has one timer for what must also be measured while the engine idles: the lag of the event loop, the
-held runs, the free space and a server's workers.
+held and retrying runs, the free space and a server's workers.
 """
 
 from __future__ import annotations
@@ -17,7 +17,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
-from fusee.base.measurements import LIMIT_LABELS_MAX, DiskUsage, LimitUsage, Measurements
+from fusee.base.measurements import (
+    ATTEMPT_RANGES,
+    LIMIT_LABELS_MAX,
+    DiskUsage,
+    LimitUsage,
+    Measurements,
+)
 from fusee.engine.commands.limits import permits_of
 from fusee.engine.encryption import has_marker
 from fusee.engine.meter import Meter
@@ -30,7 +36,7 @@ from fusee.runtime.backends.interface import WorkerHost
 from fusee.runtime.service import Service
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Awaitable, Callable, Iterable
     from pathlib import Path
 
     from fusee.engine.core import Core
@@ -42,9 +48,9 @@ if TYPE_CHECKING:
 
 TIMER_S = 0.25
 DISK_EVERY_S = 10.0
-HELD_PAUSE_S_MIN, HELD_PAUSE_S_MAX = 1.0, 60.0
-HELD_PAUSE_FACTOR = 20
-"""A count of held runs may read every open run. The pause after it is this many times as long."""
+HELD_PAUSE_S_MIN, RETRYING_PAUSE_S_MIN, COUNT_PAUSE_S_MAX = 1.0, 5.0, 60.0
+COUNT_PAUSE_FACTOR = 20
+"""A count may read every open run. The pause after it is this many times as long."""
 _WITHOUT_CODE = ListRequest(f"held = '{NO_CODE}' GROUP BY workflow")
 
 
@@ -52,6 +58,36 @@ def _usage_of(info: LimitInfo) -> LimitUsage:
     if info.per_s is None:
         return LimitUsage(info.size, None, info.in_use, info.waiting, info.granted, info.waited_s)
     return LimitUsage(None, info.size / info.per_s, None, info.waiting, info.granted, info.waited_s)
+
+
+class _PacedCount:
+    """Repeats a count of runs in a task, with pauses that bound its share of the time."""
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        count: Callable[[], Awaitable[None]],
+        pause_s_min: float,
+    ) -> None:
+        self.task: asyncio.Task[None] | None = None
+        self._loop, self._count, self._pause_s_min = loop, count, pause_s_min
+        self._due_s = 0.0
+
+    def start_if(self, may_differ: Callable[[], bool]) -> None:
+        """Start a count if the pause is over and its result may have changed."""
+        if self.task is None and self._loop.time() >= self._due_s and may_differ():
+            self.task = self._loop.create_task(self._run(), name="fusee-count-runs")
+
+    async def _run(self) -> None:
+        began_s = self._loop.time()
+        try:
+            await self._count()
+        except (FuseeError, RuntimeError, sqlite3.Error, StillWorking):
+            pass  # The store is busy, unreadable or closed, or there is no thread: try again later.
+        finally:
+            now_s = self._loop.time()
+            pause_s = max(COUNT_PAUSE_FACTOR * (now_s - began_s), self._pause_s_min)
+            self._due_s, self.task = now_s + min(pause_s, COUNT_PAUSE_S_MAX), None
 
 
 class MetricsService(Service):
@@ -81,9 +117,11 @@ class MetricsService(Service):
         self.measurements = Measurements(workflows)
         self._meter = Meter(self.measurements, core.gate, environment.clock.monotonic_ns)
         self._sampled_op = core.log.committed_op
-        self._disk_due_s = self._held_due_s = 0.0
+        self._disk_due_s = 0.0
         self._is_reading_disk = False
-        self._held_task: asyncio.Task[None] | None = None
+        self._held = _PacedCount(loop, self._update_held, HELD_PAUSE_S_MIN)
+        self._retrying = _PacedCount(loop, self._update_retrying, RETRYING_PAUSE_S_MIN)
+        self._retrying_counted_at: object = None
         self._held_counted_at: tuple[int, int, int] | None = None
         """The reign, the number of holds and the commit when held runs were last counted."""
         self._server = backend if isinstance(backend, WorkerHost) else None
@@ -108,7 +146,7 @@ class MetricsService(Service):
         measurements.is_encrypted = has_marker(core)
         if core.gate.shut:  # Only the primary knows these (MX-2).
             measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
-            measurements.limits = {}
+            measurements.limits, measurements.retrying_runs = {}, None
             return
         # A worker knows only the runs in its memory. Its server counts them all.
         measurements.open_runs = core.table.open_count if core.shards is None else None
@@ -120,12 +158,15 @@ class MetricsService(Service):
     def close(self) -> None:
         self._timer.cancel()
         self.tick()
-        if self._held_task is not None:
-            self._held_task.cancel()
+        for task in self._tasks():
+            task.cancel()
 
     async def wait_closed(self) -> None:
-        if self._held_task is not None:
-            await asyncio.wait((self._held_task,))
+        if tasks := self._tasks():
+            await asyncio.wait(tasks)
+
+    def _tasks(self) -> list[asyncio.Task[None]]:
+        return [count.task for count in (self._held, self._retrying) if count.task is not None]
 
     def _sample_batch(self) -> None:
         """Measure the newest committed batch, which the node still has in memory."""
@@ -155,8 +196,8 @@ class MetricsService(Service):
         if self._core.closing:
             return
         self._check_space()
-        if now_s >= self._held_due_s and self._held_task is None and self._may_held_differ():
-            self._held_task = self._loop.create_task(self._update_held(), name="fusee-held-runs")
+        self._held.start_if(self._may_held_differ)
+        self._retrying.start_if(self._may_retrying_differ)
         directory = self._backend.directory
         if directory is not None and now_s >= self._disk_due_s and not self._is_reading_disk:
             self._disk_due_s, self._is_reading_disk = now_s + DISK_EVERY_S, True
@@ -199,21 +240,13 @@ class MetricsService(Service):
         return bool(held) and committed_op != log.committed_op
 
     async def _update_held(self) -> None:
-        core, loop = self._core, self._loop
-        began_s, reign = loop.time(), core.log.reign
+        core, reign = self._core, self._core.log.reign
         counted_at = reign, self._meter.hold_count, core.log.committed_op
         code = self._worker_code()
-        try:
-            held = await self._count_held()
-            if core.log.reign == reign and not core.gate.shut:
-                self.measurements.held_runs = held
-                self._held_counted_at, self._counted_code = counted_at, code
-        except (FuseeError, RuntimeError, sqlite3.Error, StillWorking):
-            pass  # The store is busy, unreadable or closed, or there is no thread: try again later.
-        finally:
-            pause_s = HELD_PAUSE_FACTOR * (loop.time() - began_s)
-            pause_s = min(max(pause_s, HELD_PAUSE_S_MIN), HELD_PAUSE_S_MAX)
-            self._held_due_s, self._held_task = loop.time() + pause_s, None
+        held = await self._count_held()
+        if core.log.reign == reign and not core.gate.shut:
+            self.measurements.held_runs = held
+            self._held_counted_at, self._counted_code = counted_at, code
 
     async def _count_held(self) -> dict[tuple[str, str], int]:
         """Count by workflow and reason. Only the run store knows the parked runs without code."""
@@ -231,3 +264,28 @@ class MetricsService(Service):
         )
         # The store has the no-code runs in memory too, but only once their start has committed.
         return dict(held | in_memory)
+
+    # ------------------------------------------------------------ retrying runs
+
+    def _retrying_inputs(self) -> object:
+        """Return all that the count depends on. A run that is held is not retrying."""
+        log = self._core.log
+        return log.reign, log.committed_op, self.measurements.held_runs
+
+    def _may_retrying_differ(self) -> bool:
+        if self._store is None or self._core.gate.shut:  # On a worker, its server counts.
+            return False
+        is_known = self.measurements.retrying_runs is not None
+        return not is_known or self._retrying_counted_at != self._retrying_inputs()
+
+    async def _update_retrying(self) -> None:
+        assert self._store is not None
+        core, reign, counted_at = self._core, self._core.log.reign, self._retrying_inputs()
+        retrying: Counter[tuple[str, str]] = Counter()
+        for label, test in ATTEMPT_RANGES.items():
+            query = f"run.state = 'retrying' AND run.attempt {test} GROUP BY workflow"
+            counted = await self._store.feeder.search.count(ListRequest(query))
+            for workflow, count in counted.groups.items():
+                retrying[self.measurements.label_of(workflow or ""), label] += count
+        if core.log.reign == reign and not core.gate.shut:
+            self.measurements.retrying_runs, self._retrying_counted_at = retrying, counted_at

@@ -29,6 +29,12 @@ if TYPE_CHECKING:
 
     from fusee.engine.projection.fold import Change, RunRow
 
+_PARTIAL_INDEXES = {
+    "attempt": "attempt != 0",
+    "step": "step != ''",
+    "error_type": "error_type != ''",
+}
+"""For each of these columns, the condition for being in its index."""
 SCHEMA = (
     f"""CREATE TABLE summaries (
     number INTEGER PRIMARY KEY,
@@ -44,8 +50,10 @@ SCHEMA = (
     summary_checksum INTEGER NOT NULL
 ) {STRICT}""",
     "CREATE INDEX summaries_by_state ON summaries (state)",
-    "CREATE INDEX summaries_by_step ON summaries (step) WHERE step != ''",
-    "CREATE INDEX summaries_by_error ON summaries (error_type) WHERE error_type != ''",
+    *(
+        f"CREATE INDEX summaries_by_{column} ON summaries ({column}) WHERE {has_one}"
+        for column, has_one in _PARTIAL_INDEXES.items()
+    ),
 )
 """`has_later_run` is kept only for failed runs. `summary` is JSON, and empty if nothing is set."""
 
@@ -114,14 +122,14 @@ WHERE number IN (
 ) AND +state = ''
 AND has_later_run != (SELECT {LATER_RUN_EXISTS} FROM runs WHERE runs.number = summaries.number)
 """
+_IS_LOST = " OR ".join(
+    f"{has_one} AND NOT EXISTS (SELECT 1 FROM summaries INDEXED BY summaries_by_{column}"
+    f" WHERE {has_one} AND {column} = one.{column} AND number = one.number)"
+    for column, has_one in {"state": "1", **_PARTIAL_INDEXES}.items()
+)
 _WRONGLY_INDEXED = f"""
 SELECT number FROM summaries AS one NOT INDEXED WHERE number > ? AND number <= ? AND (
-    NOT EXISTS (SELECT 1 FROM summaries INDEXED BY summaries_by_state
-        WHERE state = one.state AND number = one.number)
-    OR step != '' AND NOT EXISTS (SELECT 1 FROM summaries INDEXED BY summaries_by_step
-        WHERE step != '' AND step = one.step AND number = one.number)
-    OR error_type != '' AND NOT EXISTS (SELECT 1 FROM summaries INDEXED BY summaries_by_error
-        WHERE error_type != '' AND error_type = one.error_type AND number = one.number)
+    {_IS_LOST}
     OR has_later_run IS NOT
         (SELECT one.state = '' AND {LATER_RUN_EXISTS} FROM runs WHERE runs.number = one.number)
 ) LIMIT 1

@@ -80,6 +80,7 @@ def knowing_everything() -> Vitals:
     measurements = Measurements(["checkout"])
     measurements.open_runs = measurements.pending_timers = measurements.applied_op = 1
     measurements.held_runs = {("checkout", "no-code"): 1}
+    measurements.retrying_runs = {("checkout", "20+"): 1}
     measurements.is_encrypted, measurements.key_ids = True, ("6e128348",)
     measurements.limits = {
         "crawl": LimitUsage(20, None, 20, 3, 50, 1.5),

@@ -14,6 +14,7 @@ from fusee import Context, Engine, FuseeError, Retry, workflow
 from fusee.admin.health.pages import page_of
 from fusee.base.measurements import WORKFLOW_LABELS_MAX, Histogram, Measurements
 from fusee.engine.meter import SAMPLES_MAX
+from fusee.runtime import metrics_service
 from fusee.store.search.executor import SearchExecutor
 from sim.harness.engine_group import Group
 from tests.admin.scrapes import Scrape, scrape
@@ -53,6 +54,11 @@ async def listener(ctx: Context) -> None:
 @workflow(hold_on=(KeyError,))
 async def buggy(ctx: Context) -> None:
     raise KeyError
+
+
+@workflow
+async def insists(ctx: Context, delay: str) -> None:
+    await ctx.options(retry=Retry(None, initial=delay, max=delay)).step(refuse)
 
 
 def measured(engine: Engine) -> Engine:
@@ -182,6 +188,24 @@ async def test_held_runs_include_parked_runs_without_code(tmp_path):
 
 
 @in_loop
+async def test_retrying_runs_are_counted_by_attempt_even_if_they_are_parked(tmp_path, monkeypatch):
+    monkeypatch.setattr(metrics_service, "RETRYING_PAUSE_S_MIN", 0.0)
+    name = "fusee_runs_retrying"
+    async with measured(Engine.open(tmp_path, workflows=[insists])) as engine:
+        await engine.start(insists, "slow", "1h")
+        await until(engine, 1, name, workflow="insists", attempt="2-4")
+        engine.runtime.scheduler.parking.park(engine.runtime.core.table.latest("slow"))
+
+    async with measured(Engine.open(tmp_path, workflows=[insists])) as engine:
+        fast = await engine.start(insists, "fast", "1ms")
+        await until(engine, 1, name, workflow="insists", attempt="20+")
+        await fast.pause()
+        paused = await until(engine, 0, name, workflow="insists", attempt="20+")
+
+    assert paused.nonzero(name) == {("2-4", "insists"): 1}
+
+
+@in_loop
 async def test_closing_waits_for_a_count_of_held_runs_that_is_under_way(tmp_path, monkeypatch):
     began, ends = threading.Event(), []
 
@@ -238,7 +262,7 @@ async def test_a_group_counts_each_step_once_across_a_handover(tmp_path):
 
         steps = [sum(scraped(one).nonzero("fusee_steps_total").values()) for one in engines]
         assert sorted(steps) == [0, 5, 5]
-        assert "fusee_runs_held" not in deposed.names
+        assert {"fusee_runs_held", "fusee_runs_retrying"}.isdisjoint(deposed.names)
         assert deposed.nonzero("fusee_peer_messages_sent_total")
         assert deposed.nonzero("fusee_peer_messages_received_total")
 

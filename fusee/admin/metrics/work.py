@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, TypeVar, get_args
 import msgspec
 
 from fusee.admin.metrics.replica import Metric, Samples
-from fusee.base.measurements import OTHER_WORKFLOW
+from fusee.base.measurements import ATTEMPT_RANGES, OTHER_WORKFLOW
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.record.schedules import START_FAILED, STARTED, MissReason
 from fusee.vr.messages import AnyMessage
@@ -112,6 +112,14 @@ def _runs_held(measurements: Measurements) -> Samples:
     return samples
 
 
+def _runs_retrying(measurements: Measurements) -> Samples:
+    retrying = measurements.retrying_runs
+    if retrying is None:
+        return {}
+    labels = ((name, attempt) for name in measurements.workflows for attempt in ATTEMPT_RANGES)
+    return {label: retrying.get(label, 0) for label in labels}
+
+
 def _encryption_keys(measurements: Measurements) -> Samples:
     return {
         (key_id, "decrypts" if index else "active"): 1
@@ -166,6 +174,12 @@ WORK_METRICS = (
         "Open runs that cannot continue without an operator. Primary only.",
         _measured(_runs_held),
         ("workflow", "reason"),
+    ),
+    Metric(
+        "fusee_runs_retrying",
+        "Runs in the state retrying, by their attempt: 2-4, 5-19 or 20+. Primary only.",
+        _measured(_runs_retrying),
+        ("workflow", "attempt"),
     ),
     Metric(
         "fusee_steps_total",

@@ -235,7 +235,7 @@ def _numbers(condition: Test) -> tuple[Sql, bool] | None:
     if name == STATE:
         return _numbers_in_state(condition)
     if name in _SUMMARY_COLUMNS:
-        is_indexed = is_equal and name in (STEP, ERROR_TYPE)
+        is_indexed = is_equal and name != ERROR
         return sql("SELECT number FROM summaries WHERE {}", _summary_test(condition)), is_indexed
     if name in _INDEXED:
         test = _compared(_COLUMNS[name], _stored(condition))
