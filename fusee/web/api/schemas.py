@@ -10,6 +10,7 @@ from msgspec import Meta
 
 from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX
 from fusee.engine.commands.start import OnConflict, Reuse
+from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.list_types import PAGE_RUNS
 
@@ -107,7 +108,11 @@ class ResultResponse(msgspec.Struct, frozen=True):
 
 
 class RunSummary(msgspec.Struct, frozen=True):
-    """One run in a list. `attributes` are its search attributes."""
+    """One run in a list. `attributes` are its search attributes.
+
+    `state` says what an open run is doing. `step`, `attempt` and `error` describe the step that it
+    retries, or why it has failed.
+    """
 
     id: str
     ordinal: int
@@ -118,6 +123,12 @@ class RunSummary(msgspec.Struct, frozen=True):
     started_at: datetime
     closed_at: datetime | None
     attributes: dict[str, Any]
+    state: OpenState | None
+    step: str | None
+    attempt: int | None
+    error: str | None
+    error_type: str | None
+    has_later_run: bool
 
 
 class ListResponse(msgspec.Struct, frozen=True):

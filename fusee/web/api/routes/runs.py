@@ -42,6 +42,12 @@ async def list_runs(call: ApiCall[ListParameters, None]) -> ListResponse:
             *(row.id, row.ordinal, row.workflow, row.version, row.status, row.held),
             *(row.started_at, row.closed_at),
             attributes={name: one.shown for name, one in row.attributes.items()},
+            state=row.state,
+            step=row.step,
+            attempt=row.attempt,
+            error=row.error,
+            error_type=row.error_type,
+            has_later_run=row.has_later_run,
         )
         for row in page.rows
     ]
