@@ -35,8 +35,8 @@ T = TypeVar("T")
 A = TypeVar("A")
 
 
-class EngineCalls(CompletionCalls):
-    """The calls of an engine. A subclass supplies `_start`, `_new_id` and `_client`."""
+class StartView:
+    """Something that starts runs, and has views with other options: an engine or an outbox."""
 
     _options: StartOptions
 
@@ -53,7 +53,7 @@ class EngineCalls(CompletionCalls):
         timeout_grace: Duration | None = None,
         memo: Mapping[str, Any] | None = None,
     ) -> Self:
-        """Return a view of this engine whose `start` and `run` use the given options.
+        """Return a view whose starts use the given options.
 
         An option that is left out keeps its value from this view.
 
@@ -87,18 +87,22 @@ class EngineCalls(CompletionCalls):
         options = self._options.updated(on_conflict, reuse, version, request_id, search)
         return self._with_options(options.with_run_options(delay, timeout, timeout_grace, memo))
 
+    def _with_options(self, options: StartOptions) -> Self:
+        view = object.__new__(type(self))
+        view.__dict__.update(self.__dict__)
+        view._options = options
+        return view
+
+
+class EngineCalls(StartView, CompletionCalls):
+    """The calls of an engine. A subclass supplies `_start`, `_new_id` and `_client`."""
+
     @property
     def schedules(self) -> Schedules:
         """The schedules, which start runs at the times of a calendar."""
         from fusee.embed.schedules import Schedules  # Most applications have none.
 
         return Schedules(self)
-
-    def _with_options(self, options: StartOptions) -> Self:
-        view = object.__new__(type(self))
-        view.__dict__.update(self.__dict__)
-        view._options = options
-        return view
 
     @property
     def limits(self) -> Limits:
