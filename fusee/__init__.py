@@ -84,6 +84,7 @@ if TYPE_CHECKING:
     from fusee.embed.sync import SyncEngine, SyncRun, SyncUpdateHandle
     from fusee.embed.update_handle import UpdateHandle
     from fusee.engine.permits import LimitInfo
+    from fusee.engine.projection.summary import OpenState
     from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus
     from fusee.engine.reports.list_types import BulkResult
     from fusee.record.codec.payload import register_type
@@ -159,6 +160,7 @@ __all__ = [
     "NotInitialised",
     "NotPrimary",
     "Op",
+    "OpenState",
     "OutcomeUnknown",
     "Overloaded",
     "PayloadError",
@@ -235,6 +237,7 @@ _HOMES = {
     "fusee.embed.run_handle": ("Run", "SignalDropped"),
     "fusee.embed.sync": ("SyncEngine", "SyncRun", "SyncUpdateHandle"),
     "fusee.embed.update_handle": ("UpdateHandle",),
+    "fusee.engine.projection.summary": ("OpenState",),
     "fusee.engine.reports.describe": ("JournalEntry", "RunInfo", "RunStatus"),
     "fusee.engine.reports.list_types": ("BulkResult",),
     "fusee.record.failure.encode": ("is_error",),

@@ -118,6 +118,18 @@ def test_a_list_is_filtered_and_paged(api):
     assert second["cursor"] is None
 
 
+def test_a_listed_run_has_its_state(api):
+    api.start_cart("idle")
+    path = "/runs?query=" + quote("id = 'idle' AND state = 'waiting'")
+
+    while not (runs := api.get(path).json["runs"]):
+        pass
+
+    shown = {name: runs[0][name] for name in ("state", "attempt", "error", "has_later_run")}
+    assert shown == {"state": "waiting", "attempt": None, "error": None, "has_later_run": False}
+    assert api.get("/runs/idle").json["state"] == "waiting"
+
+
 def test_a_start_takes_a_timeout_and_a_memo(api):
     body = {"id": "brief", "workflow": "cart", "input": {"first": TEA}}
     api.post("/runs", {**body, "timeout": "1ms", "memo": {"by": "web"}})

@@ -27,6 +27,7 @@ from fusee.cli.output import (
 )
 from fusee.cli.output import timestamp as shown_time
 from fusee.cli.target.caller import Target, target_options
+from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunListRow, RunStatus
 from fusee.search.expressions import (
     Compare,
@@ -40,8 +41,15 @@ from fusee.search.expressions import (
     text_of,
 )
 from fusee.search.parser import parse
+from fusee.search.resolve import STATE
 
-HEADER = ("ID", "RUN", "WORKFLOW", "STATUS", "HELD", "STARTED", "CLOSED")
+HEADER = (
+    *("ID", "RUN", "WORKFLOW", "STATUS", "HELD", "STARTED", "CLOSED"),
+    *("STATE", "STEP", "ATTEMPT", "ERROR"),
+)
+"""Scripts select columns by their place, so new ones are appended."""
+ERROR_CHARS_MAX = 80
+"""How much of an error the table shows."""
 HELD = "held"
 STATUSES = (*(str(status) for status in RunStatus), HELD)
 
@@ -96,6 +104,11 @@ def next_retained_run(target: Target, workflow_id: str, ordinal: int) -> int | N
 @click.option(
     "--status", type=click.Choice(STATUSES, case_sensitive=False), help="Only runs of this status."
 )
+@click.option(
+    "--state",
+    type=click.Choice([state.value for state in OpenState], case_sensitive=False),
+    help="Only open runs in this state.",
+)
 @click.option("--workflow", type=TEXT, metavar="NAME[@VERSION]", help="Only runs of this workflow.")
 @click.option("--limit", type=click.IntRange(min=1), metavar="N", help="Only the first N.")
 @click.option(
@@ -106,6 +119,7 @@ def next_retained_run(target: Target, workflow_id: str, ordinal: int) -> int | N
 def list_(
     query: str,
     status: str | None,
+    state: str | None,
     workflow: str | None,
     limit: int | None,
     cursor: str | None,
@@ -114,9 +128,9 @@ def list_(
 ) -> None:
     """List runs, most recently started first.
 
-    `--status held` selects running runs that cannot make progress.
+    `--state held` and `--state retrying` select the open runs that may need attention.
     """
-    listing = RunListPrinter(target, combined(query, status, workflow))
+    listing = RunListPrinter(target, combined(query, status, state, workflow))
     rows = list(listing.rows(limit, cursor))
     if output == JSON:
         runs = [{**msgspec.to_builtins(row), "attributes": _attributes(row)} for row in rows]
@@ -164,14 +178,16 @@ def parsed(query: str) -> Search:
         raise CommandFailed(ExitCode.USAGE, f"--query: {error}") from None
 
 
-def combined(query: str, status: str | None, workflow: str | None) -> str:
-    """Return `query` with the conditions of `--status` and `--workflow` added."""
+def combined(query: str, status: str | None, state: str | None, workflow: str | None) -> str:
+    """Return `query` with the conditions of `--status`, `--state` and `--workflow` added."""
     search = parsed(query)
     tests: list[Condition] = []
     if status == HELD:
         tests.append(Not(IsNull(QueryField(HELD))))
     elif status is not None:
         tests.append(Compare(QueryField("status"), "=", status))
+    if state is not None:
+        tests.append(Compare(QueryField(STATE), "=", state))
     if workflow is not None:
         name, at, version = workflow.partition("@")
         tests.append(Compare(QueryField("workflow"), "=", name))
@@ -190,6 +206,9 @@ def _attributes(row: RunListRow) -> dict[str, Any]:
 def _cells(row: RunListRow, output: str, is_live: bool) -> tuple[str, ...]:
     at = shown_time if output == TABLE else _iso
     unknown = "?" if not is_live and row.closed_at is None else "-"
+    error = row.error or "-"
+    if output == TABLE and len(error) > ERROR_CHARS_MAX:
+        error = f"{error[: ERROR_CHARS_MAX - 3]}..."
     return (
         row.id,
         str(row.ordinal),
@@ -198,6 +217,10 @@ def _cells(row: RunListRow, output: str, is_live: bool) -> tuple[str, ...]:
         row.held or unknown,
         at(row.started_at),
         at(row.closed_at) or "-",
+        str(row.state or "-"),
+        row.step or "-",
+        str(row.attempt or "-"),
+        error,
     )
 
 

@@ -59,8 +59,8 @@ class RunCount(msgspec.Struct, frozen=True, eq=False):
 
     total: int
     groups: dict[str | None, int] = {}
-    """Counts by status, workflow, version or hold reason. The key None counts runs that are not
-    held.
+    """The count for each value of the grouping field, as text. The key None counts the runs
+    without a value.
     """
 
     def __bool__(self) -> bool:

@@ -37,7 +37,10 @@ def test_a_list_from_the_files_changes_nothing_and_says_where_it_is_from(fusee, 
     result = fusee("runs", "list", "--dir", shop_dir)
 
     header, *rows = lines_of(result)
-    assert header.split() == ["ID", "RUN", "WORKFLOW", "STATUS", "HELD", "STARTED", "CLOSED"]
+    assert header.split() == [
+        *("ID", "RUN", "WORKFLOW", "STATUS", "HELD", "STARTED", "CLOSED"),
+        *("STATE", "STEP", "ATTEMPT", "ERROR"),
+    ]
     assert [row.split()[:5] for row in rows] == [
         ["order-2", "1", "checkout@1", "completed", "-"],
         ["order-1", "1", "checkout@1", "running", "?"],

@@ -62,6 +62,34 @@ def test_a_query_finds_runs_at_an_owner_and_in_files(fusee, tmp_path):
     assert from_files["runs"] == from_owner["runs"]
 
 
+def call_bank() -> None:
+    raise ConnectionError("503\t\x1b[2J" + "x" * 100)
+
+
+@workflow
+async def insistent(ctx: Context) -> None:
+    await ctx.options(retry=Retry(None, initial="1h", max="1h")).step(call_bank)
+
+
+def test_lists_and_counts_show_states_and_errors_at_an_owner_and_in_files(fusee, tmp_path):
+    def runs(*arguments):
+        return lines_of(fusee("runs", *arguments, "--dir", tmp_path))
+
+    with live(tmp_path, [sized, insistent]) as owner:
+        owner.start(sized, "healthy", 7)
+        owner.until_waiting("healthy", 2)
+        owner.start(insistent, "stuck")
+        while len(from_owner := runs("list", "--state", "retrying", "-o", "tsv")) < 2:
+            pass
+
+    assert from_owner[1].split("\t")[7:10] == ["retrying", "call_bank", "2"]
+    _, stuck, healthy = runs("list")
+    assert healthy.split()[-4:] == ["waiting", "-", "-", "-"]
+    assert stuck.endswith("ConnectionError: 503\\t\\x1b[2J" + "x" * 52 + "...")
+    counted = runs("count", "--query", "GROUP BY state", "-o", "tsv")
+    assert counted == ["STATE\tRUNS", "retrying\t1", "waiting\t1"]
+
+
 def test_a_list_with_a_limit_says_how_to_go_on(fusee, sizes):
     directory, _ = sizes
     asked = ("runs", "list", "--query", "Size >= 0", "-o", "tsv", "--dir", directory)

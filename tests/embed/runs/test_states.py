@@ -11,13 +11,13 @@ from fusee import (
     BadQuery,
     Context,
     Engine,
+    OpenState,
     Retry,
     SearchKey,
     WorkflowFailed,
     step,
     workflow,
 )
-from fusee.engine.projection.summary import OpenState
 from tests.support.aio import in_loop
 
 if TYPE_CHECKING:
