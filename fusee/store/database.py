@@ -133,25 +133,31 @@ class Database:
             table.write(self.connection, changes, self.pause)
         self._remember(changes)
         self.changed_rows += len(changes)
-        return self._delete(fold.state, fold.deleted)
+        keys = ((row.id, row.ordinal) for row, _ in fold.deleted)
+        return self._delete(fold.state, fold.deleted, [rows[key][0] for key in keys if key in rows])
 
     def _delete_old(self, state: StoreState) -> StoreState:
         """Delete the runs whose retention has expired (RS-9)."""
         left = GONE_AT_ONCE_MAX
         while old := read_expired(self.connection, state.ts_us, min(left, ROWS_AT_ONCE_MAX)):
-            state = self._delete(state, old)
+            state = self._delete(state, old, [row for row, _ in old])
             left -= len(old)
         return state
 
-    def _delete(self, state: StoreState, runs: Sequence[tuple[RunRow, int]]) -> StoreState:
-        """Delete runs and their data, keeping only the last run number of each ID."""
+    def _delete(
+        self, state: StoreState, runs: Sequence[tuple[RunRow, int]], stored: Sequence[RunRow]
+    ) -> StoreState:
+        """Delete runs and their data, keeping only the last run number of each ID.
+
+        `stored` has their rows as the database has them, without the changes of this transaction.
+        """
         if not runs:
             return state
         gone = read_gone(self.connection, {hash_of_id(row.id) for row, _ in runs})
         state, left = forget(state, runs, gone)
         rows = [row for row, _ in runs]
         for table in DERIVED:
-            table.delete(self.connection, rows)
+            table.delete(self.connection, stored)
         delete_runs(self.connection, rows)
         for table in DERIVED:
             if table.after_delete is not None:

@@ -31,8 +31,8 @@ class DerivedTable(NamedTuple):
     write: Callable[[sqlite3.Connection, Sequence[Change], Callable[[], None]], None]
     """Follows changes that `runs` already has. Its last argument yields the GIL."""
     delete: Callable[[sqlite3.Connection, Sequence[RunRow]], None]
-    """Precedes a deletion from `runs`. If the same transaction ends a run, or starts and ends it,
-    neither `runs` nor `write` has seen that."""
+    """Precedes a deletion from `runs`, and gets the rows as `runs` has them. A run that ends in the
+    transaction that deletes it is still open there, or missing."""
     after_delete: Callable[[sqlite3.Connection, Sequence[RunRow]], None] | None = None
 
 

@@ -8,8 +8,8 @@ transaction, because a trigger would run for every row. `state_counts` and `prob
 from __future__ import annotations
 
 import sqlite3
-from bisect import bisect_right
-from collections import Counter
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -24,7 +24,7 @@ from fusee.store.rows import decoded
 from fusee.store.sqlite_version import STRICT_WITHOUT_ROWID
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
 
     from fusee.engine.projection.fold import Change, RunRow
 
@@ -139,9 +139,14 @@ class _Run(msgspec.Struct, array_like=True, gc=False):
     closed_us: int
 
 
-_READ = f"SELECT json_group_array(json_array({', '.join(_Run.__struct_fields__)})) FROM "
-_READ_NEXT = _READ + "(SELECT * FROM runs WHERE number > ? ORDER BY number LIMIT ?)"
-_READ_SOME = _READ + "runs WHERE number IN (SELECT value FROM json_each(?))"
+_Kind = tuple[str, str, int, bool]
+"""What is counted of some runs: their workflow, version and status, and whether their start is."""
+_ByKind = defaultdict[_Kind, list["RunRow | _Run"]]
+
+_READ_NEXT = (
+    f"SELECT json_group_array(json_array({', '.join(_Run.__struct_fields__)}))"
+    " FROM (SELECT * FROM runs WHERE number > ? ORDER BY number LIMIT ?)"
+)
 _decode_runs = msgspec.json.Decoder(list[_Run]).decode
 
 
@@ -149,24 +154,27 @@ def write(
     connection: sqlite3.Connection, changes: Sequence[Change], pause: Callable[[], None]
 ) -> None:
     """Count the runs that start or end in these changes."""
-    started = [change.row for change in changes if not change.start]
-    ended = [change.row for change in changes if change.row.status and change.journal]
-    _count(connection, started, ended, 1, pause)
+    kinds: _ByKind = defaultdict(list)
+    for change in changes:
+        run = change.row
+        if not change.start or (run.status and change.journal):
+            kinds[run.workflow, run.version, run.status, not change.start].append(run)
+    _count(connection, kinds, 1, pause)
 
 
 def delete(connection: sqlite3.Connection, runs: Sequence[RunRow]) -> None:
-    """Subtract runs as they were counted: as `runs` has them, which may be open or not at all."""
-    numbers = msgspec.json.encode([run.number for run in runs]).decode()
-    stored = _read(connection, _READ_SOME, numbers)
-    _count(connection, stored, [run for run in stored if run.status], -1)
+    """Subtract runs that are being deleted."""
+    _count(connection, _by_kind(runs), -1)
 
 
 def fill(connection: sqlite3.Connection, on_damage: Callable[[], object]) -> None:
     """Count all stored runs. In a damaged store, counting ends at the first unreadable row."""
     after = 0
     try:
-        while runs := _read(connection, _READ_NEXT, after, FILL_RUNS):
-            _count(connection, runs, [run for run in runs if run.status], 1)
+        while runs := decoded(
+            _decode_runs, connection.execute(_READ_NEXT, (after, FILL_RUNS)).fetchone()
+        ):
+            _count(connection, _by_kind(runs), 1)
             after = max(after + 1, runs[-1].number)
     except (RunStoreDamaged, sqlite3.Error) as error:
         if not is_damage(error):
@@ -174,39 +182,57 @@ def fill(connection: sqlite3.Connection, on_damage: Callable[[], object]) -> Non
         on_damage()
 
 
-def _read(connection: sqlite3.Connection, statement: str, *values: object) -> list[_Run]:
-    return decoded(_decode_runs, connection.execute(statement, values).fetchone())
+def _by_kind(runs: Sequence[RunRow | _Run]) -> _ByKind:
+    kinds: _ByKind = defaultdict(list)
+    for run in runs:
+        kinds[run.workflow, run.version, run.status, True].append(run)
+    return kinds
 
 
 def _count(
-    connection: sqlite3.Connection,
-    started: Sequence[RunRow | _Run],
-    ended: Sequence[RunRow | _Run],
-    sign: int,
-    pause: Callable[[], None] = no_pause,
+    connection: sqlite3.Connection, kinds: _ByKind, sign: int, pause: Callable[[], None] = no_pause
 ) -> None:
-    """Add or subtract starts and ends. Only the first two statements cost time for each run."""
-    events = Counter(
-        [(run.workflow, run.version, STARTED, run.started_us // _MINUTE_US, 0) for run in started]
-    )
-    events.update(
-        [
-            (
-                run.workflow,
-                run.version,
-                run.status,
-                run.closed_us // _MINUTE_US,
-                bisect_right(DURATION_BOUNDS_US, run.closed_us - run.started_us),
-            )
-            for run in ended
-        ]
-    )
-    totals: Counter[tuple[Value, ...]] = Counter()
-    activity: Counter[tuple[Value, ...]] = Counter()
-    for (workflow, version, status, minute, duration), count in events.items():
-        totals[workflow, version, status] += sign * count
-        kind = workflow, status, duration if status == _COMPLETED else 0
-        for interval_s, _ in PERIODS.values():
-            activity[interval_s, minute * 60 // interval_s, *kind] += sign * count
+    """Add or subtract the starts and the ends of runs."""
+    totals: defaultdict[tuple[Value, ...], int] = defaultdict(int)
+    activity: defaultdict[tuple[Value, ...], int] = defaultdict(int)
+    for (workflow, version, end, has_start), runs in kinds.items():
+        for status, minute, duration, count in _events(runs, end, has_start=has_start):
+            totals[workflow, version, status] += sign * count
+            for seconds, _ in PERIODS.values():
+                activity[seconds, minute * 60 // seconds, workflow, status, duration] += (
+                    sign * count
+                )
     for packer, counts in ((_ADD_TOTALS, totals), (_ADD_ACTIVITY, activity)):
         packer.execute(connection, [v for key, n in counts.items() for v in (*key, n)], pause)
+
+
+def _events(
+    runs: list[RunRow | _Run], status: int, *, has_start: bool
+) -> Iterator[tuple[int, int, int, int]]:
+    """Yield status, minute, bin and count of the starts and ends of runs that have one status."""
+    if has_start:
+        for minute, some in _by_minute(runs, [run.started_us for run in runs]).items():
+            yield STARTED, minute, 0, len(some)
+    if not status:
+        return
+    for minute, some in _by_minute(runs, [run.closed_us for run in runs]).items():
+        if status != _COMPLETED:
+            yield status, minute, 0, len(some)
+            continue
+        # Sorting is faster than finding the bin of each.
+        durations = sorted([run.closed_us - run.started_us for run in some])
+        while durations:
+            longest = bisect_right(DURATION_BOUNDS_US, durations[-1])
+            shorter = bisect_left(durations, DURATION_BOUNDS_US[longest - 1]) if longest else 0
+            yield status, minute, longest, len(durations) - shorter
+            del durations[shorter:]
+
+
+def _by_minute(runs: list[RunRow | _Run], times_us: list[int]) -> dict[int, list[RunRow | _Run]]:
+    first = min(times_us) // _MINUTE_US
+    if first == max(times_us) // _MINUTE_US:  # As in nearly every transaction.
+        return {first: runs}
+    minutes: defaultdict[int, list[RunRow | _Run]] = defaultdict(list)
+    for run, time_us in zip(runs, times_us, strict=True):
+        minutes[time_us // _MINUTE_US].append(run)
+    return minutes
