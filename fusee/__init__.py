@@ -78,6 +78,7 @@ if TYPE_CHECKING:
         WorkflowTerminated,
         WorkflowTimedOut,
     )
+    from fusee.client.actor import acting_as
     from fusee.embed.engine import Engine
     from fusee.embed.run_handle import Run, SignalDropped
     from fusee.embed.schedules import Schedules, SyncSchedules
@@ -224,6 +225,7 @@ __all__ = [
     "WorkflowFinished",
     "WorkflowTerminated",
     "WorkflowTimedOut",
+    "acting_as",
     "current_step",
     "is_error",
     "register_type",
@@ -232,6 +234,7 @@ __all__ = [
 ]
 
 _HOMES = {
+    "fusee.client.actor": ("acting_as",),
     "fusee.runtime.cluster": ("Cluster",),
     "fusee.embed.engine": ("Engine",),
     "fusee.embed.run_handle": ("Run", "SignalDropped"),

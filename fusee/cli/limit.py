@@ -9,7 +9,7 @@ import click
 
 from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest
 from fusee.base.limits import LIMIT_SIZE_MAX
-from fusee.cli.options import NAME, output_option
+from fusee.cli.options import NAME, output_option, reason_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv
 from fusee.cli.target.caller import Target, target_options
 from fusee.embed.limits import change_request
@@ -50,6 +50,7 @@ def list_(target: Target, output: str) -> None:
 @click.argument("size", type=click.IntRange(0, LIMIT_SIZE_MAX))
 @click.option("--per", metavar="DURATION", help="The new period of a rate limit, such as 1m.")
 @click.option("--burst", type=click.IntRange(1, LIMIT_SIZE_MAX), help="A rate limit's new burst.")
+@reason_option
 @target_options
 @output_option
 def set_(
@@ -69,6 +70,7 @@ def set_(
 
 @limit.command("reset")
 @click.argument("name", type=NAME)
+@reason_option
 @target_options
 @output_option
 def reset(name: str, target: Target, output: str) -> None:

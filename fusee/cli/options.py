@@ -191,6 +191,29 @@ RUN_ID = _Checked("id", check_id)
 NAME = _Checked("name", check_name)
 SIGNAL_ID = _Checked("signal id", lambda value: check_id(value, what="signal's ID"))
 REASON = _Checked("reason", check_reason)
+
+
+def reason_option(command: F) -> F:
+    """Add `--reason`, which goes with each request that the command sends (CT-14)."""
+
+    def use(ctx: click.Context, param: click.Parameter, reason: str) -> None:
+        if reason:
+            from fusee.client.actor import acting_as, process_user  # A late import (LI-1).
+
+            ctx.with_resource(acting_as(process_user(), reason))
+
+    text = "Why; the engine records or logs it with your user name."
+    return click.option(
+        "--reason",
+        type=REASON,
+        default="",
+        metavar="TEXT",
+        help=text,
+        expose_value=False,
+        callback=use,
+    )(command)
+
+
 ORDINAL = click.IntRange(1, ORDINAL_MAX)
 
 run_argument = click.argument("workflow_id", metavar="ID", type=RUN_ID)

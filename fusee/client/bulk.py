@@ -19,6 +19,7 @@ from fusee.api import requests
 from fusee.base.checksum import hash128
 from fusee.base.errors import BadQuery, KeyMissing, UpgradeRequired
 from fusee.base.limits import MIB, PAGE_RUNS_MAX, QUERY_BYTES_MAX
+from fusee.client.actor import attributed
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.list_types import BulkFailure, BulkResult
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
@@ -224,7 +225,7 @@ class BulkCall:
         refusal_of: Callable[[Exception], Refusal] = refusal_of,
     ) -> None:
         self._caller = caller
-        self._template = template
+        self._template = attributed(template)
         self._selection = selection
         self._refusal_of = refusal_of
         size_bytes = len(template.payload) if isinstance(template, requests.SignalRequest) else 0

@@ -19,8 +19,9 @@ from fusee.api.requests import (
     StartRequest,
     UpdateRequest,
 )
+from fusee.api.run_options import RunOptions
 from fusee.base.checksum import hash128
-from fusee.base.durations import instant_us
+from fusee.base.durations import instant_us, to_us
 from fusee.base.errors import (
     FuseeError,
     PayloadMismatch,
@@ -42,27 +43,33 @@ from fusee.base.names import check_name, check_reason
 from fusee.client.actor import attributed
 from fusee.client.updates import result_of, send_update
 from fusee.engine.commands.restore_pause import RESTORED
+from fusee.record.attributes import changed
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW, SUMMARY
+from fusee.sdk.ops.search import collect
 from fusee.sdk.schedules import messages
-from fusee.sdk.schedules.calendar import US_PER_S, seconds_up
+from fusee.sdk.schedules.calendar import US_PER_S, rules_of, seconds_up
 from fusee.sdk.schedules.messages import ScheduleListRow
 from fusee.sdk.schedules.planner import check_timing
-from fusee.sdk.schedules.state import Overlap
+from fusee.sdk.schedules.state import Definition, Overlap
 from fusee.sdk.schedules.workflow_v1 import schedule
 from fusee.wire.calls import StartMessage
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
     from datetime import datetime
 
     from fusee.api.requests import Caller
     from fusee.engine.reports.describe import RunListRow
     from fusee.sdk.messages import Query, Update
+    from fusee.sdk.ops.search import SearchChange
+    from fusee.sdk.retry import Duration
+    from fusee.sdk.schedules.calendar import Calendar
 
 I = TypeVar("I")  # noqa: E741 - input, as in the documentation
 O = TypeVar("O")  # noqa: E741 - output
 
 LIST_QUERY = f"workflow = '{SCHEDULE_WORKFLOW}' AND status = 'running'"
+NO_OPTIONS = messages.Put(Definition())
 _PUT_ATTEMPTS = 3
 _ERRORS: dict[str, Callable[[str], Exception]] = {
     messages.BadValue.__name__: ValueError,
@@ -202,6 +209,49 @@ class ScheduleClient:
         if answer is None:
             raise _not_found(name)
         return answer
+
+
+def with_options(
+    put: messages.Put,
+    *,
+    overlap: Overlap | None,
+    catchup: Duration | None,
+    jitter: Duration | None,
+    pause_on_failure: bool | None,
+    skip: Calendar | Iterable[Calendar] | None,
+    starts: datetime | None,
+    ends: datetime | None,
+    paused: bool | None,
+    version: str | None,
+    timeout: Duration | None,
+    search: Iterable[SearchChange] | None,
+) -> messages.Put:
+    """Return a copy with the options of `Schedules.options` that are not None."""
+    before = put.definition
+    timing = _with_given(
+        before.timing,
+        catchup_us=None if catchup is None else to_us(catchup),
+        jitter_us=None if jitter is None else to_us(jitter),
+        skip=None if skip is None else rules_of(skip),
+        starts_s=None if starts is None else seconds_up(starts),
+        ends_s=None if ends is None else instant_us(ends) // US_PER_S,
+    )
+    definition = _with_given(
+        before,
+        timing=timing,
+        overlap=None if overlap is None else check_overlap(overlap),
+        pause_on_failure=None if pause_on_failure is None else bool(pause_on_failure),
+        version=None if version is None else check_name(version, what="version"),
+        timeout_us=RunOptions().updated(timeout=timeout).timeout_us or None,
+        attributes=changed(before.attributes, collect(search or ())),
+    )
+    is_paused = put.is_paused if paused is None else bool(paused)
+    return messages.Put(definition, is_paused)
+
+
+def _with_given(value: Any, **fields: object) -> Any:
+    """Return a copy of a struct with those fields replaced that are not None."""
+    return replace(value, **{name: new for name, new in fields.items() if new is not None})
 
 
 def id_of(name: str) -> str:

@@ -9,8 +9,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from msgspec.structs import replace
+
 from fusee.api.requests import UpdateResultRequest
-from fusee.base.errors import UpdateFailed, WorkflowError
+from fusee.base.errors import PayloadTooLarge, UpdateFailed, WorkflowError
+from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.client.results import outcome_of
 from fusee.engine.update_index import UpdateStage
 from fusee.record.codec.payload import codec_for
@@ -18,8 +21,22 @@ from fusee.record.failure.encode import decode_failure
 from fusee.record.failure.recorded import text_of
 
 if TYPE_CHECKING:
-    from fusee.api.requests import Caller, UpdateRequest
+    from fusee.api.requests import Caller, StartRequest, UpdateRequest
     from fusee.engine.update_index import UpdateReply
+    from fusee.wire.calls import StartMessage
+
+
+def with_message(request: StartRequest, message: StartMessage) -> StartRequest:
+    """Return a start with a message. Raises `PayloadTooLarge` if one group cannot hold both."""
+    size_bytes = len(request.input) + len(message.payload)
+    if size_bytes > PAYLOAD_BYTES_MAX:
+        where = f"the arguments of {request.workflow_id!r} and the value of {message.name!r}"
+        text = (
+            f"{where} have {size_bytes:,} bytes together, but the limit is {PAYLOAD_BYTES_MAX:,};"
+            " start the run first, and send the message separately"
+        )
+        raise PayloadTooLarge(text, size_bytes, PAYLOAD_BYTES_MAX, where)
+    return replace(request, message=message)
 
 
 async def send_update(client: Caller, request: UpdateRequest) -> UpdateReply:

@@ -83,12 +83,12 @@ class Bulk:
         """Let the paused runs continue; see `Run.resume`."""
         return await self._control("resume", reason)
 
-    async def retry(self) -> BulkResult:
+    async def retry(self, reason: str = "") -> BulkResult:
         """Continue the failed and held runs that are the newest of their ID; see `Run.retry`.
 
         A query selects timed-out runs only if it names the status `'timed_out'`.
         """
-        return await self._call(bulk.retry(self.request_id))
+        return await self._call(bulk.retry(self.request_id).with_actor("", check_reason(reason)))
 
     @overload
     async def signal(self, signal: SignalSender[None], /) -> BulkResult: ...
@@ -150,9 +150,9 @@ class SyncBulk:
         """Let the paused runs continue; see `Bulk.resume`."""
         return self._bridge.call(lambda: self._bulk.resume(reason))
 
-    def retry(self) -> BulkResult:
+    def retry(self, reason: str = "") -> BulkResult:
         """Continue the failed and held runs; see `Bulk.retry`."""
-        return self._bridge.call(self._bulk.retry)
+        return self._bridge.call(lambda: self._bulk.retry(reason))
 
     @overload
     def signal(self, signal: SignalSender[None], /) -> BulkResult: ...

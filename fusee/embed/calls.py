@@ -8,6 +8,7 @@ from fusee.admin.run_tree import tree_of
 from fusee.api.requests import Caller, CountRunsRequest, DeleteRequest
 from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_ordinal
+from fusee.client.actor import attributed
 from fusee.embed.completions import CompletionCalls
 from fusee.embed.limits import Limits
 from fusee.embed.run_handle import Run
@@ -326,9 +327,8 @@ class EngineCalls(StartView, CompletionCalls):
             RunNotFound: There never was such a run.
         """
         check_id(workflow_id, what="workflow ID")
-        return (
-            await self._client().call(DeleteRequest(workflow_id, check_ordinal(ordinal)))
-        ).was_there
+        request = attributed(DeleteRequest(workflow_id, check_ordinal(ordinal)))
+        return (await self._client().call(request)).was_there
 
     async def _start(
         self,

@@ -11,7 +11,6 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from msgspec import UNSET, UnsetType
-from msgspec.structs import replace
 
 from fusee.api.requests import Caller, CheckStartRequest, StartRequest
 from fusee.base.addresses import HEALTH_PORT, split_address
@@ -25,12 +24,11 @@ from fusee.base.errors import (
     EncodeError,
     EngineError,
     OutcomeUnknown,
-    PayloadTooLarge,
     UnknownWorkflow,
 )
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_CODEC_LEVEL, call_at_level
-from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.base.names import check_id
+from fusee.client.updates import with_message
 from fusee.embed.arguments import is_server_url, resolve_cipher, resolve_config
 from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
@@ -207,8 +205,8 @@ class Engine(OpenableEngine):
                 before recovery until the engine is closed. True means 127.0.0.1:7003. See also
                 `Engine.health`.
             ui: The "host:port" at which the web UI is served. True means 127.0.0.1:7118. See also
-                `Engine.ui`.
-            api: The same for the HTTP API, which may share the UI's address. See also `Engine.api`.
+                `Engine.web`.
+            api: The same for the HTTP API, which may share the UI's address.
             web: Who may use the web UI and the HTTP API, and what they may do.
             wait: With "ready", entering a replica waits without limit until its group answers
                 calls. With "listening" (the default), each call waits instead, and raises
@@ -418,19 +416,23 @@ class Engine(OpenableEngine):
     # ------------------------------------------------------------ web
 
     @functools.cached_property
-    def ui(self) -> AsgiApp:
-        """The web UI as an ASGI application: `app.mount("/fusee", engine.ui)`.
+    def web(self) -> AsgiApp:
+        """The web UI and the HTTP API as one ASGI application: `app.mount("/fusee", engine.web)`.
 
-        It needs the extra `web`. The settings in `web` decide who may use it, and what they may do.
+        The UI is then at `/fusee/`, and the API below `/fusee/api/v1`. Both answer with 503 while
+        the engine is not open. They need the extra `web`, and the settings in `web` decide who may
+        use them.
         """
+        return self.frontend.mounted_web()
+
+    @functools.cached_property
+    def ui(self) -> AsgiApp:
+        """The web UI alone; see `web`. It changes nothing unless `web.actions` is set."""
         return self.frontend.mounted_ui()
 
     @functools.cached_property
     def api(self) -> AsgiApp:
-        """The HTTP API as an ASGI application: `app.mount("/fusee", engine.api)`.
-
-        Its routes are then below `/fusee/api/v1`. It answers with 503 while the engine is not open.
-        """
+        """The HTTP API alone; see `web`."""
         return self.frontend.mounted_api()
 
     @property
@@ -546,7 +548,7 @@ class Engine(OpenableEngine):
             options.sent_options,
         )
         if message is not None:
-            request = _with_message(request, message)
+            request = with_message(request, message)
         client, codec = runtime.client, signature.result_codec
         try:
             began = await client.call(request)
@@ -638,16 +640,3 @@ def backend_opener(
         opening,
         backlog_bytes=backlog_bytes,
     )
-
-
-def _with_message(request: StartRequest, message: StartMessage) -> StartRequest:
-    """Return the request with a message. Raises `PayloadTooLarge` if one group cannot hold both."""
-    size_bytes = len(request.input) + len(message.payload)
-    if size_bytes > PAYLOAD_BYTES_MAX:
-        where = f"the arguments of {request.workflow_id!r} and the value of {message.name!r}"
-        text = (
-            f"{where} have {size_bytes:,} bytes together, but the limit is {PAYLOAD_BYTES_MAX:,};"
-            " start the run first, and send the message separately"
-        )
-        raise PayloadTooLarge(text, size_bytes, PAYLOAD_BYTES_MAX, where)
-    return replace(request, message=message)

@@ -220,13 +220,16 @@ class Run(Generic[R]):
         """
         await self._control("resume", reason)
 
-    async def retry(self) -> Run[R]:
+    async def retry(self, reason: str = "") -> Run[R]:
         """Continue a failed, timed-out or held run after a fix, and return once that is durable.
 
         Finished steps are not repeated. If the failure of a step was the last thing that the code
         received, the step runs again with the same idempotency key and the same input. A failed run
         continues as the next run of its ID. A run that is open and not held is left as it is.
         If the time limit has passed, the next run gets a fresh one of the same length.
+
+        Args:
+            reason: Why; `describe` shows it. At most 1,000 characters.
 
         Returns:
             A handle for the run that continues.
@@ -239,7 +242,7 @@ class Run(Generic[R]):
         """
         newest = await self._client.call(NewestRequest(self.id))
         request = RetryRequest(self.id, newest, None, self.ordinal or newest)
-        ordinal = (await self._client.call(request)).ordinal
+        ordinal = (await self._client.call(attributed(request, reason))).ordinal
         return Run(self._client, self.id, ordinal, self._codec)
 
     async def reset(
@@ -249,6 +252,7 @@ class Run(Generic[R]):
         reapply: Reapply = "all",
         version: str | None = None,
         repeat_effects: bool = False,
+        reason: str = "",
     ) -> Run[R]:
         """Start the next run of this ID from a position of this run's journal.
 
@@ -262,6 +266,7 @@ class Run(Generic[R]):
                 run: signals and updates ("all"), "signals" or "none".
             version: Another version of the workflow for the new run.
             repeat_effects: Confirms that operations with effects may run again.
+            reason: Why; `describe` of the new run shows it. At most 1,000 characters.
 
         Returns:
             A handle for the new run, once its start is durable.
@@ -293,7 +298,7 @@ class Run(Generic[R]):
             ordinal = newest
         confirmed_to = EVERY_POSITION if repeat_effects else 0
         request = ResetRequest(self.id, ordinal, None, to, reapply, version, confirmed_to)
-        ordinal = (await self._client.call(request)).ordinal
+        ordinal = (await self._client.call(attributed(request, reason))).ordinal
         return Run(self._client, self.id, ordinal, self._codec)
 
     async def _control(self, verb: ControlVerb, reason: str) -> None:

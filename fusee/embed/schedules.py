@@ -7,15 +7,8 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Protocol
 
 from msgspec.structs import replace
 
-from fusee.api.run_options import RunOptions
-from fusee.base.durations import instant_us, to_us
-from fusee.base.names import check_name
-from fusee.client.schedules import ScheduleClient, check_overlap
-from fusee.record.attributes import changed
-from fusee.sdk.ops.search import collect
-from fusee.sdk.schedules.calendar import US_PER_S, rules_of, seconds_up
-from fusee.sdk.schedules.messages import Put
-from fusee.sdk.schedules.state import Definition
+from fusee.client.schedules import NO_OPTIONS, ScheduleClient, with_options
+from fusee.sdk.schedules.calendar import rules_of
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
@@ -27,12 +20,10 @@ if TYPE_CHECKING:
     from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.retry import Duration
     from fusee.sdk.schedules.calendar import Calendar
-    from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
+    from fusee.sdk.schedules.messages import Put, ScheduleInfo, ScheduleListRow
     from fusee.sdk.schedules.state import Overlap
 
 P = ParamSpec("P")
-
-_DEFAULTS = Put(Definition())
 
 
 class CallSource(Protocol):
@@ -53,7 +44,7 @@ class Schedules:
 
     __slots__ = ("_engine", "_options")
 
-    def __init__(self, engine: CallSource, options: Put = _DEFAULTS) -> None:
+    def __init__(self, engine: CallSource, options: Put = NO_OPTIONS) -> None:
         self._engine = engine
         self._options = options
 
@@ -96,26 +87,21 @@ class Schedules:
         Raises:
             ValueError: An option has an invalid value.
         """
-        before = self._options.definition
-        timing = _with_given(
-            before.timing,
-            catchup_us=None if catchup is None else to_us(catchup),
-            jitter_us=None if jitter is None else to_us(jitter),
-            skip=None if skip is None else rules_of(skip),
-            starts_s=None if starts is None else seconds_up(starts),
-            ends_s=None if ends is None else instant_us(ends) // US_PER_S,
+        options = with_options(
+            self._options,
+            overlap=overlap,
+            catchup=catchup,
+            jitter=jitter,
+            pause_on_failure=pause_on_failure,
+            skip=skip,
+            starts=starts,
+            ends=ends,
+            paused=paused,
+            version=version,
+            timeout=timeout,
+            search=search,
         )
-        definition = _with_given(
-            before,
-            timing=timing,
-            overlap=None if overlap is None else check_overlap(overlap),
-            pause_on_failure=None if pause_on_failure is None else bool(pause_on_failure),
-            version=None if version is None else check_name(version, what="version"),
-            timeout_us=RunOptions().updated(timeout=timeout).timeout_us or None,
-            attributes=changed(before.attributes, collect(search or ())),
-        )
-        is_paused = self._options.is_paused if paused is None else bool(paused)
-        return Schedules(self._engine, Put(definition, is_paused))
+        return Schedules(self._engine, options)
 
     async def put(
         self,
@@ -230,11 +216,6 @@ class Schedules:
     async def list(self) -> builtins.list[ScheduleListRow]:
         """Return all schedules, sorted by name."""
         return await self._client().rows()
-
-
-def _with_given(value: Any, **fields: object) -> Any:
-    """Return a copy of a struct with those fields replaced that are not None."""
-    return replace(value, **{name: new for name, new in fields.items() if new is not None})
 
 
 class SyncSchedules:

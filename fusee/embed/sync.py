@@ -401,9 +401,9 @@ class SyncRun(Generic[R]):
             error.run = self
             raise
 
-    def retry(self) -> SyncRun[R]:
+    def retry(self, reason: str = "") -> SyncRun[R]:
         """Continue a failed or held run; see `Run.retry`."""
-        return SyncRun(self._bridge.call(self._run.retry), self._bridge)
+        return SyncRun(self._bridge.call(lambda: self._run.retry(reason)), self._bridge)
 
     def reset(
         self,
@@ -412,11 +412,16 @@ class SyncRun(Generic[R]):
         reapply: Reapply = "all",
         version: str | None = None,
         repeat_effects: bool = False,
+        reason: str = "",
     ) -> SyncRun[R]:
         """Start the next run of this ID from a position of this run; see `Run.reset`."""
         run = self._bridge.call(
             lambda: self._run.reset(
-                to=to, reapply=reapply, version=version, repeat_effects=repeat_effects
+                to=to,
+                reapply=reapply,
+                version=version,
+                repeat_effects=repeat_effects,
+                reason=reason,
             )
         )
         return SyncRun(run, self._bridge)

@@ -29,6 +29,11 @@ class WebFrontend:
         self._target = target
         self._config = config
         self._servers: list[WebServer] = []
+        self._policies: dict[bool, AccessPolicy] = {}
+
+    def mounted_web(self) -> ASGIApp:
+        """Return the web UI and the HTTP API for another application to mount."""
+        return _both(self.mounted_ui(), self.mounted_api())
 
     def mounted_ui(self) -> ASGIApp:
         """Return the web UI for another application to mount."""
@@ -39,26 +44,30 @@ class WebFrontend:
         return create_api(self._target, self._policy(is_mounted=True))
 
     def _policy(self, *, is_mounted: bool) -> AccessPolicy:
-        config = self._config
-        return AccessPolicy(config.web, is_mounted=is_mounted, public_url=config.public_url)
+        if is_mounted not in self._policies:
+            web, public_url = self._config.web, self._config.public_url
+            policy = AccessPolicy(web, is_mounted=is_mounted, public_url=public_url)
+            self._policies[is_mounted] = policy
+        return self._policies[is_mounted]
 
     def open(self) -> None:
         """Serve what the settings `ui` and `api` ask for. Raises `ConfigError` or `OSError`."""
-        web, policy = self._config.web, self._policy(is_mounted=False)
-        ui_address, api_address = _address_of(self._config.ui), _address_of(self._config.api)
-        apps: dict[tuple[str, int], ASGIApp] = {}
-        if ui_address is not None:
-            apps[ui_address] = create_ui(self._target, policy, web)
-        if api_address is not None:
-            api = create_api(self._target, policy)
-            apps[api_address] = _both(apps[api_address], api) if api_address in apps else api
-        for address, app in apps.items():
-            self._serve(app, address, policy)
+        ui_address, api_address = address_of(self._config.ui), address_of(self._config.api)
+        for address in dict.fromkeys((ui_address, api_address)):
+            if address is not None:
+                self.serve(address, ui=address == ui_address, api=address == api_address)
 
     def serve_ui(self, address: tuple[str, int]) -> str:
-        """Serve the web UI at an address, and return its URL. Raises `ConfigError` or `OSError`."""
+        """Serve the web UI alone; see `serve`."""
+        return self.serve(address, ui=True, api=False)
+
+    def serve(self, address: tuple[str, int], *, ui: bool, api: bool) -> str:
+        """Serve the UI, the API or both, and return the URL. Raises `ConfigError` or `OSError`."""
         web, policy = self._config.web, self._policy(is_mounted=False)
-        return self._serve(create_ui(self._target, policy, web), address, policy).url
+        app = create_ui(self._target, policy, web) if ui else create_api(self._target, policy)
+        if ui and api:
+            app = _both(app, create_api(self._target, policy))
+        return self._serve(app, address, policy).url
 
     def _serve(self, app: ASGIApp, address: tuple[str, int], policy: AccessPolicy) -> WebServer:
         public_url = urlsplit(self._config.public_url or "http://localhost")
@@ -84,7 +93,8 @@ class WebFrontend:
             await server.wait_closed()
 
 
-def _address_of(setting: str | bool) -> tuple[str, int] | None:
+def address_of(setting: str | bool) -> tuple[str, int] | None:
+    """Return the address that the setting `ui` or `api` names, or None if it is off."""
     if setting is False:
         return None
     return split_address("127.0.0.1" if setting is True else setting, WEB_PORT)
@@ -92,7 +102,9 @@ def _address_of(setting: str | bool) -> tuple[str, int] | None:
 
 def _both(ui: ASGIApp, api: ASGIApp) -> ASGIApp:
     async def serve(scope: Scope, receive: Receive, send: Send) -> None:
-        is_api = scope["path"].startswith(f"{scope.get('root_path', '')}{PREFIX}/")
+        path: str = scope.get("path", "")  # A lifespan event has none.
+        # Some servers leave the mount point out of the path.
+        is_api = path.startswith((f"{scope.get('root_path', '')}{PREFIX}/", f"{PREFIX}/"))
         await (api if is_api else ui)(scope, receive, send)
 
     return serve

@@ -39,6 +39,7 @@ def test_it_says_what_it_opened_and_carries_on_with_open_runs(start_fusee, fusee
     assert lines[0].startswith("fusee 0.")
     assert f"  local {shop_dir} (" in lines[0]
     assert lines[1].startswith("flush p50 ")
+    assert "/api/v1  web UI http://" in lines[0]
     names, counts, pid = lines[2].split("      ")
     assert names == "workflows checkout@1 failing@1 slow@1"
     assert counts == "open runs 1, held 0"

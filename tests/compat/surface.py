@@ -209,13 +209,20 @@ def recorded_facts():
     return set(SNAPSHOT.read_text().splitlines()) if SNAPSHOT.exists() else set()
 
 
+def _holder_of(fact):
+    """Return the fact of what requires an argument: a call, or an object inside a body."""
+    call, _, argument = fact.removesuffix(REQUIRED).rstrip(",").partition(" takes ")
+    outer = argument.split(",")[0].rpartition(".")[0]
+    return f"{call} takes {outer} as object" if outer.startswith("body.") else call
+
+
 def breaks(recorded, current):
     """Return what stops an older program: a fact that is gone, or a new required argument."""
     gone = [f"gone: {fact}" for fact in recorded - current if not fact.endswith(REQUIRED)]
     demanded = [
         f"new: {fact}"
         for fact in current - recorded
-        if fact.endswith(REQUIRED) and fact.partition(" takes ")[0] in recorded
+        if fact.endswith(REQUIRED) and _holder_of(fact) in recorded
     ]
     return sorted(gone + demanded)
 

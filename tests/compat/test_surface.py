@@ -76,6 +76,10 @@ def recorded_breaks(word, facts):
             lambda paths, schemas: schemas["StartBody"]["required"].append("memo"),
             "new: api POST /runs takes body.memo, which is required",
         ),
+        (
+            lambda paths, schemas: schemas["Message"]["required"].append("value"),
+            "new: api POST /runs takes body.signal.value, which is required",
+        ),
     ],
 )
 def test_a_break_of_the_http_api_is_caught(plant, broken):

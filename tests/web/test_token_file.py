@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import os
+
 import pytest
 
 from fusee import ConfigError
-from fusee.web.token_file import TokenFile
+from fusee.web.identity import Role
+from fusee.web.token_file import REMINDER_S, SETTLE_S, TokenFile
 
 TOKEN = "0123456789abcdef0123"
 
@@ -53,3 +56,115 @@ def test_a_token_with_spaces_or_quotes_is_valid_and_reported(tmp_path, caplog, l
 def test_a_line_that_is_no_token_is_refused(tmp_path, text, message):
     with pytest.raises(ConfigError, match=message):
         tokens_of(tmp_path, text)
+
+
+@pytest.mark.parametrize(
+    ("line", "name", "roles"),
+    [
+        (f"name=anna roles=read,operate token={TOKEN}", "anna", {Role.READ, Role.OPERATE}),
+        (
+            f'Name = "Anna B" role = Read, call\ttoken = {TOKEN} # x',
+            "Anna B",
+            {Role.READ, Role.CALL},
+        ),
+        (f"name=anna token={TOKEN}", "anna", None),
+    ],
+)
+def test_a_line_may_give_a_name_and_roles(tmp_path, line, name, roles):
+    (tmp_path / "tokens").write_text(line)
+
+    assert TokenFile(tmp_path / "tokens").tokens == [(TOKEN.encode(), name, roles)]
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (f"{TOKEN} name=anna roles=read", "in this order"),
+        (f"roles=read token={TOKEN}", "in this order"),
+        (f"token={TOKEN} name=anna", "in this order"),
+        (f"name=anna rols=read token={TOKEN}", "in this order"),
+        (f"name=anna roles=admin token={TOKEN}", "unknown role; the roles are read, call"),
+        (f"name=anna roles=read token={TOKEN}\n{TOKEN}", "line 2: an earlier line has the same"),
+        (f"{TOKEN}\nname=anna roles=read token={TOKEN}", "line 2: an earlier line has the same"),
+    ],
+)
+def test_a_mistake_in_a_named_line_is_refused_without_quoting_it(tmp_path, text, message):
+    with pytest.raises(ConfigError, match=message) as raised:
+        tokens_of(tmp_path, text)
+
+    assert TOKEN not in str(raised.value)
+
+
+ANNA = f"name=anna-with-a-long-name roles=read token={TOKEN}a\n"
+BEN = f"name=ben roles=call token={TOKEN}b\n"
+
+
+class Followed:
+    """A token file whose clock and time of modification the test sets."""
+
+    def __init__(self, path, text):
+        self.path, self.now_s = path, 1_000_000.0
+        self.write(text)
+        self.file = TokenFile(path, lambda: self.now_s)
+
+    def write(self, text):
+        self.path.write_bytes(text.encode("latin-1"))
+        os.utime(self.path, (self.now_s, self.now_s))
+
+    def valid(self, after_s=SETTLE_S):
+        self.now_s += after_s
+        return "".join(one for one in "ab" if self.file.find(f"{TOKEN}{one}".encode()))
+
+
+def test_the_first_request_after_a_change_sees_it(tmp_path, caplog):
+    followed = Followed(tmp_path / "tokens", ANNA)
+
+    followed.write(BEN)
+    assert followed.valid() == "b"
+    assert "no longer valid: anna" in caplog.text
+    followed.write(f"# {BEN}")
+    assert followed.valid() == ""
+    assert TOKEN not in caplog.text
+
+
+def test_a_file_that_is_being_written_does_not_apply_yet(tmp_path, caplog):
+    followed = Followed(tmp_path / "tokens", ANNA + BEN)
+    followed.now_s += 100
+
+    followed.write(ANNA)
+    assert followed.valid(after_s=0) == "ab"
+    followed.write(ANNA + BEN)
+    assert followed.valid() == "ab"
+    assert not caplog.records
+
+
+def test_a_line_that_is_cut_short_never_has_more_roles(tmp_path):
+    followed = Followed(tmp_path / "tokens", BEN)
+
+    for size in range(len(ANNA)):
+        followed.write(BEN + ANNA[:size])
+
+        assert "b" in followed.valid()
+        assert all(token.roles in ({Role.READ}, {Role.CALL}) for token in followed.file.tokens)
+
+
+@pytest.mark.parametrize("text", [None, "", "\n", "short", "\xe4\xff" * 20], ids=repr)
+def test_a_broken_file_keeps_the_tokens_and_is_reported_until_it_is_mended(tmp_path, caplog, text):
+    followed = Followed(tmp_path / "tokens", ANNA)
+
+    followed.path.unlink() if text is None else followed.write(text)
+
+    assert [followed.valid(), followed.valid(), followed.valid(REMINDER_S)] == ["a"] * 3
+    assert caplog.text.count("The earlier tokens stay valid") == 2
+    followed.write(ANNA)
+    assert [followed.valid(), followed.valid(REMINDER_S)] == ["a"] * 2
+    assert len(caplog.records) == 2
+
+
+def test_a_mistake_in_one_line_does_not_keep_a_removed_token_valid(tmp_path, caplog):
+    followed = Followed(tmp_path / "tokens", ANNA + BEN)
+
+    followed.write(BEN + "name=carl roles=reed token=" + "c" * 20)
+
+    assert followed.valid() == "b"
+    assert "line 2: unknown role" in caplog.text

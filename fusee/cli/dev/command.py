@@ -8,6 +8,7 @@ import logging
 import os
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -15,18 +16,19 @@ import click
 import msgspec
 
 import fusee
-from fusee.base.addresses import WEB_PORT
+from fusee.base.addresses import WEB_PORT, split_address
 from fusee.base.errors import ConfigError
 from fusee.cli.app_loader import load_workflows
 from fusee.cli.dev.reload import run_reloading
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
-from fusee.cli.host_config import config_defaults
+from fusee.cli.host_config import config_defaults, loaded_config
 from fusee.cli.key_option import key_file, key_option
 from fusee.cli.options import Seconds, output_option, own_dir_option
 from fusee.cli.output import JSON, TABLE, print_json, print_tsv, print_warning
 from fusee.embed.engine import Engine
 from fusee.sdk.workflow import Workflow
+from fusee.web.api import PREFIX
 
 if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
@@ -37,6 +39,7 @@ REPLAY_S_MAX = 2.0
 """How long the startup banner waits for replay, which reveals the runs that are held."""
 _POLL_S = 0.005
 _UI_HOST = "127.0.0.1"
+Address = tuple[str, int]
 
 
 class StartupBanner(msgspec.Struct, frozen=True):
@@ -52,6 +55,8 @@ class StartupBanner(msgspec.Struct, frozen=True):
     pid: int
     ui: str | None
     """The URL of the web UI, if it runs."""
+    api: str | None = None
+    """The URL of the HTTP API, if it runs."""
 
 
 @click.command()
@@ -76,17 +81,17 @@ class StartupBanner(msgspec.Struct, frozen=True):
 @click.option(
     "--ui-port",
     type=click.IntRange(0, 65535),
-    default=WEB_PORT,
-    show_default=True,
     metavar="PORT",
-    help="The port of the web UI on 127.0.0.1. If it is 0 or taken, a free one is used.",
+    help="The port of the web UI and the HTTP API on 127.0.0.1. If it is 0 or taken, a free one is"
+    f" used. [default: the settings ui and api, or {WEB_PORT}]",
 )
 @click.option(
     "--ui-actions",
     is_flag=True,
     help="Let the web UI signal, cancel, terminate, reset and retry. [default: web.actions]",
 )
-@click.option("--no-ui", is_flag=True, help="Do not serve the web UI.")
+@click.option("--no-ui", is_flag=True, help="Serve no web UI, and the HTTP API only if api is set.")
+@click.option("--no-api", is_flag=True, help="Do not serve the HTTP API.")
 @click.option("--stop-fd", type=int, hidden=True, help="The pipe for stop requests of --reload.")
 @output_option
 @click.pass_context
@@ -96,9 +101,10 @@ def dev(
     directory: Path,
     drain_s: float,
     reloads: bool,
-    ui_port: int,
+    ui_port: int | None,
     ui_actions: bool,
     no_ui: bool,
+    no_api: bool,
     stop_fd: int | None,
     output: str,
 ) -> None:
@@ -110,8 +116,10 @@ def dev(
     keys = key_file()
     if reloads:
         arguments = ["--dir", str(directory), "--drain", str(drain_s), "--output", output, "--"]
-        flags = {"--ui-actions": ui_actions, "--no-ui": no_ui}
-        arguments[:0] = ["--ui-port", str(ui_port), *(flag for flag in flags if flags[flag])]
+        flags = {"--ui-actions": ui_actions, "--no-ui": no_ui, "--no-api": no_api}
+        arguments[:0] = [flag for flag in flags if flags[flag]]
+        if ui_port is not None:
+            arguments[:0] = ["--ui-port", str(ui_port)]
         if keys is not None:
             arguments = ["--key-file", str(keys), *arguments]
         ctx.exit(run_reloading(arguments, target, drain_s))
@@ -119,6 +127,7 @@ def dev(
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     web = config_defaults().web
     web = dataclasses.replace(web, actions=ui_actions or web.actions)
+    addresses = _web_addresses(ui_port, no_ui=no_ui, no_api=no_api)
     try:
         engine = Engine.open(
             directory, workflows=workflows, drain=drain_s, on_stop="exit", key=keys, web=web
@@ -127,29 +136,55 @@ def dev(
         raise click.UsageError(str(error)) from None
 
     async def report_open(asked: asyncio.Event) -> None:
-        ui = None if no_ui else _serve_ui(engine, ui_port)
+        ui, api = _serve_web(engine, *addresses)
         await _wait_for_replay(engine.runtime, asked)
-        _print_banner(_startup_banner(engine.runtime, directory, workflows, ui), output)
+        _print_banner(_startup_banner(engine.runtime, directory, workflows, ui, api), output)
 
     if asyncio.run(run_until_stopped(engine, report_open, stop_fd)):
         ctx.exit(ExitCode.INTERRUPTED)
 
 
-def _serve_ui(engine: Engine, port: int) -> str | None:
-    """Serve the UI at a port, or at a free one if that is taken. Return its URL, if it runs.
+def _web_addresses(
+    port: int | None, *, no_ui: bool, no_api: bool
+) -> tuple[Address | None, Address | None]:
+    """Return where to serve the UI and the API. Unless the setting `api` is given, they share."""
+    config, is_api_set = config_defaults(), False
+    with suppress(ConfigError):  # `config_defaults` has reported it.
+        is_api_set = "api" in loaded_config(for_client=True).origins
 
-    The engine runs even if the UI cannot.
+    def address(setting: str | bool) -> Address:
+        if port is None and isinstance(setting, str):
+            return split_address(setting, WEB_PORT)
+        return _UI_HOST, WEB_PORT if port is None else port
+
+    ui = None if no_ui else address(config.ui)
+    if no_api or (is_api_set and config.api is False):
+        return ui, None
+    return ui, address(config.api) if is_api_set else ui
+
+
+def _serve_web(
+    engine: Engine, ui: Address | None, api: Address | None
+) -> tuple[str | None, str | None]:
+    """Serve the UI and the API, and return the URLs of those that run.
+
+    A free port replaces one that is taken. The engine runs even if they cannot.
     """
     logging.getLogger("uvicorn").setLevel(logging.WARNING)  # The banner reports the address.
-    try:
+    urls: dict[Address | None, str] = {}
+    for address in filter(None, dict.fromkeys((ui, api))):
+        parts = {"ui": address == ui, "api": address == api}
+        name = "the web UI" if parts["ui"] else "the HTTP API"
         try:
-            return engine.frontend.serve_ui((_UI_HOST, port))
-        except OSError as error:
-            print_warning(f"{error.strerror}; the web UI uses another port")
-            return engine.frontend.serve_ui((_UI_HOST, 0))
-    except (ConfigError, OSError) as error:
-        print_warning(f"running without the web UI: {error}")
-        return None
+            try:
+                urls[address] = engine.frontend.serve(address, **parts)
+            except OSError as error:
+                print_warning(f"{error.strerror}; {name} uses another port")
+                urls[address] = engine.frontend.serve((_UI_HOST, 0), **parts)
+        except (ConfigError, OSError) as error:
+            also = " and the HTTP API" if ui == api else ""
+            print_warning(f"running without {name}{also}: {error}")
+    return urls.get(ui), urls[api] + PREFIX if api in urls else None
 
 
 async def _wait_for_replay(runtime: Runtime, asked: asyncio.Event) -> None:
@@ -169,7 +204,11 @@ def _is_replaying(run: RunState) -> bool:
 
 
 def _startup_banner(
-    runtime: Runtime, directory: Path, workflows: list[Workflow[Any, Any]], ui: str | None
+    runtime: Runtime,
+    directory: Path,
+    workflows: list[Workflow[Any, Any]],
+    ui: str | None,
+    api: str | None,
 ) -> StartupBanner:
     runs = runtime.core.table.open_runs()
     device = runtime.backend.device
@@ -184,6 +223,7 @@ def _startup_banner(
         held_runs=sum(run.held is not None for run in runs),
         pid=os.getpid(),
         ui=ui,
+        api=api,
     )
 
 
@@ -197,12 +237,16 @@ def _print_banner(opened: StartupBanner, output: str) -> None:
         print_json(opened)
     elif output != TABLE:
         values = msgspec.to_builtins(opened)
-        texts = {**values, "workflows": " ".join(opened.workflows), "ui": opened.ui or ""}
-        cells = [str(value) for value in texts.values()]
+        texts = {
+            **values,
+            "workflows": " ".join(opened.workflows),
+        }
+        cells = ["" if value is None else str(value) for value in texts.values()]
         print_tsv([name.upper() for name in values], [cells])
     else:
         ui = f"  web UI {opened.ui}" if opened.ui else ""
-        click.echo(f"fusee {opened.version}  local {opened.directory} ({opened.method}){ui}")
+        api = f"  HTTP API {opened.api}" if opened.api else ""
+        click.echo(f"fusee {opened.version}  local {opened.directory} ({opened.method}){api}{ui}")
         slow = " — a slow disk; expect better timings on a server (fusee disk-check)"
         is_slow = opened.flush_p50_us > SLOW_FLUSH_US
         click.echo(f"flush p50 {p50_text(opened.flush_p50_us)}{slow if is_slow else ''}")

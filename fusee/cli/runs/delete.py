@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from fusee.api.requests import DeleteRequest
-from fusee.cli.options import RUN_ID, output_option, run_option
+from fusee.cli.options import RUN_ID, output_option, reason_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, each, for_each
 from fusee.cli.runs.run_ref import resolve_and_ask
@@ -27,6 +27,7 @@ _ADVICE = (
 @click.argument("names", metavar="[ID]...", type=RUN_ID, nargs=-1)
 @bulk_options("ended")
 @run_option
+@reason_option
 @target_options
 @output_option
 @click.pass_context

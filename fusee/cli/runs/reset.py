@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from fusee.api.requests import EVERY_POSITION, NewestRequest, ResetRequest, RetryRequest
 from fusee.base.checksum import hash128
-from fusee.cli.options import NAME, RUN_ID, SIGNAL_ID, output_option, run_option
+from fusee.cli.options import NAME, RUN_ID, SIGNAL_ID, output_option, reason_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.runs.run_ref import resolve_and_ask
@@ -59,6 +59,7 @@ def _position(ctx: click.Context, param: click.Parameter, value: str) -> int | s
 @click.option("--dry-run", is_flag=True, help="Only show what would run again.")
 @bulk_options("open or ended")
 @run_option
+@reason_option
 @target_options
 @output_option
 @click.pass_context
@@ -119,6 +120,7 @@ def reset(
     help="Repeating the command with the same ID retries no run twice. [default: a new ID]",
 )
 @run_option
+@reason_option
 @target_options
 @output_option
 @click.pass_context

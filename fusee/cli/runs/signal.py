@@ -17,6 +17,7 @@ from fusee.cli.options import (
     RUN_ID,
     SIGNAL_ID,
     output_option,
+    reason_option,
     run_option,
 )
 from fusee.cli.output import (
@@ -45,6 +46,7 @@ from fusee.engine.reports.describe import RunInfo
     " ID]",
 )
 @run_option
+@reason_option
 @target_options
 @output_option
 @click.pass_context

@@ -8,7 +8,7 @@ import click
 
 from fusee.base.limits import SCHEDULE_TIMES_MAX
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.options import REASON, output_option
+from fusee.cli.options import REASON, output_option, reason_option
 from fusee.cli.output import TABLE, timestamp, visible
 from fusee.cli.schedule.calls import call
 from fusee.cli.schedule.create import create
@@ -76,7 +76,9 @@ def next_times(name: str, count: int, target: Target, output: str) -> None:
 
 @schedule.command()
 @name_argument
-@click.option("--note", type=REASON, default="", help="The reason, which `show` prints.")
+@click.option(
+    "--note", "--reason", "note", type=REASON, default="", help="The reason, which `show` prints."
+)
 @target_options
 @output_option
 def pause(name: str, note: str, target: Target, output: str) -> None:
@@ -88,6 +90,7 @@ def pause(name: str, note: str, target: Target, output: str) -> None:
 
 @schedule.command()
 @name_argument
+@reason_option
 @target_options
 @output_option
 def resume(name: str, target: Target, output: str) -> None:
@@ -100,6 +103,7 @@ def resume(name: str, target: Target, output: str) -> None:
 @schedule.command()
 @name_argument
 @click.option("--overlap", type=OVERLAP, help="The policy for this run. [default: the schedule's]")
+@reason_option
 @target_options
 @output_option
 def trigger(name: str, overlap: Overlap | None, target: Target, output: str) -> None:
@@ -132,6 +136,7 @@ def trigger(name: str, overlap: Overlap | None, target: Target, output: str) -> 
     show_default=True,
     help="The policy for these runs.",
 )
+@reason_option
 @target_options
 @output_option
 def backfill(
@@ -150,6 +155,7 @@ def backfill(
 
 @schedule.command()
 @name_argument
+@reason_option
 @target_options
 @output_option
 def delete(name: str, target: Target, output: str) -> None:

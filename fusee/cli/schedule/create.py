@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, get_args
 import click
 
 from fusee.base.durations import LATEST_US, instant_us, to_us
-from fusee.cli.options import NAME, TEXT, Seconds, output_option
+from fusee.cli.options import NAME, TEXT, Seconds, output_option, reason_option
 from fusee.cli.output import TABLE, visible
 from fusee.cli.schedule.calls import call
 from fusee.cli.schedule.options import OVERLAP, moment_of, name_argument, tz_option
@@ -97,6 +97,7 @@ def _cron(text: str, tz: str, gap: Gap | None = None, fold: Fold | None = None) 
 @click.option("--pause-on-failure", is_flag=True, help="Pause when a run fails or times out.")
 @click.option("--paused", is_flag=True, help="Create the schedule paused.")
 @click.option("--replace", is_flag=True, help="Replace the definition if the schedule exists.")
+@reason_option
 @target_options
 @output_option
 def create(

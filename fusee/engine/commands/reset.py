@@ -42,6 +42,7 @@ from fusee.journal.texts import operation_text
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.group import INHERITED, STARTS, split_journal
 from fusee.record.kinds import (
+    NO_ACTOR,
     OP_TRAITS,
     SCHEDULED_READ_ONLY,
     Action,
@@ -68,7 +69,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.turn_split import Part
     from fusee.journal.history import History
-    from fusee.record.kinds import AnyRecord
+    from fusee.record.kinds import Actor, AnyRecord
 
 _NAMED_MAX = 10
 """How many operations the message of `ResetNotConfirmed` names."""
@@ -86,6 +87,7 @@ def reset(
     versions_of: Callable[[str], Sequence[str]],
     confirmed_to: int,
     is_dry_run: bool,
+    actor: Actor = NO_ACTOR,
 ) -> tuple[ResetResult, Ticket]:
     """Reset a run. Raises `CommandRefusal`, and then changes nothing.
 
@@ -109,11 +111,16 @@ def reset(
         return _result(source.ordinal + 1, records, plan), ticket_of(core, source)
     if any(operation.position > confirmed_to for operation in operations):
         raise CommandRefusal(_not_confirmed(source, operations), ticket_of(core, source))
-    return _start_successor(core, source, request_id, position, reapply, version, timeout_us)
+    return _start_successor(core, source, request_id, position, reapply, version, timeout_us, actor)
 
 
 def retry(
-    core: Core, workflow_id: str, ordinal: int, member: int, request_id: bytes
+    core: Core,
+    workflow_id: str,
+    ordinal: int,
+    member: int,
+    request_id: bytes,
+    actor: Actor = NO_ACTOR,
 ) -> tuple[ResetResult, Ticket]:
     """Retry a failed, timed-out or held run, which must be in the chain of run `member`.
 
@@ -137,7 +144,7 @@ def retry(
         )
         history = _read(core, run)[1] if may_cut else None
         if history is None or not _has_new_failure(history):
-            return ResetResult(ordinal), _release(core, run, request_id)
+            return ResetResult(ordinal), _release(core, run, request_id, actor)
     elif run.closed_status in (Status.FAILED, Status.TIMED_OUT):
         history = _read(core, run)[1]
     else:
@@ -145,7 +152,7 @@ def retry(
         text = f"has ended as {status}; only a failed, timed-out or held run is retried"
         raise _refusal(core, run, f"{text}. Use a reset")
     timeout_us = _renewed_timeout_us(core, run, history)
-    return _start_successor(core, run, request_id, None, "all", None, timeout_us)
+    return _start_successor(core, run, request_id, None, "all", None, timeout_us, actor)
 
 
 # ---------------------------------------------------------------- checks
@@ -303,10 +310,10 @@ def _has_new_failure(history: History) -> bool:
     )
 
 
-def _release(core: Core, run: RunState, request_id: bytes) -> Ticket:
+def _release(core: Core, run: RunState, request_id: bytes, actor: Actor) -> Ticket:
     """Load a held run again. The record also clears its count of crashes."""
     run.held, run.blocked_turns = None, 0
-    ticket = core.append(run, [Resumed(core.log.now_us(), 0, request_id)])
+    ticket = core.append(run, [Resumed(core.log.now_us(), 0, request_id, actor.by, actor.reason)])
     core.wake()
     core.queue(run)
     return ticket
@@ -346,6 +353,7 @@ def _start_successor(
     reapply: Reapply,
     version: str | None,
     timeout_us: int,
+    actor: Actor,
 ) -> tuple[ResetResult, Ticket]:
     """End the source if it is open, and start the next run (RE-1). No position means a retry."""
     parts: list[Part] = []
@@ -366,6 +374,7 @@ def _start_successor(
     old = source.facts()
     notifies = old.parent is not None and core.log.format_level >= FormatLevel.RETRIED_LINKS
     plan = replace(plan, groups=group_sizes(copy), notifies_parent=notifies)
+    plan = replace(plan, by=actor.by, reason=actor.reason)
 
     # The run keeps the format level and the Python version that its replay depends on.
     started = replace(old, at_us=plan.at_us, version=version or old.version)
@@ -412,7 +421,7 @@ def _options(
         elif isinstance(record, Controlled) and record.action in (Action.PAUSE, Action.RESUME):
             pause = record if record.action == Action.PAUSE else None
     if is_open and pause is not None:
-        options.append(Controlled(Action.PAUSE, now_us, pause.reason))
+        options.append(Controlled(Action.PAUSE, now_us, pause.reason, by=pause.by))
     return options
 
 

@@ -15,6 +15,8 @@ from starlette.exceptions import HTTPException
 from starlette.responses import Response
 from starlette.routing import Route
 
+from fusee.api.requests import CodeTypesRequest
+from fusee.base.errors import FuseeError
 from fusee.base.logging import logger
 from fusee.base.names import check_id
 from fusee.client.actor import acting_as
@@ -48,7 +50,7 @@ def create_api(target: WebTarget, policy: AccessPolicy) -> ASGIApp:
         Route(PREFIX + one.path, partial(_answer, target, one), methods=[one.method])
         for one in ROUTES
     ]
-    routes.append(Route(f"{PREFIX}/openapi.json", _answer_document))
+    routes.append(Route(f"{PREFIX}/openapi.json", partial(_answer_document, target)))
     app = Starlette(routes=routes, exception_handlers={HTTPException: _routing_error})
     app.router.redirect_slashes = False
     public = [route for route, one in zip(routes, ROUTES, strict=False) if one.role is None]
@@ -164,8 +166,14 @@ def _base_path(request: Request) -> str:
     return quote(request.scope.get("root_path", "")) + PREFIX
 
 
-async def _answer_document(request: Request) -> Response:
-    return _json(200, openapi_document(_base_path(request)), {})
+async def _answer_document(target: WebTarget, request: Request) -> Response:
+    base_path = _base_path(request)
+    try:
+        document = openapi_document(base_path, await target.call(CodeTypesRequest()))
+    except FuseeError as error:
+        document = openapi_document(base_path)
+        document["info"]["description"] = f"The application's types are missing: {error}"
+    return _json(200, document, {})
 
 
 async def _routing_error(request: Request, error: Exception) -> Response:

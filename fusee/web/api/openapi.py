@@ -12,15 +12,18 @@ from fusee.base.version import __version__
 from fusee.web.api.route import IDEMPOTENCY_HEADER
 from fusee.web.api.routes import ROUTES
 from fusee.web.api.schemas import ErrorResponse
+from fusee.web.api.typed_paths import COMPONENTS, add_typed_paths
 
 if TYPE_CHECKING:
+    from fusee.api.code_types import CodeTypes
     from fusee.web.api.route import ApiRoute
 
 Schema = dict[str, Any]
 
 _VARIABLES = {
     "id": "The workflow ID, percent-encoded.",
-    "name": "The name of the signal, query or update.",
+    "name": "The name, percent-encoded.",
+    "update_id": "The ID of an update, percent-encoded.",
     "token": "The token of an awaited completion.",
 }
 _KEY_PARAMETER: Schema = {
@@ -31,10 +34,10 @@ _KEY_PARAMETER: Schema = {
 }
 
 
-def openapi_document(base_path: str) -> Schema:
-    """Return the document of an API that is served below `base_path`."""
-    paths, schemas = _paths_and_schemas()
-    return {
+def openapi_document(base_path: str, types: CodeTypes | None = None) -> Schema:
+    """Return the document of an API below `base_path`, with an application's types if given."""
+    paths, schemas = map(dict, _paths_and_schemas())
+    document: Schema = {
         "openapi": "3.1.0",
         "info": {"title": "Fusee", "version": __version__},
         "servers": [{"url": base_path}],
@@ -45,14 +48,15 @@ def openapi_document(base_path: str) -> Schema:
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer"}},
         },
     }
+    if types is not None:
+        add_typed_paths(document, types)
+    return document
 
 
 @cache
 def _paths_and_schemas() -> tuple[Schema, Schema]:
     types = [ErrorResponse, *(one for r in ROUTES for one in (r.body, r.response) if one)]
-    references, schemas = msgspec.json.schema_components(
-        types, ref_template="#/components/schemas/{name}"
-    )
+    references, schemas = msgspec.json.schema_components(types, ref_template=COMPONENTS + "{name}")
     _open_free_objects(schemas)
     schema_of = dict(zip(types, references, strict=True))
     paths: Schema = {}
@@ -110,7 +114,7 @@ def _parameters(route: ApiRoute) -> list[Schema]:
         }
         for name in route.variables
     ]
-    (definition,) = msgspec.json.schema(route.parameters)["$defs"].values()
+    definition = msgspec.json.schema(route.parameters)["$defs"][route.parameters.__name__]
     for name, schema in definition["properties"].items():
         # A query parameter is never null: a client leaves it out instead.
         (given, *_) = schema.get("anyOf", [schema])

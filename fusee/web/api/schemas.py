@@ -1,4 +1,4 @@
-"""The parameters, bodies and responses of the HTTP API. Their docstrings go into its document."""
+"""The shared parameters, bodies and responses of the API. Docstrings go into its document."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
-from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX
-from fusee.engine.commands.start import OnConflict, Reuse
+from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX, REASON_CHARS_MAX
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.list_types import PAGE_RUNS
@@ -20,6 +19,7 @@ Ordinal = Annotated[
     Meta(ge=1, le=ORDINAL_MAX, description="The run's number within its ID. Default: the newest."),
 ]
 Wait = Annotated[str, Meta(description='How long to wait, such as "10s". At most five minutes.')]
+Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX, description="It is recorded or logged.")]
 
 
 class Input(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -51,39 +51,16 @@ class ListParameters(Input, frozen=True):
     cursor: Annotated[str, Meta(description="The cursor of the previous page.")] | None = None
 
 
-class StartBody(Input, frozen=True):
-    """A request to start a run."""
-
-    id: Annotated[str, Meta(description="The workflow ID.")]
-    workflow: Annotated[str, Meta(description="The workflow's name.")]
-    input: Annotated[dict[str, Any], Meta(description="Its arguments, by name.")] | None = None
-    version: Annotated[str, Meta(description="Default: the newest version.")] | None = None
-    on_conflict: Annotated[OnConflict, Meta(description="If the ID has an open run.")] = "fail"
-    reuse: Annotated[Reuse, Meta(description="If it has a finished run.")] = "allow_failed_only"
-    delay: Duration | None = None
-    timeout: Duration | None = None
-    memo: dict[str, Any] | None = None
-
-
 class ReasonBody(Input, frozen=True):
-    """The reason for stopping a run."""
+    """Why an operator acts."""
 
-    reason: str = ""
+    reason: Reason = ""
 
 
 class FailureBody(Input, frozen=True):
     """The error with which an awaited completion fails."""
 
     message: str
-
-
-class StartResponse(msgspec.Struct, frozen=True):
-    """The run that a start has created or found."""
-
-    id: str
-    ordinal: int
-    started: Annotated[bool, Meta(description="False if another request started the run.")]
-    input_differs: Annotated[bool, Meta(description="The run exists with another input.")]
 
 
 class ErrorDetail(msgspec.Struct, frozen=True):

@@ -6,8 +6,10 @@ Each handler turns one call into requests for the engine.
 from fusee.web.api.routes import (
     completions,
     control,
+    limits,
     messages,
     runs,
+    schedules,
     starts,
 )
 
@@ -17,4 +19,6 @@ ROUTES = (
     *messages.ROUTES,
     *control.ROUTES,
     *completions.ROUTES,
+    *schedules.ROUTES,
+    *limits.ROUTES,
 )

@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Awaitable
 from typing import Any
+
+import msgspec
 
 from fusee.api import requests
 from fusee.base.errors import OutcomeUnknown
+from fusee.base.names import check_id
 from fusee.client.updates import result_of, send_update
+from fusee.engine.update_index import UpdateReply, UpdateStage
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.web.api.route import IDEMPOTENCY_HEADER, RUN, ApiCall, ApiRoute, json_of, wait_s_of
 from fusee.web.api.schemas import (
@@ -17,6 +22,13 @@ from fusee.web.api.schemas import (
     WaitParameters,
 )
 from fusee.web.identity import Role
+
+
+class AcceptedResponse(msgspec.Struct, frozen=True):
+    """The run with this ordinal has accepted an update, and that is durable."""
+
+    update_id: str
+    ordinal: int
 
 
 async def signal_run(call: ApiCall[RunParameters, Any]) -> SignalResponse:
@@ -39,22 +51,60 @@ async def update_run(call: ApiCall[WaitParameters, Any]) -> ValueResponse:
     If the wait ends first, the status is 504 and the update may still take effect. Repeat the
     request with the same idempotency key to wait again.
     """
-    workflow_id, name = call.workflow_id, call.name
-    if workflow_id.startswith(SCHEDULE_ID_PREFIX):  # Its updates change or delete the schedule.
-        call.identity.require(Role.OPERATE)
-    request = requests.UpdateRequest(workflow_id, call.parameters.run, name, call.payload, call.key)
-    try:
-        async with asyncio.timeout(wait_s_of(call.parameters.wait)):
-            reply = await send_update(call.target, request)
-    except TimeoutError:
-        raise OutcomeUnknown(
-            f"update {name!r} has not ended yet; to wait again, repeat the request with the header"
-            f" `{IDEMPOTENCY_HEADER}: {call.key}`",
-            call.key,
-        ) from None
+    wait_s = wait_s_of(call.parameters.wait)
+    return ValueResponse(await wait_for_update(call, _update_of(call), wait_s))
+
+
+async def start_update(call: ApiCall[WaitParameters, Any]) -> AcceptedResponse:
+    """Send an update to a run, and wait only until the run accepts it. The body is its input."""
+    request, wait_s = _update_of(call), wait_s_of(call.parameters.wait)
+    reply = await _within(wait_s, call.target.call(request), request.name, call.key)
+    if reply.stage is UpdateStage.REFUSED:
+        result_of(request.workflow_id, request.name, reply)  # It raises the refusal.
+    return AcceptedResponse(reply.update_id, reply.ordinal)
+
+
+async def get_update_result(call: ApiCall[WaitParameters, None]) -> ValueResponse:
+    """Wait for the result of an update that was sent earlier. Its ID is its idempotency key.
+
+    If the wait ends first, the status is 504; ask again.
+    """
+    workflow_id, name, wait_s = call.workflow_id, call.name, wait_s_of(call.parameters.wait)
+    update_id = check_id(call.path["update_id"], what="update's ID")
+    ordinal = call.parameters.run or await call.target.call(requests.NewestRequest(workflow_id))
+    request = requests.UpdateResultRequest(workflow_id, ordinal, update_id)
+    reply = await _within(wait_s, call.target.call(request), name, update_id)
     return ValueResponse(json_of(result_of(workflow_id, name, reply)))
 
 
+async def wait_for_update(
+    call: ApiCall[Any, Any], request: requests.UpdateRequest, wait_s: float
+) -> msgspec.Raw:
+    """Send an update whose ID is the call's key, and return its result as JSON."""
+    reply = await _within(wait_s, send_update(call.target, request), request.name, call.key)
+    return json_of(result_of(request.workflow_id, request.name, reply))
+
+
+def _update_of(call: ApiCall[WaitParameters, Any]) -> requests.UpdateRequest:
+    if call.workflow_id.startswith(SCHEDULE_ID_PREFIX):  # Its updates change or delete a schedule.
+        call.identity.require(Role.OPERATE)
+    run = call.workflow_id, call.parameters.run
+    return requests.UpdateRequest(*run, call.name, call.payload, call.key)
+
+
+async def _within(wait_s: float, reply: Awaitable[UpdateReply], name: str, key: str) -> UpdateReply:
+    try:
+        async with asyncio.timeout(wait_s):
+            return await reply
+    except TimeoutError:
+        raise OutcomeUnknown(
+            f"update {name!r} has not ended yet; to wait again, repeat the request with the header"
+            f" `{IDEMPOTENCY_HEADER}: {key}`",
+            key,
+        ) from None
+
+
+_UPDATE = RUN + "/updates/{name}"
 ROUTES = (
     ApiRoute(
         "POST",
@@ -71,12 +121,30 @@ ROUTES = (
     ),
     ApiRoute(
         "POST",
-        RUN + "/updates/{name}",
+        _UPDATE,
         Role.CALL,
         update_run,
         ValueResponse,
         WaitParameters,
         Any,
         takes_key=True,
+    ),
+    ApiRoute(
+        "POST",
+        _UPDATE + "/start",
+        Role.CALL,
+        start_update,
+        AcceptedResponse,
+        WaitParameters,
+        Any,
+        takes_key=True,
+    ),
+    ApiRoute(
+        "GET",
+        _UPDATE + "/results/{update_id}",
+        Role.CALL,
+        get_update_result,
+        ValueResponse,
+        WaitParameters,
     ),
 )

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Annotated
 
+import msgspec
+from msgspec import Meta
+
+from fusee.admin.run_tree import tree_of
 from fusee.api import requests
-from fusee.engine.reports.describe import RunInfo, RunStatus, status_word
+from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus, status_word
+from fusee.engine.reports.tree import RunTree
 from fusee.record.failure.encode import describe_failure
 from fusee.record.kinds import Status
 from fusee.web.api.route import RUN, ApiCall, ApiRoute, json_of, wait_s_of
 from fusee.web.api.schemas import (
     ErrorDetail,
+    Input,
     ListParameters,
     ListResponse,
     ResultResponse,
@@ -29,6 +35,38 @@ _ERROR_TYPES = {
     Status.TERMINATED: "WorkflowTerminated",
     Status.TIMED_OUT: "WorkflowTimedOut",
 }
+
+
+class CountParameters(Input, frozen=True):
+    """Selects the runs to count."""
+
+    query: Annotated[str, Meta(description="A filter, perhaps with GROUP BY.")] = ""
+
+
+class JournalParameters(RunParameters, frozen=True):
+    """Selects a run, and the form of its large inputs."""
+
+    full_inputs: Annotated[bool, Meta(description="False abbreviates repeated parts.")] = True
+
+
+class GroupCount(msgspec.Struct, frozen=True):
+    """How many runs have one value in the field of `GROUP BY`."""
+
+    value: str | None
+    count: int
+
+
+class CountResponse(msgspec.Struct, frozen=True):
+    """How many runs match. `groups` is empty unless the query has `GROUP BY`."""
+
+    total: int
+    groups: list[GroupCount]
+
+
+class JournalResponse(msgspec.Struct, frozen=True):
+    """The operations of a run, in the order in which its code called them."""
+
+    entries: list[JournalEntry]
 
 
 async def list_runs(call: ApiCall[ListParameters, None]) -> ListResponse:
@@ -52,6 +90,24 @@ async def list_runs(call: ApiCall[ListParameters, None]) -> ListResponse:
         for row in page.rows
     ]
     return ListResponse(runs, page.cursor)
+
+
+async def count_runs(call: ApiCall[CountParameters, None]) -> CountResponse:
+    """Count the runs that match a query."""
+    count = await call.target.call(requests.CountRunsRequest(call.parameters.query))
+    return CountResponse(count.total, [GroupCount(*group) for group in count.groups.items()])
+
+
+async def get_journal(call: ApiCall[JournalParameters, None]) -> JournalResponse:
+    """Return the operations of a run."""
+    wanted = call.parameters
+    request = requests.ShowRequest(call.workflow_id, wanted.run, True, wanted.full_inputs)
+    return JournalResponse((await call.target.call(request))[1])
+
+
+async def get_tree(call: ApiCall[RunParameters, None]) -> RunTree:
+    """Return a run together with the runs that are linked to it."""
+    return await tree_of(call.target, call.workflow_id, call.parameters.run)
 
 
 async def describe_run(call: ApiCall[RunParameters, None]) -> RunInfo:
@@ -93,6 +149,9 @@ def _result_of(closed: Closed) -> ResultResponse:
 
 ROUTES = (
     ApiRoute("GET", "/runs", Role.READ, list_runs, ListResponse, ListParameters),
+    ApiRoute("GET", "/count", Role.READ, count_runs, CountResponse, CountParameters),
+    ApiRoute("GET", RUN + "/journal", Role.READ, get_journal, JournalResponse, JournalParameters),
+    ApiRoute("GET", RUN + "/tree", Role.READ, get_tree, RunTree, RunParameters),
     ApiRoute("GET", RUN, Role.READ, describe_run, RunInfo, RunParameters),
     ApiRoute("GET", RUN + "/result", Role.READ, get_result, ResultResponse, WaitParameters),
 )

@@ -1,44 +1,178 @@
-"""The routes that start runs."""
+"""The routes that start runs. Those below `/workflows` have a typed form for each workflow."""
 
 from __future__ import annotations
 
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
 from fusee.api import requests
+from fusee.api.code_types import CodeTypes
 from fusee.api.run_options import RunOptions
 from fusee.base.checksum import hash128
+from fusee.base.errors import RunNotFound
 from fusee.base.names import check_id, check_name
-from fusee.web.api.route import ApiCall, ApiRoute
+from fusee.client.updates import with_message
+from fusee.engine.commands.start import OnConflict, Reuse
+from fusee.record.attributes import changed
+from fusee.record.schedules import SCHEDULE_ID_PREFIX
+from fusee.sdk.ops.search import check_count, collect
+from fusee.web.api.route import RUN, ApiCall, ApiRoute, wait_s_of
+from fusee.web.api.routes.messages import wait_for_update
+from fusee.web.api.routes.runs import get_result
 from fusee.web.api.schemas import (
+    Duration,
+    Input,
     NoParameters,
-    StartBody,
-    StartResponse,
+    ResultResponse,
+    Wait,
+    WaitParameters,
 )
+from fusee.web.api.search_values import Search, changes_of
 from fusee.web.identity import Role
 from fusee.web.values import payload_of
+from fusee.wire.calls import StartMessage
 
 
-async def start_run(call: ApiCall[NoParameters, StartBody]) -> StartResponse:
-    """Start a run.
+class Message(Input, frozen=True):
+    """A signal or an update that becomes durable together with a start."""
 
-    The input is checked against the workflow's types. The answer comes once the start is durable.
+    name: str
+    value: Any = None
+
+
+class RunBody(Input, frozen=True, kw_only=True):
+    """A request to start a run of the workflow in the path."""
+
+    id: Annotated[str, Meta(description="The workflow ID.")]
+    input: Annotated[dict[str, Any], Meta(description="Its arguments, by name.")] | None = None
+    version: Annotated[str, Meta(description="Default: the newest version.")] | None = None
+    on_conflict: Annotated[OnConflict, Meta(description="If the ID has an open run.")] = "fail"
+    reuse: Annotated[Reuse, Meta(description="If it has a finished run.")] = "allow_failed_only"
+    delay: Duration | None = None
+    timeout: Duration | None = None
+    timeout_grace: Duration | None = None
+    memo: dict[str, Any] | None = None
+    search: Search | None = None
+    signal: Message | None = None
+    update: Message | None = None
+
+
+class StartBody(RunBody, frozen=True, kw_only=True):
+    """A request to start a run."""
+
+    workflow: Annotated[str, Meta(description="The workflow's name.")]
+
+
+class StartParameters(Input, frozen=True):
+    """Limits how long the server waits for the update of a start."""
+
+    wait: Wait = "30s"
+
+
+class StartResponse(msgspec.Struct, frozen=True):
+    """The run that a start has created or found."""
+
+    id: str
+    ordinal: int
+    started: Annotated[bool, Meta(description="False if another request started the run.")]
+    input_differs: Annotated[bool, Meta(description="The run exists with another input.")]
+    result: Annotated[Any, Meta(description="The result of the start's update.")] = UNSET
+
+
+async def start_run(call: ApiCall[StartParameters, StartBody]) -> StartResponse:
+    """Start a run, perhaps with a signal or an update.
+
+    The input is checked against the workflow's types. The answer comes once the start is durable,
+    and its update has ended. If the update fails or is rejected, the run still exists. The policy
+    `terminate_existing` also needs the role `operate`.
     """
-    body = call.body
-    if body.on_conflict == "terminate_existing":
+    return await _start(call, call.body.workflow, call.body)
+
+
+async def start_workflow(call: ApiCall[StartParameters, RunBody]) -> StartResponse:
+    """Start a run of this workflow, as `POST /runs` does."""
+    return await _start(call, call.name, call.body)
+
+
+async def _start(
+    call: ApiCall[StartParameters, Any], workflow: str, body: RunBody
+) -> StartResponse:
+    if body.on_conflict == "terminate_existing" or body.id.startswith(SCHEDULE_ID_PREFIX):
         call.identity.require(Role.OPERATE)
-    options = RunOptions().updated(body.delay, body.timeout, None, body.memo)
+    if body.signal and body.update:
+        raise ValueError("a start takes a signal or an update, not both")
+    level, wait_s = call.target.format_level, wait_s_of(call.parameters.wait)
+    options = RunOptions().updated(body.delay, body.timeout, body.timeout_grace, body.memo)
     request = requests.StartRequest(
         check_id(body.id, what="workflow ID"),
-        check_name(body.workflow, what="workflow's name"),
+        check_name(workflow, what="workflow's name"),
         check_name(body.version, what="workflow version") if body.version else "",
-        payload_of(body.input, call.target.format_level) if body.input else b"",
+        payload_of(body.input, level) if body.input else b"",
         hash128(call.key.encode()),
         body.on_conflict,
         body.reuse,
+        check_count(changed({}, collect(changes_of(body.search)))),
         options=None if options.is_empty else options,
     )
+    if given := body.signal or body.update:
+        name, payload = (
+            check_name(given.name, what="message's name"),
+            payload_of(given.value, level),
+        )
+        message = StartMessage(given is body.update, name, payload, call.key, is_id_given=True)
+        request = with_message(request, message)
     began = await call.target.call(request)
-    return StartResponse(body.id, began.ordinal, began.started_by_me, began.input_differs)
+    result: msgspec.Raw | UnsetType = UNSET
+    if (sent := request.message) is not None and sent.is_update:
+        update = requests.UpdateRequest(body.id, began.ordinal, sent.name, sent.payload, call.key)
+        result = await wait_for_update(call, update, wait_s)
+    return StartResponse(body.id, began.ordinal, began.started_by_me, began.input_differs, result)
 
 
+async def get_workflow_result(call: ApiCall[WaitParameters, None]) -> ResultResponse:
+    """Wait for a run of this workflow to end, as `GET /runs/{id}/result` does."""
+    info, _ = await call.target.call(requests.ShowRequest(call.workflow_id, call.parameters.run))
+    if info.workflow != call.name:
+        raise RunNotFound(f"run {info.id}/{info.ordinal} is of the workflow {info.workflow!r}")
+    return await get_result(call)
+
+
+async def get_types(call: ApiCall[NoParameters, None]) -> CodeTypes:
+    """Return the JSON Schemas of the workflows, signals, queries and updates."""
+    return await call.target.call(requests.CodeTypesRequest())
+
+
+WORKFLOW = "/workflows/{name}"
 ROUTES = (
-    ApiRoute("POST", "/runs", Role.CALL, start_run, StartResponse, body=StartBody, takes_key=True),
+    ApiRoute(
+        "POST",
+        "/runs",
+        Role.CALL,
+        start_run,
+        StartResponse,
+        StartParameters,
+        StartBody,
+        takes_key=True,
+    ),
+    ApiRoute(
+        "POST",
+        WORKFLOW + "/runs",
+        Role.CALL,
+        start_workflow,
+        StartResponse,
+        StartParameters,
+        RunBody,
+        takes_key=True,
+    ),
+    ApiRoute(
+        "GET",
+        f"{WORKFLOW}{RUN}/result",
+        Role.READ,
+        get_workflow_result,
+        ResultResponse,
+        WaitParameters,
+    ),
+    ApiRoute("GET", "/workflows", Role.READ, get_types, CodeTypes),
 )
