@@ -488,6 +488,7 @@ class LocalDispatcher:
             versions_of=self.versions_of,
             confirmed_to=request.confirmed_to,
             is_dry_run=request.is_dry_run,
+            actor=self.actor_of(request.by, request.reason),
         )
         await self.committed(ticket)
         if request.is_dry_run:
@@ -498,9 +499,9 @@ class LocalDispatcher:
     async def _retry(self, request: requests.RetryRequest) -> ResetResult:
         workflow_id, ordinal, member = request.workflow_id, request.ordinal, request.member
         await self.admit()
-        unique = request.id_or_new(self.entropy)
+        unique, actor = request.id_or_new(self.entropy), self.actor_of(request.by, request.reason)
         result, ticket = await self.call_or_refuse(
-            reset_command.retry, self.core, workflow_id, ordinal, member, unique
+            reset_command.retry, self.core, workflow_id, ordinal, member, unique, actor
         )
         await self.committed(ticket)
         return await self._with_state(workflow_id, result)
