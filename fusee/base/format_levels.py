@@ -97,6 +97,8 @@ class FormatLevel(IntEnum):
     """A server asks its workers for the types of their workflows and messages."""
     TOKEN_CHECKS = 5
     """The primary answers a request that only checks a completion token."""
+    PARKED_CONDITIONS = 5
+    """A run that is parked records where its code waits in `ctx.condition`."""
     DATABASE = 5
     """The engine records a namespace, and says which runs' idempotency keys are still in use."""
     OVERVIEW = 5

@@ -709,12 +709,15 @@ class LocalDispatcher:
         ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
             if request.hides_data:
                 found = without_data(found)
-            info = describe.describe(found, self.core.journal_limits)
+            info = describe.describe(found, self.core.journal_limits, self.core.table)
             if not request.with_journal:
                 return info, []
             return info, describe.journal(found, full_inputs=request.full_inputs)
 
-        return await self._read_run(request.workflow_id, request.ordinal, read)
+        info, entries = await self._read_run(request.workflow_id, request.ordinal, read)
+        if info.later_runs:
+            await self.committed(self.core.log.appended)
+        return info, entries
 
     async def _journal_page(self, request: requests.JournalPageRequest) -> JournalPage:
         from fusee.engine.reports.journal_reader import JournalReader  # A late import (LI-1).
@@ -735,8 +738,8 @@ class LocalDispatcher:
                 break
             await asyncio.sleep(0)
         limits, now_us = core.journal_limits, core.log.now_us()
-        page = journals.page(run, first, limit, limits, now_us, hides_data=hides_data)
-        await self.committed(run.last_ticket)
+        page = journals.page(core.table, run, first, limit, limits, now_us, hides_data=hides_data)
+        await self.committed(core.log.appended if page.info.later_runs else run.last_ticket)
         await self.confirmed()
         return page
 

@@ -203,6 +203,10 @@ class Program(Protocol):
         """Return the code's current state: what it waits for, or that it returned or raised."""
         ...
 
+    def condition_sites(self) -> tuple[str, ...]:
+        """Return the first few places at which the code waits in `ctx.condition`."""
+        ...
+
     def unfinished_tasks(self) -> str:
         """Describe the tasks beside the main task that have not ended; "" if there are none."""
         ...

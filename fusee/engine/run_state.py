@@ -142,6 +142,11 @@ class Signals:
         return []
 
     @cached_property
+    def reasons(self) -> dict[int, str]:
+        """By number, why a signal was last moved to `unfit`."""
+        return {}
+
+    @cached_property
     def refused_by(self) -> dict[str, set[object]]:
         """By name, the codecs that can decode none of `unfit`. Their waits need not try again."""
         return {}

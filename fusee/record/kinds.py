@@ -275,6 +275,8 @@ class Parked(Record, frozen=True, tag=9):
 
     at_us: int
     due_us: int = 0
+    conditions: tuple[str, ...] = ()
+    """Where the code waits in `ctx.condition`, for display. From format level 5 on (K-4)."""
 
 
 class Described(Record, frozen=True, tag=10):

@@ -29,6 +29,7 @@ LATE_MODULES = (
     "fusee.search.expressions",
     "fusee.search.parser",
     "fusee.store.search.executor",
+    "fusee.record.failure.report",
     "fusee.engine.reports.journal_reader",
 )
 """Each comes after those that it imports, so that no single import holds up the loop for long."""

@@ -449,6 +449,10 @@ class Activation:
             task = next(running, None)
         return _describe_state(self.ending, self.pending, task or self._main, self._workflow.fn)
 
+    def condition_sites(self) -> tuple[str, ...]:
+        """Return the first few places at which the code waits in `ctx.condition`."""
+        return self.conditions.sites() if "conditions" in vars(self) else ()
+
     def unfinished_tasks(self) -> str:
         """Describe the tasks beside the main task that have not ended; "" if there are none."""
         return describe(task for task in self.loop.tasks if not (task.done() or task is self._main))

@@ -20,8 +20,9 @@ _LOOP_FUNCTIONS = ("_run", "_run_once", "run_forever", "run_until_complete", "ru
 _INSTALLED = (os.sep + "site-packages" + os.sep, os.sep + "dist-packages" + os.sep)
 
 
-def _is_users(frame: FrameType) -> bool:
-    name = frame.f_code.co_filename
+def is_users_code(code: CodeType) -> bool:
+    """Return whether code belongs neither to Fusee nor to the standard library."""
+    name = code.co_filename
     if name.startswith(_STDLIB):
         return _is_installed(name) and not name.startswith(_OURS)
     return not name.startswith((_OURS, "<"))
@@ -59,7 +60,7 @@ def call_place() -> tuple[CodeType, int] | None:
     """Like `call_site`, but cheaper, because it leaves the formatting to `place_text`."""
     frame: FrameType | None = sys._getframe(1)
     while frame is not None:
-        if _is_users(frame):
+        if is_users_code(frame.f_code):
             return frame.f_code, frame.f_lineno
         frame = frame.f_back
     return None
@@ -70,7 +71,7 @@ def call_places() -> tuple[tuple[CodeType, int], ...]:
     places: list[tuple[CodeType, int]] = []
     frame: FrameType | None = sys._getframe(1)
     while frame is not None:
-        if _is_users(frame):
+        if is_users_code(frame.f_code):
             places.append((frame.f_code, frame.f_lineno))
         elif places:
             break
@@ -86,7 +87,7 @@ def place_text(place: tuple[CodeType, int] | None) -> str:
 def innermost_site(frame: FrameType | None) -> str:
     """Return the innermost place in user code on a stack, or "" if there is none."""
     while frame is not None:
-        if _is_users(frame):
+        if is_users_code(frame.f_code):
             return _text(frame, frame.f_lineno)
         frame = frame.f_back
     return ""
@@ -101,7 +102,7 @@ def turn_stack(frame: FrameType | None) -> str:
     entered = 0
     while frame is not None and frame.f_code is not _TURN:
         frames.append(frame)
-        if _is_users(frame):
+        if is_users_code(frame.f_code):
             entered = len(frames)
         frame = frame.f_back
     return _format_stack(frames[: entered or len(frames)])
@@ -123,7 +124,7 @@ def callback_site(frame: FrameType | None) -> tuple[str, str]:
     while frame is not None and not _is_loop_function(frame.f_code):
         frames.append(frame)
         frame = frame.f_back
-    users = [index for index, each in enumerate(frames) if _is_users(each)]
+    users = [index for index, each in enumerate(frames) if is_users_code(each.f_code)]
     if frame is None or not users:
         return "", ""
     own = [index for index in users if not _is_installed(frames[index].f_code.co_filename)]
@@ -147,7 +148,7 @@ def wait_or_raise_site(where: Any) -> str:
         frame = getattr(coroutine, "cr_frame", None)
         if frame is None:
             break
-        if _is_users(frame):
+        if is_users_code(frame.f_code):
             found = _text(frame, frame.f_lineno)
         coroutine = getattr(coroutine, "cr_await", None)
     return found
@@ -157,7 +158,7 @@ def _raise_site(error: BaseException) -> str:
     trace = error.__traceback__
     found = ""
     while trace is not None:
-        if _is_users(trace.tb_frame):
+        if is_users_code(trace.tb_frame.f_code):
             found = _text(trace.tb_frame, trace.tb_lineno)
         trace = trace.tb_next
     return found

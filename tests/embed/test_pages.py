@@ -75,13 +75,13 @@ async def check_pages(engine):
         if (info, journal) == await call(ShowRequest("a", None, True, False)):
             break
     for first, page in enumerate(pages, 1):
-        assert replace(page.info, code=None) == replace(info, code=None)
+        assert replace(page.info, code=None) == replace(info, code=None, failed_attempts=[])
         shown = [
             replace(one.entry, errors=[failure.error for failure in one.failures])
             for one in page.operations
         ]
         start = next(i for i, entry in enumerate(journal) if entry.position == first)
-        assert shown == journal[start : start + len(shown)]
+        assert shown == [replace(one, failures=[]) for one in journal[start : start + len(shown)]]
         assert [one.position for one in shown if one.position] == list(positions[first - 1 :][:3])
     return pages
 
@@ -172,7 +172,7 @@ def add_step(run, position, result):
 def last_page(reader, run):
     while not reader.advance(run, hides_data=False):
         pass
-    return reader.page(run, 0, 50, None, 0, hides_data=False)
+    return reader.page(RunTable(1), run, 0, 50, None, 0, hides_data=False)
 
 
 def test_a_page_decodes_only_new_turns_and_its_own():

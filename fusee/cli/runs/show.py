@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from functools import partial
+from itertools import groupby
+from operator import itemgetter
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -29,6 +31,8 @@ from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
 from fusee.engine.reports.describe import text_of
+from fusee.record.failure.recorded import FailureInfo, traceback_lines
+from fusee.record.failure.report import plain_error
 
 if TYPE_CHECKING:
     from datetime import date
@@ -42,6 +46,7 @@ RESULT_CHARS_MAX = 1_000
 CELL_CHARS_MAX = 60
 """A longer input or outcome goes below the journal's table, so that its columns stay aligned."""
 _INDENT = " "
+_FOLLOWED: dict[str | None, str] = {"retry": "retried as", "reset": "reset as"}
 
 
 @click.command("show")
@@ -112,7 +117,7 @@ def print_run(info: RunInfo, journal: list[JournalEntry] | None, result: str | N
                 p.name,
                 str(p.attempt),
                 timestamp(p.next_at),
-                p.last_error or "",
+                plain_error(p.last_error or ""),
             )
             for p in info.pending
         ]
@@ -130,6 +135,39 @@ def print_run(info: RunInfo, journal: list[JournalEntry] | None, result: str | N
     key = _keys(info)
     code = f"      code: {visible(info.code)}" if info.code else ""
     click.echo(f"unread signals: {unread or 'none'}      keys: {key}{code}")
+    _print_attempts(_attempts_of(info, journal))
+
+
+def _attempts_of(
+    info: RunInfo, journal: list[JournalEntry] | None
+) -> list[tuple[int, str, int, FailureInfo]]:
+    """Return the failed attempts of a journal, or else the recent ones of the pending steps."""
+    if journal is not None:
+        return [
+            (entry.position, entry.name or entry.kind, number, failure)
+            for entry in journal
+            for number, failure in enumerate(entry.failures, 1)
+        ]
+    pending = {one.position for one in info.pending}
+    return [
+        (one.position, one.name, one.number, one.failure)
+        for one in sorted(info.failed_attempts, key=lambda one: one.position)
+        if one.failure is not None and one.position in pending
+    ]
+
+
+def _print_attempts(attempts: list[tuple[int, str, int, FailureInfo]]) -> None:
+    """Print tracebacks. Attempts in a row that failed alike share one."""
+    for (position, name, failure), alike in groupby(attempts, itemgetter(0, 1, 3)):
+        first, *later = (number for _, _, number, _ in alike)
+        numbers = f"attempts {first} to {later[-1]}" if later else f"attempt {first}"
+        click.echo(f"{numbers} of {position} ({visible(name)}):")
+        _print_traceback(failure)
+
+
+def _print_traceback(failure: FailureInfo) -> None:
+    for origin, line in traceback_lines(failure):
+        click.secho(f"  {visible(line)}", bold=origin == "application", dim=origin == "fusee")
 
 
 def _keys(info: RunInfo) -> str:
@@ -183,8 +221,16 @@ def _print_head(info: RunInfo) -> None:
         click.echo(f"reset of run {info.continues} to position {info.reset_position}")
     if info.patches:
         click.echo(f"patches: {visible(', '.join(info.patches))}")
+    for later in info.later_runs[1 if info.continued_as else 0 :]:
+        is_next = later.ordinal == info.ordinal + 1
+        label = _FOLLOWED.get(later.began_by, "followed by") if is_next else "newest:"
+        click.echo(f"{label} run {later.ordinal} ({later.status or 'deleted'})")
     if info.error is not None:
-        click.echo(f"error: {visible(info.error)}")
+        click.echo(f"error: {visible(plain_error(info.error))}")
+    if info.failure is not None:
+        _print_traceback(info.failure)
+    for place in info.conditions:
+        click.echo(f"waits in ctx.condition at {visible(place)}")
     if info.waits_for_nothing is not None:
         click.echo(f"nothing can wake it: {visible(info.waits_for_nothing)}")
 
@@ -243,7 +289,9 @@ def _print_journal(journal: list[JournalEntry], day: date) -> None:
 
 def _entry_cells(entry: JournalEntry, given: str, outcome: str, day: date) -> tuple[str, ...]:
     at = entry.at.strftime("%H:%M:%S" if entry.at.date() == day else "%Y-%m-%d %H:%M:%S")
-    errors = "; ".join(f"{number}: {text}" for number, text in enumerate(entry.errors, start=1))
+    errors = "; ".join(
+        f"{number}: {plain_error(text)}" for number, text in enumerate(entry.errors, start=1)
+    )
     return (
         str(entry.position),
         entry.kind,
@@ -262,5 +310,5 @@ def _outcome(entry: JournalEntry) -> str:
     if entry.kind == "sleep" and entry.status == "value":
         return "woke"
     if entry.status == "failure":
-        return f"raised {entry.outcome}"
+        return f"raised {plain_error(entry.outcome)}"
     return entry.outcome

@@ -67,7 +67,7 @@ class OfflineCaller:
 
         def read(runs: OfflineRuns) -> RunReply:
             run = _find(runs.table, message.id, message.ordinal)
-            info = describe(run)
+            info = describe(run, table=runs.table)
             has_result = message.with_result and info.status == RunStatus.COMPLETED
             closed = build_history(records_of(run)).closed if has_result else None
             result = None if closed is None else closed.payload
@@ -138,7 +138,8 @@ class OfflineCaller:
             raise not_found(table, request.workflow_id, request.ordinal)
         while not journals.advance(run, hides_data=False):
             pass
-        return journals.page(run, request.first, request.limit, None, now_us, hides_data=False)
+        first, limit = request.first, request.limit
+        return journals.page(table, run, first, limit, None, now_us, hides_data=False)
 
 
 def _search(runs: OfflineRuns) -> SearchExecutor:
@@ -155,4 +156,4 @@ def _find(table: RunTable, workflow_id: str, ordinal: int | None) -> RunState | 
 def _describe(table: RunTable, request: requests.ShowRequest) -> tuple[RunInfo, list[JournalEntry]]:
     run = _find(table, request.workflow_id, request.ordinal)
     entries = journal(run, full_inputs=request.full_inputs) if request.with_journal else []
-    return describe(run), entries
+    return describe(run, table=table), entries

@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 UNFIT_LOGGED_MAX = 10
 """How many undecodable signals are logged each time that a run is loaded."""
+UNFIT_REASON_CHARS_MAX = 500
 
 
 class WaitHandler(OpHandler):
@@ -200,11 +201,11 @@ def _oldest_that_fits(
             except DecodeError as error:
                 refusals[reader.codec] = str(error)
     signals.set_aside(name, set(refusals))
+    reason = next(iter(refusals.values()))
+    signals.reasons[signal.number] = reason[:UNFIT_REASON_CHARS_MAX]
     if len(signals.told) < UNFIT_LOGGED_MAX and signal.number not in signals.told:
         signals.told.add(signal.number)
-        why = (
-            "its value is encrypted" if core.encryption.encrypts else next(iter(refusals.values()))
-        )
+        why = "its value is encrypted" if core.encryption.encrypts else reason
         text = (
             f"{run.key} leaves signal {signal.number} unread because no wait can decode it: {why}"
         )

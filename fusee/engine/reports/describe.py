@@ -6,17 +6,20 @@ A live engine and the offline tools use the same functions, so both report the s
 from collections.abc import Sequence
 from datetime import datetime
 from enum import StrEnum
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.base.durations import instant
+from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import REBUILT_INPUT_BYTES_MAX, TREE_RUNS_MAX
 from fusee.engine.program import Wait
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.control_info import ControlEvent, control_fields
 from fusee.engine.reports.link_info import ChildInfo, link_fields
 from fusee.engine.run_state import FinishedRun, RunState, records_of
+from fusee.engine.run_table import RunTable
 from fusee.journal.history import History, build_history, size_bytes_in
 from fusee.journal.inputs import InputCache, delta_of
 from fusee.journal.machine import JournalLimits
@@ -24,6 +27,7 @@ from fusee.record.attributes import Attributes, changed, values_of
 from fusee.record.codec.exact import plain_payload
 from fusee.record.encryption.turns import Unreadable, unreadable_in
 from fusee.record.failure.encode import describe_failure
+from fusee.record.failure.recorded import FailureInfo
 from fusee.record.kinds import (
     CANCEL_POSITION,
     OP_TRAITS,
@@ -43,6 +47,15 @@ from fusee.record.kinds import (
     SignalReceived,
     Status,
 )
+
+if TYPE_CHECKING:
+    from fusee.record.failure.report import FailureReader
+
+LISTED_ATTEMPTS_MAX = 20
+ATTEMPTS_CHARS_MAX = 200_000
+"""How many failed attempts a description lists, and how much text their tracebacks may have."""
+JOURNAL_FAILURES_CHARS_MAX = 2_000_000
+"""How much text the tracebacks of a whole journal may have. The newest get it."""
 
 
 class RunStatus(StrEnum):
@@ -83,6 +96,29 @@ class UnreadSignal(msgspec.Struct, frozen=True):
     signal_id: str
     has_wrong_type: bool = False
     """Whether a wait of its name could not decode it. Known only while the code is in memory."""
+    reason: str = ""
+    """Why the wait could not decode it."""
+
+
+class FailedAttempt(msgspec.Struct, frozen=True):
+    """An attempt of a step that failed at `at`. The next one, if any, was due at `retry_at`."""
+
+    number: int
+    at: datetime
+    retry_at: datetime | None
+    error: str
+    position: int = 0
+    name: str = ""
+    failure: FailureInfo | None = None
+    """The error with its traceback. None if it is encrypted and the caller has no key."""
+
+
+class LaterRun(msgspec.Struct, frozen=True):
+    """A later run of the same ID. If it was deleted, only its ordinal is known."""
+
+    ordinal: int
+    status: RunStatus | None = None
+    began_by: Literal["start", "retry", "reset", "continue_as_new"] | None = None
 
 
 class RunInfo(msgspec.Struct, frozen=True):
@@ -158,6 +194,14 @@ class RunInfo(msgspec.Struct, frozen=True):
     steps have from there on. Otherwise empty, and all keys have the run's own ordinal."""
     search: dict[str, Any] = {}
     """The values of the run's search attributes, by name."""
+    failure: FailureInfo | None = None
+    """What `error` summarizes, with its traceback, its causes and the members of a group."""
+    failed_attempts: list[FailedAttempt] = []
+    """The newest 20 failed attempts of the run's steps, oldest first. `journal()` has all."""
+    conditions: list[str] = []
+    """Up to 10 places at which the code waits in `ctx.condition`: "file:line in function"."""
+    later_runs: list[LaterRun] = []
+    """The next and the newest run of this ID. Only a run without any can be retried or reset."""
     state: OpenState | None = None
     """What the run is doing; None once it has ended."""
 
@@ -186,6 +230,8 @@ class JournalEntry(msgspec.Struct, frozen=True):
     `input` is then a JSON object with `base`, the whole `size_bytes`, and the `added` texts."""
     patches: list[str] = []
     """The IDs of the patches whose new branch the code took since the previous operation."""
+    failures: list[FailureInfo] = []
+    """The tracebacks of `errors`, and then that of the outcome if it is a failure."""
 
 
 class RunListRow(msgspec.Struct, frozen=True):
@@ -227,10 +273,38 @@ def status_word(status: Status | None) -> RunStatus:
     return RunStatus.RUNNING if status is None else RunStatus[status.name]
 
 
-def describe(run: RunState | FinishedRun, limits: JournalLimits | None = None) -> RunInfo:
-    """Return the description of one run."""
+def describe(
+    run: RunState | FinishedRun, limits: JournalLimits | None = None, table: RunTable | None = None
+) -> RunInfo:
+    """Return the description of one run. With its table, that includes its later runs."""
     turns = records_of(run)
-    return describe_history(run, build_history(turns), turns, limits)
+    info = describe_history(run, build_history(turns), turns, limits)
+    return info if table is None else with_later_runs(info, table)
+
+
+def with_later_runs(info: RunInfo, table: RunTable) -> RunInfo:
+    """Add `later_runs` to a description."""
+    if info.closed_at is None:
+        return info
+    # Not `table.last_ordinal`, which reads a journal.
+    newest = table.remembered(info.id)
+    last = newest.ordinal if newest else table.index.last_ordinal(info.id)
+    last = max(last, table.last_gone(info.id))
+    ordinals = sorted({info.ordinal + 1, last}) if last > info.ordinal else []
+    return replace(info, later_runs=[_later_run(table, info.id, one) for one in ordinals])
+
+
+def _later_run(table: RunTable, workflow_id: str, ordinal: int) -> LaterRun:
+    try:
+        run = table.find(workflow_id, ordinal)
+    except RunStoreDamaged:
+        run = None  # The earlier run can still be described.
+    if run is None:
+        return LaterRun(ordinal)
+    status = status_word(run.closed_status)
+    if run.reset is not None:
+        return LaterRun(ordinal, status, "retry" if run.reset.is_retry else "reset")
+    return LaterRun(ordinal, status, "start" if run.continues is None else "continue_as_new")
 
 
 def describe_history(
@@ -285,6 +359,9 @@ def describe_history(
         if isinstance(run, RunState) and run.is_open
         else None,
         search=values_of(_attributes_of(history)),
+        failure=_failure_reader().read(closed.payload) if closed and _failed(closed) else None,
+        failed_attempts=_failed_attempts(history, turns),
+        conditions=_conditions(run) if isinstance(run, RunState) and run.is_open else [],
         **control_fields(history, turns),
         **link_fields(run.ordinal, history, turns),
     )
@@ -315,6 +392,60 @@ def _state(
     return OpenState.ACTIVE if steps else OpenState.WAITING
 
 
+def _failure_reader(*chars_max: int) -> "FailureReader":
+    from fusee.record.failure.report import FailureReader  # A late import (LI-1).
+
+    return FailureReader(*chars_max)
+
+
+def _failed_attempts(history: History, turns: Sequence[Sequence[AnyRecord]]) -> list[FailedAttempt]:
+    failed = [
+        record
+        for records in turns
+        for record in records
+        if type(record) is AttemptFailed
+        or (
+            type(record) is Completed
+            and record.outcome == Outcome.FAILURE
+            and history.scheduled[record.position].op == OpKind.STEP
+        )
+    ]
+    if not failed:
+        return []
+    reader, attempts = _failure_reader(ATTEMPTS_CHARS_MAX), list[FailedAttempt]()
+    for record in reversed(failed[-LISTED_ATTEMPTS_MAX:]):
+        name = history.scheduled[record.position].name
+        attempts.insert(0, failed_attempt(record, name, reader, ATTEMPTS_CHARS_MAX // 100))
+    return attempts
+
+
+def failed_attempt(
+    record: AttemptFailed | Completed, name: str, reader: "FailureReader", error_chars_max: int
+) -> FailedAttempt:
+    """Return an attempt that is retried, or the one whose failure is its operation's outcome."""
+    if isinstance(record, AttemptFailed):
+        payload, retry_at = record.failure, instant(record.due_us)
+    else:
+        payload, retry_at = record.payload, None
+    error, at = shortened(failure_text(payload), error_chars_max), instant(record.at_us)
+    failure = reader.read(payload)
+    return FailedAttempt(record.attempt, at, retry_at, error, record.position, name, failure)
+
+
+def shortened(text: str, chars_max: int) -> str:
+    """Return the beginning of a text, with a note if it is longer."""
+    if len(text) <= chars_max:
+        return text
+    return f"{text[:chars_max]}… ({len(text) - chars_max:,} more characters)"
+
+
+def _conditions(run: RunState) -> list[str]:
+    program = run.program
+    if program is not None and program.machine.history is None:
+        return list(program.condition_sites())
+    return list(run.parked().conditions) if run.is_parked else []
+
+
 def _attributes_of(history: History) -> Attributes:
     attributes = history.started.attributes
     for record in history.scheduled.values():
@@ -328,9 +459,11 @@ def _newest_unread(run: RunState | FinishedRun, history: History) -> UnreadSigna
     if not unread:
         return None
     newest = unread[-1]
-    unfit = run.signals.unfit if isinstance(run, RunState) and run.signals is not None else ()
-    has_wrong_type = any(signal.number == newest.number for signal in unfit)
-    return UnreadSignal(newest.name, newest.signal_id, has_wrong_type)
+    signals = run.signals if isinstance(run, RunState) else None
+    if signals is None or all(signal.number != newest.number for signal in signals.unfit):
+        return UnreadSignal(newest.name, newest.signal_id)
+    reason = "" if type(newest.payload) is Unreadable else signals.reasons[newest.number]
+    return UnreadSignal(newest.name, newest.signal_id, has_wrong_type=True, reason=reason)
 
 
 def _signalled(history: History) -> list[str]:
@@ -453,7 +586,22 @@ def journal(run: RunState | FinishedRun, *, full_inputs: bool = True) -> list[Jo
     `REBUILT_INPUT_BYTES_MAX`. All others are abbreviated; see `JournalEntry.input_base`.
     """
     records = [record for turn in records_of(run) for record in turn]
-    return entries_of(records, full_inputs=full_inputs)
+    entries = entries_of(records, full_inputs=full_inputs)
+    failed = [
+        (record.position, record.failure if isinstance(record, AttemptFailed) else record.payload)
+        for record in records
+        if type(record) is AttemptFailed
+        or (type(record) is Completed and record.outcome == Outcome.FAILURE)
+    ]
+    if failed:
+        reader = _failure_reader(JOURNAL_FAILURES_CHARS_MAX)
+        by_position = {entry.position: entry.failures for entry in entries}
+        for position, payload in reversed(failed):
+            if failure := reader.read(payload):
+                by_position[position].append(failure)
+        for failures in by_position.values():
+            failures.reverse()
+    return entries
 
 
 def entries_of(records: list[AnyRecord], *, full_inputs: bool) -> list[JournalEntry]:

@@ -27,15 +27,17 @@ from fusee.engine.reports.control_info import EVENTS_MAX, event_of
 from fusee.engine.reports.describe import (
     describe_history,
     entries_of,
-    failure_text,
+    failed_attempt,
+    shortened,
     signalled_by,
     text_of,
 )
 from fusee.engine.reports.link_info import ChildInfo, children_in
-from fusee.engine.reports.page_types import FailedAttempt, JournalPage, PageOperation
+from fusee.engine.reports.page_types import JournalPage, PageOperation
 from fusee.journal.history import add_record, build_history
 from fusee.journal.links import Links
 from fusee.record.attributes import values_of
+from fusee.record.failure.report import MESSAGE_CHARS_MIN, FailureReader
 from fusee.record.group import encode_journal
 from fusee.record.kinds import (
     CANCEL_POSITION,
@@ -54,23 +56,26 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
-    from fusee.engine.reports.describe import RunInfo
+    from fusee.engine.reports.describe import PendingOperation, RunInfo
     from fusee.engine.run_state import RunState
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits
     from fusee.record.encryption.turns import TurnCodec
+    from fusee.record.failure.recorded import FailureInfo
     from fusee.record.kinds import AnyRecord
 
 _SIGNAL, _STEP, _UPDATE = Outcome.SIGNAL, OpKind.STEP, OpKind.UPDATE
 _OF_OPERATION = (Scheduled, Drawn, Described, Completed, Delivered, AttemptFailed, Patched)
+_COMPARED_FAILURES = 100
+"""How many of the first and of the last failed operations may be recognized in a run's error."""
 _BATCH_TURNS = 250
 """So few decoded turns are freed before they can trigger a garbage collection."""
 _decode_chain = msgspec.msgpack.Decoder(list[tuple[Completed, Scheduled]]).decode
 _position, _op, _input = attrgetter("position"), attrgetter("op"), attrgetter("input")
 _payload, _attempt = attrgetter("payload"), attrgetter("attempt")
-_delivered = attrgetter("delivered")
+_delivered, _outcome = attrgetter("delivered"), attrgetter("outcome")
 
 
 class JournalIndex:
@@ -91,6 +96,8 @@ class JournalIndex:
         """For each position from 1, the turn of the call, and that of the outcome or 0."""
         self._other_turns: dict[int, list[int]] = {}
         self._failed_in: dict[int, deque[int]] = {}
+        self._failed_positions = array("L")
+        """The operations whose outcome is a failure, in the order of their outcomes."""
         self._signal_turns: dict[int, int] = {}
         self._cancelled_after: int | None = None
         self._size_bytes = 0
@@ -144,6 +151,7 @@ class JournalIndex:
             and set(map(_op, calls)) == {_STEP}
             and set(map(_attempt, outcomes)) == {1}
             and all(map(_delivered, outcomes))
+            and not any(map(_outcome, outcomes))
         ):
             return False
         numbers = array("L", range(first, first + count))
@@ -180,6 +188,7 @@ class JournalIndex:
                     type(record) is Completed
                     and record.delivered
                     and record.attempt == 1
+                    and not record.outcome
                     and (call := scheduled.get(record.position)) is not None
                     and call.op == _STEP
                     and not history.heartbeats
@@ -234,7 +243,9 @@ class JournalIndex:
     def _add_outcome(self, turn: int, record: Completed) -> None:
         position = record.position
         self._ended_in[position - 1] = turn
-        if record.outcome == _SIGNAL:
+        if record.outcome == Outcome.FAILURE:
+            self._failed_positions.append(position)
+        elif record.outcome == _SIGNAL:
             self._other_turns.setdefault(position, []).append(self._signal_turns[record.number])
         elif record.outcome == Outcome.VALUE and len(self._signalled) < TREE_RUNS_MAX:
             receiver = signalled_by(self._history.scheduled[position])
@@ -279,17 +290,44 @@ class JournalIndex:
         closed = history.closed
         result = None
         if closed is not None and closed.status == Status.COMPLETED:
-            result = _shortened(text_of(closed.payload), PAGE_RUN_VALUE_CHARS_MAX)
+            result = shortened(text_of(closed.payload), PAGE_RUN_VALUE_CHARS_MAX)
+        info = self._describe(run, shown, limits)
         return JournalPage(
-            self._describe(run, shown, limits),
+            info,
             instant(now_us),
             first,
             self._operations(positions, PAGE_CHARS_MAX // limit),
-            _shortened(text_of(history.started.input), PAGE_RUN_VALUE_CHARS_MAX),
+            shortened(text_of(history.started.input), PAGE_RUN_VALUE_CHARS_MAX),
             result,
             self._attributes,
             has_more_pending=closed is None and _has_more_pending(run, history, shown),
+            focus=self._focus(info),
         )
+
+    def _focus(self, info: RunInfo) -> int:
+        """Return the position of the operation that failed the run or holds it up, or 0."""
+        history = self._history
+        if history.closed is None:
+            undelivered = history.undelivered.values() if info.held else ()
+            failed = (one.position for one in undelivered if one.outcome == Outcome.FAILURE)
+            return next(failed, 0) or _pending_focus(info.pending)
+        if history.closed.status == Status.FAILED and self._failed_positions:
+            return self._failed_focus(info.failure)
+        was_stopped = history.closed.status not in (Status.COMPLETED, Status.CONTINUED)
+        return next(iter(history.attempts), 0) if was_stopped else 0
+
+    def _failed_focus(self, failure: FailureInfo | None) -> int:
+        """Return the last operation whose error is part of the run's, or the last that failed."""
+        failed, errors = self._failed_positions, set(_errors_in(failure))
+        candidates = {*failed[:_COMPARED_FAILURES], *failed[-_COMPARED_FAILURES:]}
+        numbers = sorted({self._ended_in[position - 1] for position in candidates}, reverse=True)
+        for number in numbers if errors else ():
+            for record in self._codec.decode(self._head, self.turns[number]):
+                if type(record) is Completed and record.position in candidates:
+                    outermost = FailureReader(0).read(record.payload)
+                    if not errors.isdisjoint(_errors_in(outermost)):
+                        return record.position
+        return failed[-1]
 
     def _open_part(self, run: RunState, page: range) -> History:
         """Return the history with a bounded choice of the operations that may be pending."""
@@ -297,6 +335,7 @@ class JournalIndex:
         calls = history.scheduled
         awaited = calls if run.program is None else run.program.pending
         chosen = {*page, *islice(awaited, each), *islice(reversed(calls), each)}
+        chosen.update(islice((one for one in history.attempts if one in awaited), each))
         scheduled = {
             position: calls[position]
             for position in sorted(chosen)
@@ -335,15 +374,13 @@ class JournalIndex:
 
     def _operations(self, positions: range, chars_max: int) -> list[PageOperation]:
         records = self._records(positions)
-        failures: dict[int, list[FailedAttempt]] = {}
+        failures: dict[int, list[AttemptFailed]] = {}
+        failed_outcomes: dict[int, bytes] = {}
         for record in records:
             if isinstance(record, AttemptFailed):
-                error = _shortened(failure_text(record.failure), chars_max // 4)
-                failures.setdefault(record.position, []).append(
-                    FailedAttempt(
-                        record.attempt, instant(record.at_us), instant(record.due_us), error
-                    )
-                )
+                failures.setdefault(record.position, []).append(record)
+            elif isinstance(record, Completed) and record.outcome == Outcome.FAILURE:
+                failed_outcomes[record.position] = record.payload
         targets = {
             record.position: record.target
             for record in records
@@ -353,16 +390,23 @@ class JournalIndex:
         operations: list[PageOperation] = []
         for entry in entries_of(records, full_inputs=False):
             position, outcome = entry.position, entry.outcome
-            failed = failures.get(position, [])[-PAGE_ATTEMPTS_MAX:]
+            reader = FailureReader(3 * chars_max)  # The newest failures get the room.
+            failure = (
+                reader.read(failed_outcomes[position]) if position in failed_outcomes else None
+            )
+            failed = [
+                failed_attempt(record, entry.name, reader, chars_max // 4)
+                for record in reversed(failures.get(position, [])[-PAGE_ATTEMPTS_MAX:])
+            ][::-1]
             short = replace(
                 entry,
-                input=_shortened(entry.input, chars_max),
-                outcome=None if outcome is None else _shortened(outcome, chars_max),
+                input=shortened(entry.input, chars_max),
+                outcome=None if outcome is None else shortened(outcome, chars_max),
                 attempts=failed[-1].number + 1 if failed and outcome is None else entry.attempts,
                 errors=[],
             )
             target = targets.get(position, "")
-            operations.append(PageOperation(short, failed, target, ordinals.get(position)))
+            operations.append(PageOperation(short, failed, target, ordinals.get(position), failure))
         return operations
 
 
@@ -372,7 +416,16 @@ def _has_more_pending(run: RunState, history: History, shown: History) -> bool:
     return len(history.scheduled) - len(history.undelivered) > len(shown.scheduled)
 
 
-def _shortened(text: str, chars_max: int) -> str:
-    if len(text) <= chars_max:
-        return text
-    return f"{text[:chars_max]}… ({len(text) - chars_max:,} more characters)"
+def _pending_focus(pending: Sequence[PendingOperation]) -> int:
+    """Return a step that is retried, or else the oldest work, or else the newest wait."""
+    retried = [one for one in pending if one.last_error]
+    work = [one for one in pending if one.kind not in ("sleep", "wait", "update")]
+    return next((one.position for one in (*retried, *work, *pending[-1:])), 0)
+
+
+def _errors_in(failure: FailureInfo | None) -> Iterator[tuple[str, str]]:
+    """Yield the class and the message of a failure, of its causes and of its members."""
+    if failure is not None:
+        yield failure.type, failure.message[:MESSAGE_CHARS_MIN]
+        for linked in (failure.cause, failure.context, *failure.members):
+            yield from _errors_in(linked)

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, cast
 
+from msgspec.structs import replace
+
 from fusee.base.checksum import shard_of
 from fusee.base.ids import Ordinal, ShardId
 from fusee.base.limits import INDEXED_BYTES_MAX, INDEXED_RUNS_MAX, INDEXED_TURNS_AT_ONCE
 from fusee.engine.encryption import without_data
+from fusee.engine.reports.describe import with_later_runs
 from fusee.engine.reports.journal_index import JournalIndex
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.encryption.turns import NO_KEYS
@@ -81,6 +84,7 @@ class JournalReader:
 
     def page(
         self,
+        table: RunTable,
         run: RunState,
         first: int,
         limit: int,
@@ -92,7 +96,8 @@ class JournalReader:
         """Return a page of a run whose index is complete; see `JournalIndex.page`."""
         index = self._indexes[run.workflow_id, run.ordinal, hides_data]
         shown = cast("RunState", without_data(run)) if hides_data else run
-        return index.page(shown, first, limit, limits, now_us)
+        page = index.page(shown, first, limit, limits, now_us)
+        return replace(page, info=with_later_runs(page.info, table))
 
     def _is_too_large(self) -> bool:
         size_bytes = sum(index.stored_bytes for index in self._indexes.values())
@@ -110,4 +115,5 @@ def _detached(
     shard = ShardId(shard_of(workflow_id, table.shard_count))
     run = RunState(workflow_id, Ordinal(ordinal), shard, None, table.codec)
     run.groups, run.closed_status = turns, status
+    run.read_parked()
     return run

@@ -7,17 +7,9 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
-from fusee.engine.reports.describe import JournalEntry, RunInfo
+from fusee.engine.reports.describe import FailedAttempt, JournalEntry, RunInfo
 from fusee.record.attributes import Attributes
-
-
-class FailedAttempt(msgspec.Struct, frozen=True):
-    """An attempt that failed at `at`. The next one was due at `retry_at`."""
-
-    number: int
-    at: datetime
-    retry_at: datetime
-    error: str
+from fusee.record.failure.recorded import FailureInfo
 
 
 class PageOperation(msgspec.Struct, frozen=True):
@@ -28,13 +20,15 @@ class PageOperation(msgspec.Struct, frozen=True):
     target: str = ""
     """The workflow ID of the child that it starts, or of the run that it sends a message to."""
     target_ordinal: int | None = None
+    failure: FailureInfo | None = None
+    """The outcome, if that is a failure."""
 
 
 class JournalPage(msgspec.Struct, frozen=True):
     """A run and some of its operations, read at the moment `at`.
 
     Long texts are shortened. `info.pending` has the pending operations of this page, and a bounded
-    number of others.
+    number of others. `info.failed_attempts` is empty, because each operation has its own.
     """
 
     info: RunInfo
@@ -48,6 +42,8 @@ class JournalPage(msgspec.Struct, frozen=True):
     attributes: Attributes = {}
     has_more_pending: bool = False
     """Whether `info.pending` may lack some operations."""
+    focus: int = 0
+    """The position of the operation that failed the run or holds it up, or 0 if there is none."""
 
 
 class StatusCounts(msgspec.Struct, frozen=True):

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections import deque
 from typing import TYPE_CHECKING
 
+from fusee.base.format_levels import FormatLevel
 from fusee.engine.lifecycle import hold_woken, is_loading, unload
 from fusee.engine.ops import HANDLERS
 from fusee.engine.run_index import Due
@@ -242,12 +243,14 @@ class RunParker:
         assert not run.in_flight, "a parked run's step would not restart after a crash (RS-8)"
         self.wants_pass = True
         due_us = min((key.due_us for key in run.timers.values()), default=0)
+        records_sites = core.log.format_level >= FormatLevel.PARKED_CONDITIONS
+        sites = program.condition_sites() if program and records_sites else ()
         unload(core, run)
         if run.is_parked:
             self._arm(run)  # It was loaded only for a query.
             return
         run.parked_op = _NOT_COMMITTED
-        ticket = core.append(run, [Parked(core.log.now_us(), due_us)], PARKS)
+        ticket = core.append(run, [Parked(core.log.now_us(), due_us, sites)], PARKS)
         run.parked_turns = len(run.groups)
         core.gate.when(ticket, self._is_committed, (run, run.parked_turns))
         self._arm(run)

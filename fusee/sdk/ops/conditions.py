@@ -9,19 +9,23 @@ therefore wakes the same waiters, so only the timer of a timeout is recorded.
 from __future__ import annotations
 
 import inspect
+import sys
 import weakref
 from contextvars import copy_context
 from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.exits import pass_on_exit
+from fusee.sdk.source import is_users_code, place_text
 
 if TYPE_CHECKING:
     from collections.abc import Callable
+    from types import CodeType
 
     from fusee.loop.tasks import WorkflowFuture
     from fusee.sdk.activation import Activation
 
+SITES_MAX = 10
 _IN_PREDICATE = "the predicate of ctx.condition: a predicate reads, it changes nothing"
 _TIMED_OUT = "the condition did not become true in time"
 _NO_THREAD = -1
@@ -35,10 +39,17 @@ class Conditions:
     def __init__(self, activation: Activation) -> None:
         self._activation: Activation = weakref.proxy(activation)  # It refers to this object.
         self._waiting: dict[WorkflowFuture[None], Callable[[], bool]] = {}
+        self._places: dict[WorkflowFuture[None], tuple[CodeType, int]] = {}
+        """Where each waiter waits, if that is in the user's code."""
 
     def close(self) -> None:
         """Drop all waiters, because the run's code has left memory."""
         self._waiting.clear()
+        self._places.clear()
+
+    def sites(self) -> tuple[str, ...]:
+        """Return the distinct places of the oldest waiters."""
+        return tuple(map(place_text, list(dict.fromkeys(self._places.values()))[:SITES_MAX]))
 
     async def wait(self, predicate: Callable[[], object], timeout_us: int | None) -> None:
         """Return once `predicate` is true. Raises `TimeoutError`, or the predicate's exception."""
@@ -61,11 +72,14 @@ class Conditions:
         # The predicate sees the context variables of its task, whichever task ran last.
         variables = copy_context()
         self._waiting[future] = lambda: variables.run(self._evaluate, predicate)
+        if place := _place_of(predicate):
+            self._places[future] = place
         loop.on_idle = self._wake_one
         try:
             await future
         finally:
             self._waiting.pop(future, None)
+            self._places.pop(future, None)
             if timer is not None:
                 loop.drop_timer(timer)
 
@@ -107,6 +121,15 @@ class Conditions:
             loop.turn_thread_id = thread_id
             # Unlike a query, a predicate is called again on replay, so it cannot spoil the run.
             queries.answering = queries.spoiled = False
+
+
+def _place_of(predicate: Callable[[], object]) -> tuple[CodeType, int] | None:
+    """Return the line that awaits `ctx.condition`, or for a task of its own, the predicate's."""
+    awaiter = sys._getframe(3)
+    if is_users_code(awaiter.f_code):
+        return awaiter.f_code, awaiter.f_lineno
+    code = getattr(predicate, "__code__", None)
+    return (code, code.co_firstlineno) if code is not None and is_users_code(code) else None
 
 
 def _time_out(future: WorkflowFuture[None]) -> None:

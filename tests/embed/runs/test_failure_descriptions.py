@@ -1,0 +1,155 @@
+"""A description says why a run failed, where it waits, and what followed it."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from contextlib import suppress
+
+import pytest
+
+import fusee
+from fusee import Context, Engine, workflow
+from fusee.api.requests import DeleteRequest, JournalPageRequest, ShowRequest
+from fusee.engine.reports.describe import LISTED_ATTEMPTS_MAX, LaterRun
+from fusee.record.kinds import Parked
+from tests.support import incident
+from tests.support.aio import in_loop
+from tests.support.memory_worlds import opened
+
+
+@workflow
+async def elsewhere(ctx: Context, is_in_process: bool) -> int:
+    step = in_process if is_in_process else incident.load_in_thread
+    return await ctx.step(step)
+
+
+@fusee.step(process=True)
+def in_process() -> int:
+    return incident.parse_row({})
+
+
+@workflow
+async def three_conditions(ctx: Context) -> None:
+    async def in_helper():
+        await ctx.condition(is_never)
+
+    def is_never():
+        return False
+
+    await asyncio.gather(in_helper(), in_helper(), ctx.condition(is_never, timeout="1d"))
+
+
+async def ended(world, flow, *args):
+    run = await world.engine.start(flow, "w", *args)
+    with suppress(fusee.WorkflowFailed):
+        await world.finish(run.result())
+    return run
+
+
+def functions_of(failure):
+    return [frame.function for frame in failure.frames if frame.origin != "fusee"]
+
+
+def place_of(function, text):
+    lines, first = inspect.getsourcelines(function)
+    return f".py:{first + next(n for n, line in enumerate(lines) if text in line)} in "
+
+
+@in_loop
+async def test_the_traceback_of_a_run_leads_from_the_workflow_to_the_line_of_its_step():
+    async with opened(incident.plain) as world:
+        info = await (await ended(world, incident.plain)).describe()
+
+    assert info.error == "builtins:KeyError: 'amount'"
+    assert functions_of(info.failure) == ["plain", "load", "parse_row"]
+    assert str(info.failure).endswith(
+        "in parse_row\n    return row[\"amount\"]\nKeyError: 'amount'"
+    )
+    assert "of Fusee\n" in str(info.failure)
+
+
+@pytest.mark.parametrize("is_in_process", [False, pytest.param(True, marks=pytest.mark.real)])
+@in_loop
+async def test_a_step_in_a_thread_or_a_process_has_its_traceback(is_in_process):
+    async with Engine.open(":memory:", workflows=[elsewhere]) as engine:
+        with suppress(fusee.WorkflowFailed):
+            await engine.run(elsewhere, "w", is_in_process)
+        info = await engine.get(elsewhere, "w").describe()
+
+    step = "in_process" if is_in_process else "load_in_thread"
+    assert functions_of(info.failure) == ["elsewhere", step, "parse_row"]
+
+
+@in_loop
+async def test_each_attempt_has_its_traceback_with_the_cause():
+    async with opened(incident.retrying) as world:
+        run = await ended(world, incident.retrying, 25, "no route", "1s")
+        info, (entry,) = await run.describe(), await run.journal()
+
+    *retried, last = info.failed_attempts
+    assert [one.number for one in info.failed_attempts] == list(range(1, 26))[-LISTED_ATTEMPTS_MAX:]
+    assert (last.position, last.name, last.retry_at) == (1, "charge", None)
+    assert [one.type for one in entry.failures] == ["ConnectionError"] * 24 + ["RetriesExhausted"]
+    for failure in (*(one.failure for one in retried), *entry.failures[:-1], info.failure.cause):
+        assert functions_of(failure.cause) == ["charge", "load", "parse_row"]
+
+
+@in_loop
+async def test_each_condition_is_named_by_its_line():
+    async with opened(three_conditions) as world:
+        run = await world.engine.start(three_conditions, "w")
+        await world.settle()
+        in_helper, own_task = sorted((await run.describe()).conditions)
+
+    assert in_helper.endswith(place_of(three_conditions.fn, "await ctx.cond") + "in_helper")
+    assert own_task.endswith(place_of(three_conditions.fn, "def is_never") + "is_never")
+
+
+@pytest.mark.parametrize("is_parked", [False, True])
+@pytest.mark.stays("whether the run is loaded")
+@in_loop
+async def test_a_condition_is_known_to_the_next_engine_until_it_is_true(is_parked):
+    async with opened(incident.approval) as world:
+        await world.engine.start(incident.approval, "w")
+        await world.settle()
+        if is_parked:
+            world.scheduler.parking.park(world.run_of("w"))
+            await world.settle()
+
+    async with opened(incident.approval, log=world.log) as world:
+        await world.settle()
+        run = world.engine.get(incident.approval, "w")
+        (place,) = (await run.describe()).conditions
+        page = await world.engine.runtime.client.call(JournalPageRequest("w", None, 0, 1))
+        assert (world.run_of("w").program is None, bool(world.records(Parked))) == (is_parked,) * 2
+        await run.signal(incident.paid, True)
+        await run.result()
+        assert (await run.describe()).conditions == []
+
+    assert place.endswith(place_of(incident.approval.fn, "ctx.condition") + "approval")
+    assert page.info.conditions == [place]
+
+
+@in_loop
+async def test_a_run_names_the_next_and_the_newest_run_of_its_id():
+    async with opened(incident.plain) as world:
+        client = world.engine.runtime.client
+
+        async def later_runs(ordinal):
+            info, _ = await client.call(ShowRequest("w", ordinal))
+            page = await client.call(JournalPageRequest("w", ordinal, 0, 1))
+            assert page.info.later_runs == info.later_runs
+            return info.later_runs
+
+        run = await ended(world, incident.plain)
+        assert await later_runs(1) == []
+        await run.retry()
+        with suppress(fusee.WorkflowFailed):
+            await run.result()
+        await ended(world, incident.plain, False)
+
+        retry, start = LaterRun(2, "failed", "retry"), LaterRun(3, "completed", "start")
+        assert [await later_runs(one) for one in (1, 2, 3)] == [[retry, start], [start], []]
+        await client.call(DeleteRequest("w", 3))
+        assert await later_runs(2) == [LaterRun(3)]
