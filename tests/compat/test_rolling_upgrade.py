@@ -14,6 +14,7 @@ from tests.support.clusters import NAMES
 from tests.support.order_group import HANG_S, OrderGroup, order_group
 from tests.support.order_replica import STEPS
 from tests.support.release import RELEASE, SERVER_RELEASE, release_environment, unpack_release
+from tests.web.test_overview import command_ui, totals_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 BEFORE_3_14 = pytest.mark.skipif(sys.version_info >= (3, 14), reason="the release refuses 3.14")
@@ -79,6 +80,7 @@ def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_pat
         restart(group, "a")
         restart(group, "b")
         lead(group, "c")
+        check_pages_say_what_is_missing(group, old)
         refused = group.command("upgrade", "--finalize")
         assert refused.exit_code == 5
         assert f"c reads only format level {old}: upgrade Fusee on it" in refused.stderr
@@ -101,8 +103,26 @@ def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_pat
         put_under_load(group, "a")
         assert levels(group) == (NEWEST_LEVEL, [NEWEST_LEVEL] * 3)
 
+        check_overview_has_the_old_runs(group)
         check_release_is_refused(group, release, old)
         check_nothing_is_lost(group)
+
+
+def check_pages_say_what_is_missing(group: OrderGroup, old: int) -> None:
+    """The primary runs the release. The first release serves no pages at all."""
+    for address in group.addresses.values():
+        with command_ui(seeds=[address]) as browser:
+            assert "The overview is not available yet" in browser.text("overview")
+            if old > 1:
+                assert "States and errors are not available yet" in browser.text()
+
+
+def check_overview_has_the_old_runs(group: OrderGroup) -> None:
+    """The rollups have the runs that either release has stored, also after a rollback."""
+    results = len(group.results())
+    with command_ui(seeds=group.addresses.values()) as browser:
+        started, completed, failed = totals_in(browser.text("overview"))
+    assert started >= completed >= results > failed == 0
 
 
 def check_release_is_refused(group: OrderGroup, release: dict[str, str], old: int) -> None:

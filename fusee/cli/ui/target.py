@@ -100,12 +100,16 @@ class CommandTarget:
 
     def _call(self, request: Request[R]) -> R:
         target = self._target if request.is_write_only else self._reading_target
+        info = None
         try:
             if self.format_level < NEWEST_LEVEL:
                 info = target.info()
                 self.format_level = max(self.format_level, info.format_level if info else 0)
             return target.call(request)
         except Exception as error:
+            if info is not None and not request.changes:
+                # An older engine only says that it cannot decode the request.
+                request.check_level(self.format_level)
             _raise_as_engine(error, request.identity)
 
 

@@ -71,7 +71,7 @@ async def list_page(call: PageCall) -> Page:
         "next_cursor": page.cursor,
         "counts": counts,
         "is_exact": is_exact,
-        "lacks_states": counts is None or counts.states is None,
+        "states": STATES if counts and counts.states is not None else (),
         "workflows": sorted(names - {""}),
         "is_also_query": meaning.whole_id is not None and _is_query(wanted.q),
         "now": datetime.now(UTC),
