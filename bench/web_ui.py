@@ -15,6 +15,7 @@ import sys
 import tempfile
 import time
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from pathlib import Path
 
 from bench import filled
@@ -73,9 +74,12 @@ async def run_page_cost(directory: Path, operations: int) -> tuple[float, float]
     return await page_cost(directory, [f"/run?id=a&from={first}" for first in positions])
 
 
-def list_cost(directory: Path, runs: int) -> tuple[float, float]:
-    filled.fill(directory, runs // 2, runs // 2)
-    return asyncio.run(page_cost(directory, ["/"]))
+def store_page_cost(place: Path, path: str, runs: int) -> tuple[float, float]:
+    """Half of the runs are parked. Of those that have ended, one in a hundred has failed."""
+    directory = place / f"runs-{runs}"
+    if not directory.exists():
+        filled.fill(directory, runs // 2, runs // 2)
+    return asyncio.run(page_cost(directory, [path]))
 
 
 async def step_ratio() -> float:
@@ -102,11 +106,11 @@ async def step_ratio() -> float:
         return statistics.median(ratios)
 
 
-def page_row(page: str, what: str, size: int, cost_of) -> Row:
+def page_row(key: str, page: str, what: str, size: int, cost_of) -> Row:
     """Compare the cost of a page at one size with that at a hundredth of it."""
     (small_first, small), (large_first, large) = cost_of(size // 100), cost_of(size)
     return Row(
-        f"web_ui_{what}",
+        f"web_ui_{key}",
         f"Web UI: CPU of {page} with {size // 100:,} {what}, and with {size:,}",
         f"{small:.1f} ms, {large:.1f} ms; the first time {small_first:,.0f} ms, "
         f"{large_first:,.0f} ms",
@@ -116,16 +120,23 @@ def page_row(page: str, what: str, size: int, cost_of) -> Row:
 
 
 def measure(place: Path, *, quick: bool) -> list[Row]:
-    """Return the cost of a run's page, of the list, and of steps beside open pages."""
+    """Return the cost of each page, and of steps beside open pages."""
     scale = 10 if quick else 1
     pages = [
         page_row(
+            "operations",
             "a run's page",
             "operations",
             OPERATIONS // scale,
             lambda size: asyncio.run(run_page_cost(place / f"run-{size}", size)),
         ),
-        page_row("the list", "runs", RUNS // scale, lambda n: list_cost(place / f"list-{n}", n)),
+        *(
+            page_row(key, page, "runs", RUNS // scale, partial(store_page_cost, place, path))
+            for key, page, path in (
+                ("runs", "the list", "/"),
+                ("overview", "the overview", "/overview"),
+            )
+        ),
     ]
     ratio = asyncio.run(step_ratio())
     what = "Web UI: CPU of steps with two open pages, over steps alone"
