@@ -94,6 +94,27 @@ def test_live_updates_keep_what_the_user_has_opened_and_report_failures(visit):
     assert page.locator("main").inner_text() == updated
 
 
+def test_an_operator_goes_from_the_overview_to_the_runs_of_a_problem(visit):
+    with_engine, page, url = visit
+    page.goto(f"{url}overview?period=1h")
+    problem = page.locator("#problems tr", has_text="ConnectionError")
+    bars = page.locator(".workflow", has_text="checkout").locator(".chart.bad a")
+    expect(problem).to_contain_text("1 run")
+
+    with_engine(lambda engine: shop.run_failing(engine, "order-1044"))
+    expect(problem).to_contain_text("2 runs")
+    bars.last.click()
+    expect(page.locator("tbody .id").first).to_have_text("order-1044")
+    page.go_back()
+    problem.get_by_role("link").click()
+    expect(page.locator("tbody .id")).to_have_text(["order-1044", "order-1041"])
+    expect(page.locator(".last-error").first).to_contain_text("answered with 503")
+
+    page.get_by_role("link", name="Clear").click()
+    page.locator("[name=state]").select_option("waiting")
+    expect(page.locator("tbody .id")).to_have_text(["order-1043"])
+
+
 def test_pages_fit_a_narrow_window_and_remember_the_theme(visit):
     with_engine, page, url = visit
     with_engine(lambda engine: engine.sync.run(shop.counting, "long" * 40, 120))
