@@ -103,6 +103,8 @@ class FormatLevel(IntEnum):
     """The engine records a namespace, and says which runs' idempotency keys are still in use."""
     OVERVIEW = 5
     """The primary answers the request for the overview."""
+    REMOTE_STEPS = 5
+    """The primary passes the attempts of steps from their owners to step workers."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

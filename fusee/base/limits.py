@@ -280,6 +280,9 @@ WEB_NESTING_MAX = 64
 """The deepest nesting of arrays and objects in the JSON of a web client."""
 WEB_CONNECTIONS_MAX = 1_000
 """Fusee's own web server refuses further connections, and earlier if descriptors run short."""
+STEP_SLOTS_MAX = 500
+"""How many attempts one step worker may run at a time. Each may need a connection."""
+STEP_LEASE_S = 10.0
 WEB_WAIT_S_MAX = 300.0
 """The longest time for which one HTTP request waits for a run."""
 

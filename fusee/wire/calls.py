@@ -4,7 +4,7 @@ The requests and their envelopes are in `fusee.api`, which knows the engine's re
 """
 
 from collections.abc import Callable
-from typing import Annotated, Protocol
+from typing import Annotated, Literal, Protocol
 
 import msgspec
 from msgspec import Meta
@@ -16,6 +16,7 @@ from fusee.base.limits import (
     NAME_BYTES_MAX,
     ORDINAL_MAX,
     PAYLOAD_BYTES_MAX,
+    STEP_SLOTS_MAX,
 )
 
 Id = Annotated[str, Meta(min_length=1, max_length=ID_BYTES_MAX)]
@@ -74,6 +75,81 @@ class StepOutcome(CallStruct, frozen=True):
 
 
 # ---------------------------------------------------------------- replies
+
+
+OfferState = Literal["waiting", "ready", "cancelled", "left", "closed"]
+OfferEventKind = Literal["claim", "running", "idle", "heartbeat", "outcome"]
+FinishStatus = Literal["recorded", "refused", "pending"]
+
+
+class Offer(CallStruct, frozen=True):
+    """The state of one attempt of a remote step, as its owner tells it to the broker.
+
+    Only a "ready" attempt is claimed. The owner wants no outcome of one that is "left" or "closed",
+    and the step worker is asked to stop one that is "cancelled" or "closed".
+    """
+
+    number: int
+    version: int
+    """It rises with each change. An event about an earlier version's state is out of date."""
+    attempt_id: Name
+    """The same for every owner of the run (RP-2)."""
+    pool: Name
+    step: Name
+    size_bytes: int
+    state: OfferState = "waiting"
+    is_new: bool = False
+    """No earlier broker can have handed it out."""
+    has_permits: bool = False
+    token: Name = ""
+    """With `call`, the token for the step worker. Else that of an outcome which is decided."""
+    call: bytes = b""
+    """In the answer to a claim: the `StepCall`, which may be encrypted."""
+
+
+class OfferEvent(CallStruct, frozen=True):
+    """What the broker tells an owner about an offer."""
+
+    number: int
+    version: int
+    kind: OfferEventKind
+    losses: int
+    """How many leases of the attempt have lapsed."""
+    token: Name = ""
+    data: bytes = b""
+    """The details of a heartbeat, or a `StepResult`. Either may be encrypted."""
+
+
+class StepReport(CallStruct, frozen=True):
+    """A step worker's heartbeat or outcome."""
+
+    token: Name
+    is_outcome: bool
+    data: bytes
+
+
+class StepPoll(CallStruct, frozen=True):
+    """A step worker's request: what it can take, what it runs, and what it has to report."""
+
+    worker: Name
+    pools: list[Name] = []
+    steps: list[Name] = []
+    """Empty for all steps of the pools."""
+    slots: Annotated[int, Meta(ge=0, le=STEP_SLOTS_MAX)] = 0
+    running: list[Name] = []
+    report: StepReport | None = None
+    is_closing: bool = False
+    """The step worker wants its waiting polls to be answered now."""
+
+
+class StepPollReply(CallStruct, frozen=True):
+    """The broker's answer to a `StepPoll`."""
+
+    lease_s: float
+    calls: list[tuple[str, bytes]]
+    """The token and the `StepCall` of each new attempt."""
+    stop: list[str]
+    status: FinishStatus
 
 
 class StartReply(CallStruct, frozen=True, tag="began"):
