@@ -25,6 +25,7 @@ from fusee.record.kinds import Status
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.search.resolve import STATE
 from fusee.store.rollups import STARTED
+from fusee.store.rows import decoded
 from fusee.store.search.sql import COMPUTED, STATUSES, WHY_HELD, Sql
 
 if TYPE_CHECKING:
@@ -163,10 +164,10 @@ class RollupReader:
     def _activity(self, names: list[str], period: Period, begin: int) -> list[WorkflowActivity]:
         intervals = list(range(begin, begin + period.intervals))
         asked = (msgspec.json.encode(one).decode() for one in (intervals, names))
-        ((text,),) = self._execute(Sql(_ACTIVITY, (begin, period.interval_s, *asked)))
+        (found,) = self._execute(Sql(_ACTIVITY, (begin, period.interval_s, *asked)))
         series: defaultdict[tuple[str, int], list[int]] = defaultdict(lambda: [0] * len(intervals))
         durations = {name: [0] * (len(DURATION_BOUNDS_US) + 1) for name in names}
-        for workflow, interval, status, duration, count in _decode_activity(text):
+        for workflow, interval, status, duration, count in decoded(_decode_activity, found):
             counted_as = Status.FAILED if status == Status.TIMED_OUT else status
             series[workflow, counted_as][interval] += count
             if status == Status.COMPLETED:
