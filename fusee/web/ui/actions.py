@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from fusee.api import requests
 from fusee.base.checksum import hash128
+from fusee.base.errors import ReservedId
 from fusee.base.names import check_id, check_name, check_reason
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reset_types import Reapply
 from fusee.record.failure.recorded import text_of
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.identity import AccessDenied, Role
 from fusee.web.ui.formats import link
@@ -77,6 +79,10 @@ ACTIONS = {
 
 def actions_for(info: RunInfo) -> list[RunAction]:
     """Return the actions that apply to a run in its present state."""
+    if info.later_runs:  # Only the newest run of an ID can be reset or retried.
+        return []
+    if info.workflow == SCHEDULE_WORKFLOW:
+        return [ACTIONS["retry"]] if info.held else []
     names: set[str] = set() if info.status == RunStatus.CONTINUED else {"reset"}
     if info.status == RunStatus.RUNNING:
         names |= {"signal", "cancel", "terminate"}
@@ -106,7 +112,8 @@ async def execute(call: PageCall, form: Mapping[str, str]) -> Page | str:
         ordinal = await _send(call, action.name, info, form)
     except Exception as error:
         return _refused_page(action, info, form, error)
-    return link("run", id=info.id, run=ordinal, done=action.name)
+    signal_id = _request_id(form).hex() if action.name == "signal" else None
+    return link("run", id=info.id, run=ordinal, done=action.name, signal=signal_id)
 
 
 async def _action_and_run(call: PageCall) -> tuple[RunAction, RunInfo]:
@@ -117,7 +124,13 @@ async def _action_and_run(call: PageCall) -> tuple[RunAction, RunInfo]:
         raise ValueError(f"there is no such action; the actions are: {', '.join(ACTIONS)}")
     call.identity.require(action.role)
     page = await call.target.call(requests.JournalPageRequest(*call.run(), first=0, limit=1))
-    return action, page.info
+    info = page.info
+    # The engine accepts a termination, which deletes the schedule.
+    if info.workflow == SCHEDULE_WORKFLOW and action not in actions_for(info):
+        raise ReservedId(
+            f"cannot {action.name} {info.id!r}, because it is a schedule; use the schedule's page"
+        )
+    return action, info
 
 
 async def _send(call: PageCall, name: str, info: RunInfo, form: Mapping[str, str]) -> int:

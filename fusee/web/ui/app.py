@@ -22,6 +22,7 @@ from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.client.actor import acting_as
 from fusee.record.failure.recorded import text_of
+from fusee.record.failure.report import plain_error
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.guard import RequestGuard
 from fusee.web.identity import AccessDenied, identity_of
@@ -127,6 +128,7 @@ def _templates() -> jinja2.Environment:
         "static_hash": hash128(b"".join(map(_static_bytes, STATIC_TYPES))).hex()[:8],
     }
     filters = (
+        *(formats.frame_groups, plain_error),
         *(formats.duration, formats.indented, formats.number, formats.plain),
         *(formats.size, formats.timestamp, formats.tone, instant),
     )

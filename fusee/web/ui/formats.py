@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
+from itertools import groupby
+from typing import TYPE_CHECKING
 from urllib.parse import urlencode
 
 import msgspec
+
+if TYPE_CHECKING:
+    from fusee.record.failure.recorded import FailureInfo, FrameInfo
 
 INDENTED_CHARS_MAX = 50_000
 INDENTED_BRACKETS_MAX = 500
@@ -88,6 +93,12 @@ def indented(text: str) -> str:
         return msgspec.json.format(text, indent=2)
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         return text
+
+
+def frame_groups(failure: FailureInfo) -> list[tuple[str, list[FrameInfo]]]:
+    """Return the groups of neighbouring frames that have the same origin."""
+    groups = groupby(failure.frames, lambda frame: frame.origin)
+    return [(origin, list(frames)) for origin, frames in groups]
 
 
 def plain(value: object) -> str:

@@ -5,16 +5,28 @@ from __future__ import annotations
 import re
 from typing import TYPE_CHECKING, NamedTuple
 
-from fusee.api.requests import EVERY_POSITION, JournalPageRequest
+from fusee.api.requests import (
+    EVERY_POSITION,
+    JournalPageRequest,
+    ListRunsRequest,
+    StatusCountsRequest,
+)
+from fusee.base.limits import PAGE_RUNS_MAX
+from fusee.record.schedules import SCHEDULE, SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.web.ui.actions import ACTIONS, actions_for
+from fusee.web.ui.formats import equals
 from fusee.web.ui.page import Page
 from fusee.web.ui.timeline import timeline_of
 
 if TYPE_CHECKING:
-    from fusee.engine.reports.describe import RunInfo
+    from fusee.engine.reports.describe import RunInfo, RunListRow
+    from fusee.engine.reports.page_types import JournalPage, StatusCounts
     from fusee.web.ui.page import PageCall
 
 LISTED_OPERATIONS = 50
+ROWS_ABOVE_FOCUS = 5
+_CHILDREN_PER_QUERY = 13
+"""So many of the longest IDs fit into one query."""
 _MISMATCH = re.compile(
     r"the journal recorded (?P<recorded>.*?) here but the code (?P<called>.*)\n"
     r"  run .*, position (?P<position>\d+)(?:, at (?P<source>.*))?\n"
@@ -32,12 +44,19 @@ class Mismatch(NamedTuple):
     hint: str
 
 
+class Children(NamedTuple):
+    """Some children by ID and ordinal, and the counts of all. A deleted child has no row."""
+
+    rows: dict[tuple[str, int], RunListRow | None]
+    policies: dict[tuple[str, int], str | None]
+    counts: StatusCounts
+
+
 async def run_page(call: PageCall) -> Page:
     """Return a run with one page of its journal, or with one operation and its longer values."""
     single = call.number("operation", EVERY_POSITION)
-    first = single or call.number("from", EVERY_POSITION) or 0
     limit = 1 if single else LISTED_OPERATIONS
-    page = await call.target.call(JournalPageRequest(*call.run(), first, limit))
+    page = await _journal_page(call, single, limit)
     info = page.info
     done = ACTIONS.get(call.parameters.get("done", ""))
     values = {
@@ -47,10 +66,64 @@ async def run_page(call: PageCall) -> Page:
         "limit": limit,
         "last": min(page.first + limit - 1, info.journal_operations),
         "mismatch": mismatch_of(info),
+        "focus": _focus_of(page),
+        "schedule": _schedule_of(page),
+        "is_schedule": info.workflow == SCHEDULE_WORKFLOW,
+        "children": await _children(call, page),
         "actions": actions_for(info) if call.allows_actions else [],
         "done": done and done.done,
     }
     return Page("run.html", values)
+
+
+async def _journal_page(call: PageCall, single: int | None, limit: int) -> JournalPage:
+    """Return the page that the request names, or else the one at the run's focus, or the last."""
+    is_last = call.parameters.get("from") == "last"
+    first = single or (0 if is_last else call.number("from", EVERY_POSITION)) or 0
+    page = await call.target.call(JournalPageRequest(*call.run(), first, limit))
+    focus, info = _focus_of(page), page.info
+    if first or is_last or not focus or info.journal_operations <= limit:
+        return page
+    first = max(1, min(focus, info.journal_operations) - ROWS_ABOVE_FOCUS)
+    return await call.target.call(JournalPageRequest(info.id, info.ordinal, first, limit))
+
+
+def _focus_of(page: JournalPage) -> int:
+    mismatch = mismatch_of(page.info)
+    return page.focus if mismatch is None else mismatch.position
+
+
+def _schedule_of(page: JournalPage) -> str:
+    """Return the name of the schedule that a run is, or that has started it; otherwise ""."""
+    info = page.info
+    if info.workflow == SCHEDULE_WORKFLOW:
+        return info.id.removeprefix(SCHEDULE_ID_PREFIX)
+    is_scheduled = SCHEDULE in page.attributes and (info.parent or "").startswith(
+        SCHEDULE_ID_PREFIX
+    )
+    return (info.parent or "").removeprefix(SCHEDULE_ID_PREFIX) if is_scheduled else ""
+
+
+async def _children(call: PageCall, page: JournalPage) -> Children | None:
+    """Look up the children on a page of the journal, or else the run's first ones."""
+    info = page.info
+    if not info.child_count:
+        return None
+    called = [(one.target, one.target_ordinal) for one in page.operations if one.target_ordinal]
+    first = [(child.id, child.ordinal) for child in info.children[:LISTED_OPERATIONS]]
+    shown = first if info.child_count <= LISTED_OPERATIONS else called or first
+    rows: dict[tuple[str, int], RunListRow | None] = dict.fromkeys(shown)
+    for start in range(0, len(shown), _CHILDREN_PER_QUERY):
+        some = shown[start : start + _CHILDREN_PER_QUERY]
+        tests = " OR ".join(f"{equals('id', name)} AND run >= {ordinal}" for name, ordinal in some)
+        query = f"({tests}) AND status != 'continued' ORDER BY started ASC"
+        found = (await call.target.call(ListRunsRequest(query, PAGE_RUNS_MAX))).rows
+        for name, ordinal in some:  # A child that has continued as new counts as its last run.
+            later = (row for row in found if row.id == name and row.ordinal >= ordinal)
+            rows[name, ordinal] = next(later, None)
+    counts = await call.target.call(StatusCountsRequest(equals("parent", info.id)))
+    policies = {(child.id, child.ordinal): child.close_policy for child in info.children}
+    return Children(rows, policies, counts)
 
 
 def mismatch_of(info: RunInfo) -> Mismatch | None:

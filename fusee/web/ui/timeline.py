@@ -88,7 +88,7 @@ def _periods(
     periods: list[tuple[str, datetime, datetime]] = []
     since = operation.entry.at
     for failure in operation.failures:
-        failed_at, retry_at = min(failure.at, end), min(failure.retry_at, end)
+        failed_at, retry_at = min(failure.at, end), min(failure.retry_at or end, end)
         periods += [("delay", failed_at, retry_at), ("bad", since, failed_at)]
         since = retry_at
     if state == "retrying" and since == end:
