@@ -95,6 +95,8 @@ class FormatLevel(IntEnum):
     """The record of an operator's action says who took it and why."""
     CODE_TYPES = 5
     """A server asks its workers for the types of their workflows and messages."""
+    QUEUES = 5
+    """A run can wait in a queue, and a start can be debounced."""
     TOKEN_CHECKS = 5
     """The primary answers a request that only checks a completion token."""
     PARKED_CONDITIONS = 5

@@ -78,6 +78,17 @@ RATE_UNRECORDED_NS_MAX = 10_000_000_000
 RATE_PAGE_BUCKETS_MAX = 256
 RATE_PAGES_MAX = 1_000
 """How many keys of rate limits one record holds, and how many such records are kept."""
+QUEUE_NAMES_MAX = 1_000
+"""How many queues a directory may have."""
+QUEUE_KEY_SPACE = 2**62
+"""The hash of a queue's key is below this."""
+PRIORITY_MAX = 1_000
+"""The priority of a queued run is between this and its negative."""
+DEBOUNCED_INPUT_BYTES_MAX = 1 * MIB
+"""Such an input must fit in one batch with the result or the input of another run."""
+DEBOUNCED_STARTS_MAX = 10_000
+DEBOUNCED_BYTES_MAX = 64 * MIB
+"""How many debounced starts one run records, and how large their inputs may be together."""
 LIMIT_REQUESTS_KNOWN = 64
 """How many of the latest changes of limits are recognized if their request comes again."""
 HEARTBEAT_DETAILS_BYTES_MAX = 16 * KIB

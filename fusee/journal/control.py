@@ -9,9 +9,20 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 import msgspec
+from msgspec.structs import replace
 
 from fusee.base.durations import LATEST_US
-from fusee.record.kinds import CANCEL_POSITION, Action, Configured, Controlled, Delivered
+from fusee.record.kinds import (
+    CANCEL_POSITION,
+    Action,
+    Configured,
+    Controlled,
+    Debounced,
+    Delivered,
+    NextStart,
+    Queued,
+    QueueStage,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -19,10 +30,11 @@ if TYPE_CHECKING:
     from fusee.record.kinds import AnyRecord
 
 NO_OPTIONS = Configured(0)
+ControlRecord = Configured | Controlled | Queued | Debounced
 
 
 class ControlState(msgspec.Struct, eq=False):
-    """What the `Configured` and `Controlled` records of one run add up to."""
+    """What the `ControlRecord`s of one run add up to."""
 
     options: Configured = NO_OPTIONS
     cancel: Controlled | None = None
@@ -31,17 +43,45 @@ class ControlState(msgspec.Struct, eq=False):
     is_paused: bool = False
     grace_start_us: int = 0
     """When the grace period after the deadline began, or 0 if the deadline was not noticed yet."""
+    queued: Queued | None = None
+    needs_slot: bool = False
+    """Whether the run has a queue, and no slot of it."""
+    input: bytes | None = None
+    """The input by which a debounced start has replaced that of `Started`."""
+    next_start: NextStart | None = None
+    debounced_count: int = 0
+    debounced_bytes: int = 0
 
-    def apply(self, record: Configured | Controlled) -> None:
+    def apply(self, record: ControlRecord) -> None:
         """Add the next record."""
         if isinstance(record, Configured):
             self.options = record
+        elif isinstance(record, Queued):
+            self._apply_queued(record)
+        elif isinstance(record, Debounced):
+            self._apply_debounced(record)
         elif record.action in (Action.PAUSE, Action.RESUME):
             self.is_paused = record.action == Action.PAUSE
         elif record.action in (Action.CANCEL, Action.TIME_OUT):
             self.cancel = self.cancel or record
             if record.action == Action.TIME_OUT:
                 self.grace_start_us = record.at_us
+
+    def _apply_queued(self, record: Queued) -> None:
+        self.queued, self.needs_slot = record, not record.has_slot
+        if record.stage == QueueStage.ADMITTED and self.options.timeout_us:
+            deadline_us = min(record.at_us + self.options.timeout_us, LATEST_US)
+            self.options = replace(self.options, at_us=record.at_us, deadline_us=deadline_us)
+
+    def _apply_debounced(self, record: Debounced) -> None:
+        self.debounced_count += 1
+        self.debounced_bytes += len(record.input)
+        if isinstance(record, NextStart):
+            self.next_start = record
+            return
+        self.input, options = record.input, self.options
+        deadline_us = options.deadline_us and min(record.start_us + options.timeout_us, LATEST_US)
+        self.options = replace(options, start_us=record.start_us, deadline_us=deadline_us)
 
     def note_delivery(self, at_us: int) -> None:
         """Note that the code has received the cancellation. A grace period starts again."""
@@ -55,6 +95,19 @@ class ControlState(msgspec.Struct, eq=False):
         return self.cancel is not None and not self.is_cancel_delivered
 
     @property
+    def is_waiting(self) -> bool:
+        """Whether the run waits in its queue."""
+        return self.queued is not None and self.queued.stage == QueueStage.WAITING
+
+    @property
+    def slots(self) -> tuple[tuple[str, int], ...]:
+        """The queue and the key of each slot that the run or one of its ancestors has."""
+        above = self.options.ancestor_slots
+        if self.queued is None:
+            return above
+        return tuple(dict.fromkeys((*above, (self.queued.options.name, self.queued.options.key))))
+
+    @property
     def start_us(self) -> int:
         """When the code of a delayed run begins, or 0. A cancellation ends the delay."""
         start_us = self.options.start_us
@@ -62,7 +115,13 @@ class ControlState(msgspec.Struct, eq=False):
 
     @property
     def limit_us(self) -> int:
-        """The deadline or, once that was noticed, the end of the grace period; 0 for none."""
+        """The deadline or, once that was noticed, the end of the grace period; 0 for none.
+
+        For a run without its slot, it is the end of its `queue_timeout`.
+        """
+        if self.needs_slot and self.queued is not None:
+            timeout_us = self.queued.options.timeout_us if self.is_waiting else 0
+            return timeout_us and min(self.queued.at_us + timeout_us, LATEST_US)
         if self.grace_start_us:
             # A reset that has copied the cancellation begins the grace period again (RE-6).
             start_us = max(self.grace_start_us, self.options.at_us)
@@ -70,8 +129,8 @@ class ControlState(msgspec.Struct, eq=False):
         return self.options.deadline_us
 
     def is_suspended(self, now_us: int) -> bool:
-        """Return whether the code must not advance, because the run is paused or delayed."""
-        return self.is_paused or now_us < self.start_us
+        """Return whether the code must not advance, as it is paused, delayed or queued."""
+        return self.is_paused or self.needs_slot or now_us < self.start_us
 
 
 def read_control(turns: Iterable[Sequence[AnyRecord]]) -> ControlState:
@@ -79,7 +138,7 @@ def read_control(turns: Iterable[Sequence[AnyRecord]]) -> ControlState:
     state = ControlState()
     for records in turns:
         for record in records:
-            if isinstance(record, Configured | Controlled):
+            if isinstance(record, ControlRecord):
                 state.apply(record)
             elif isinstance(record, Delivered) and record.position == CANCEL_POSITION:
                 state.note_delivery(record.at_us)

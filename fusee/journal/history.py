@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.journal.control import ControlState
+from fusee.journal.control import ControlRecord, ControlState
 from fusee.record.kinds import (
     CANCEL_POSITION,
     OP_TRAITS,
@@ -31,6 +31,7 @@ from fusee.record.kinds import (
     Configured,
     Continues,
     Controlled,
+    Debounced,
     Delivered,
     Finishing,
     Heartbeat,
@@ -45,6 +46,9 @@ from fusee.record.kinds import (
     ParentNotified,
     Parked,
     Patched,
+    Queued,
+    QueuesChanged,
+    QueueStage,
     RatesUsed,
     Reset,
     Resumed,
@@ -96,7 +100,7 @@ class History(msgspec.Struct):
     control: ControlState | None = None
     """None if the run has no start options, and no request from outside has changed it."""
     resumed_us: int = 0
-    """When the run was last resumed before its first recorded turn."""
+    """When the run was last resumed or admitted before its first recorded turn."""
     status_text: bytes | None = None
     stage: int = Stage.RUNNING
     hangs: tuple[Hung, ...] = ()
@@ -186,7 +190,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.completions[record.position] = record
         case SignalReceived():
             history.signals[record.number] = record
-        case Configured() | Controlled():
+        case Configured() | Controlled() | Queued() | Debounced():
             _add_control(history, record)
         case StatusText():
             history.status_text = record.text
@@ -205,7 +209,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.has_update_requests = True
         case UpdateRefused() | UpdatesKnown():
             pass  # Only the index of updates uses them.
-        case LimitsChanged() | LeasesChanged() | RatesUsed() | NamespaceChosen():
+        case LimitsChanged() | LeasesChanged() | RatesUsed() | QueuesChanged() | NamespaceChosen():
             pass  # Their runs have no code.
         case ChildStarted() | ChildrenInherited() | ChildEnded() | ChildReopened() | WaiterAdded():
             history.has_links = True
@@ -234,11 +238,15 @@ def _count_hangs(history: History, record: AnyRecord) -> None:
         history.hangs = ()
 
 
-def _add_control(history: History, record: Configured | Controlled) -> None:
+def _add_control(history: History, record: ControlRecord) -> None:
     if history.control is None:
         history.control = ControlState()
     history.control.apply(record)
-    if isinstance(record, Controlled) and record.action == Action.RESUME and not history.has_turns:
+    if type(record) is Debounced:
+        history.started = msgspec.structs.replace(history.started, input=record.input)
+    is_resumed = isinstance(record, Controlled) and record.action == Action.RESUME
+    is_admitted = isinstance(record, Queued) and record.stage == QueueStage.ADMITTED
+    if (is_resumed or is_admitted) and not history.has_turns:
         history.resumed_us = record.at_us
 
 

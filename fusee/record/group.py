@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
-from fusee.record.kinds import Described, StoredRecord
+from fusee.record.kinds import Described, Queued, StoredRecord
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping, Sequence
@@ -49,6 +49,9 @@ SECTION_OF_ONE = b"\xdd\x00\x00\x00\x01"
 """What precedes the only group of a section."""
 ONE_RECORD = 0x91
 """The first byte of encoded records if there is exactly one."""
+QUEUED_HEAD = b"\x95\x38"
+"""The first bytes of a `Queued` record. Records that do not contain them need not be decoded."""
+
 _ARRAY32 = b"\xdd"
 _HEAD_BYTES = len(SECTION_OF_ONE)
 _NO_RECORDS = b"\x90"
@@ -159,3 +162,17 @@ def first_and_last(journal: bytes) -> tuple[memoryview, memoryview]:
     """Return the encoded first and last turn, without decoding what lies between."""
     turns = _split_journal(journal)
     return memoryview(turns[0]), memoryview(turns[-1])
+
+
+def last_queued(turns: Sequence[bytes | memoryview | msgspec.Raw]) -> Queued | None:
+    """Return the last `Queued` record of some turns. It has no user data, so it needs no key."""
+    for turn in reversed(turns):
+        if QUEUED_HEAD in bytes(turn):
+            try:
+                records = decode_records(turn)
+            except (msgspec.MsgspecError, UnicodeDecodeError):
+                continue  # A damaged journal holds its run.
+            for record in reversed(records):
+                if type(record) is Queued:
+                    return record
+    return None

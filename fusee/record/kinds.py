@@ -13,12 +13,13 @@ only a `Completed` record with `delivered` set. The rules are in docs/internals/
 import uuid
 from enum import IntEnum
 from functools import reduce
-from typing import ClassVar, Literal, NamedTuple, get_args
+from typing import Annotated, ClassVar, Literal, NamedTuple, get_args
 
 import msgspec
 
-from fusee.base.durations import instant
+from fusee.base.durations import LATEST_US, instant
 from fusee.base.format_levels import INITIAL_LEVEL
+from fusee.base.limits import LIMIT_SIZE_MAX, NAME_BYTES_MAX, PRIORITY_MAX, QUEUE_KEY_SPACE
 from fusee.record.attributes import Attributes, Changes, size_bytes_of
 
 
@@ -138,6 +139,18 @@ class OpRef(msgspec.Struct, frozen=True, array_like=True, gc=False):
     position: int
     depth: int = 0
     """In `Started.parent`, how many ancestors the started run has."""
+
+
+class QueueOptions(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """How a run waits in a queue. An empty `name` means the queue of its workflow.
+
+    `key` is the hash of a key. It is 0 for none, and so is `timeout_us`, which bounds the wait.
+    """
+
+    name: str = ""
+    key: Annotated[int, msgspec.Meta(ge=0, lt=QUEUE_KEY_SPACE)] = 0
+    priority: Annotated[int, msgspec.Meta(ge=-PRIORITY_MAX, le=PRIORITY_MAX)] = 0
+    timeout_us: Annotated[int, msgspec.Meta(ge=0, le=LATEST_US)] = 0
 
 
 class Started(Record, frozen=True, tag=1):
@@ -430,6 +443,71 @@ class Configured(Record, frozen=True, tag=12):
     memo: bytes = b""
     timeout_us: int = 0
     """The length of the time limit, from which a retry or a reset computes a fresh deadline."""
+    ancestor_slots: tuple[tuple[str, int], ...] = ()
+    """The queue and the key of each slot that an ancestor has. From format level 5 on (K-4)."""
+    since_us: int = 0
+    """When the first debounced start of this run came, if that was before the run existed."""
+
+
+class QueueStage(IntEnum):
+    """What a `Queued` record says about its run."""
+
+    OUTSIDE = 1
+    """It needs a slot, and does not wait for one yet."""
+    WAITING = 2
+    LEFT = 3
+    """It has stopped waiting, because it was paused or ends."""
+    ADMITTED = 4
+    """It has stopped waiting, and has a slot."""
+    KEPT = 5
+    """It has the slot of the run that it continues or resets."""
+
+
+class Queued(Record, frozen=True, tag=56):
+    """The place of a run in its queue. The first group has one. From format level 5 on (K-4).
+
+    `order` is about the time at which the run began to wait, and orders the runs of a key.
+    """
+
+    at_us: int
+    stage: int
+    options: QueueOptions
+    order: Annotated[int, msgspec.Meta(ge=0, le=LATEST_US)] = 0
+
+    @property
+    def has_slot(self) -> bool:
+        """Whether the run's code may run."""
+        return self.stage >= QueueStage.ADMITTED
+
+
+class Debounced(Record, frozen=True, tag=57):
+    """A start has replaced the input of a run that has not begun, and the end of its delay.
+
+    From format level 5 on (K-4).
+    """
+
+    at_us: int
+    request_id: bytes
+    input: bytes
+    start_us: int
+
+
+class NextStart(Debounced, frozen=True, tag=58):
+    """A debounced start for the run that follows this run's chain. It replaces an earlier one.
+
+    The fields are those of that run's `Started`, `Configured` and `Queued` records.
+    """
+
+    since_us: int
+    version: str
+    python: str
+    retention_s: int
+    attributes: Attributes
+    trace_context: dict[str, str]
+    memo: bytes
+    timeout_us: int
+    grace_us: int
+    queue: QueueOptions | None
 
 
 class Action(IntEnum):
@@ -528,6 +606,8 @@ class ChildScheduled(Scheduled, frozen=True, tag=18):
     grace_us: int = 0
     memo: bytes = b""
     """These four become the child's `Configured` record."""
+    queue: QueueOptions | None = None
+    """Below format level 5, a start with a queue is refused (K-4)."""
 
 
 class MessageScheduled(Scheduled, frozen=True, tag=19):
@@ -655,6 +735,51 @@ class NamespaceChosen(Record, frozen=True, tag=50):
     namespace: str
 
 
+class QueueRule(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The bounds of a queue. 0 means none, and in a change that the value stays."""
+
+    name: str
+    concurrency: int = 0
+    concurrency_per_key: int = 0
+    rate: int = 0
+    per_us: int = 0
+    burst: int = 0
+    max_waiting: int = 0
+
+    @property
+    def interval_us(self) -> int:
+        """The time in which the bucket of the rate gains a token, or 0 without a rate."""
+        return self.rate and -(-self.per_us // self.rate)
+
+    @property
+    def is_valid(self) -> bool:
+        """Whether the name and the numbers are in range."""
+        counts = self.concurrency, self.concurrency_per_key, self.rate, self.burst, self.max_waiting
+        has_counts = all(0 <= count <= LIMIT_SIZE_MAX for count in counts)
+        return has_counts and 0 <= self.per_us <= LATEST_US and 0 < len(self.name) <= NAME_BYTES_MAX
+
+
+class QueueSettings(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """One queue: what the code declares, and what operators have changed."""
+
+    declared: QueueRule
+    override: QueueRule | None = None
+    is_paused: bool = False
+    full_us: int = 0
+    """The bucket of its rate is full again by this time."""
+
+
+class QueuesChanged(Record, frozen=True, tag=59):
+    """All queues. `requests` has recent request IDs. From format level 5 on (K-4).
+
+    It belongs to no user's run; see `engine.queues.settings`.
+    """
+
+    at_us: int
+    queues: tuple[QueueSettings, ...]
+    requests: tuple[str, ...]
+
+
 class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The lease of one shard. `worker` is its holder's ID in hexadecimal."""
 
@@ -706,6 +831,10 @@ AnyRecord = (
     | NamespaceChosen
     | LeasesChanged
     | Configured
+    | Queued
+    | Debounced
+    | NextStart
+    | QueuesChanged
     | Controlled
     | StatusText
     | UpdateRequested

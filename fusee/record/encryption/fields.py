@@ -29,12 +29,15 @@ ENCRYPTED = frozenset(
         "Configured.memo",
         "Controlled.reason",
         "Continues.known",  # Digests of signal values, from which short values could be guessed.
+        "Debounced.input",
         "Drawn.value",
         "Heartbeat.details",
         "MessageScheduled.input",
         "MessageScheduled.reason",
         "Reset.reason",
         "Resumed.reason",
+        "NextStart.input",
+        "NextStart.memo",
         "Scheduled.input",
         "SignalReceived.payload",
         "SignalReceived.reason",
@@ -47,6 +50,8 @@ ENCRYPTED = frozenset(
 CLEAR = frozenset(
     {
         "Controlled.request_id",
+        "Debounced.request_id",
+        "NextStart.request_id",
         "Reset.request_id",
         "Resumed.request_id",
         "Started.request_id",
