@@ -27,6 +27,7 @@ from fusee.web.api.route import IDEMPOTENCY_HEADER, ApiCall
 from fusee.web.api.routes import ROUTES
 from fusee.web.api.routes.completions import check_token
 from fusee.web.api.schemas import ErrorDetail, ErrorResponse
+from fusee.web.bulk_jobs import BulkJobs
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.guard import RequestGuard
 from fusee.web.identity import AccessDenied, Role, identity_of
@@ -46,8 +47,9 @@ _RETRY_AFTER_S = "1"
 
 def create_api(target: WebTarget, policy: AccessPolicy) -> ASGIApp:
     """Return the application that serves the API's routes below `PREFIX`."""
+    jobs = BulkJobs()
     routes = [
-        Route(PREFIX + one.path, partial(_answer, target, one), methods=[one.method])
+        Route(PREFIX + one.path, partial(_answer, target, jobs, one), methods=[one.method])
         for one in ROUTES
     ]
     routes.append(Route(f"{PREFIX}/openapi.json", partial(_answer_document, target)))
@@ -90,7 +92,7 @@ def _encoded_path(scope: Scope) -> str:
     return quote(decoded)
 
 
-async def _answer(target: WebTarget, route: ApiRoute, request: Request) -> Response:
+async def _answer(target: WebTarget, jobs: BulkJobs, route: ApiRoute, request: Request) -> Response:
     headers: dict[str, str] = {}
     identity = identity_of(request.scope)
     try:
@@ -106,7 +108,8 @@ async def _answer(target: WebTarget, route: ApiRoute, request: Request) -> Respo
         body = _body(route, data)
         reason = getattr(body, "reason", "") or getattr(parameters, "reason", "")
         with acting_as(identity.name, reason) if route.role is Role.OPERATE else nullcontext():
-            answer = await route.handler(ApiCall(target, path, parameters, body, key, identity))
+            call = ApiCall(target, path, parameters, body, key, identity, jobs)
+            answer = await route.handler(call)
         return _json(200, answer, headers)
     except AccessDenied as denied:
         return _refusal(denied)

@@ -18,6 +18,7 @@ from fusee.web.values import payload_of
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
 
+    from fusee.web.bulk_jobs import BulkJobs
     from fusee.web.identity import Identity, Role
     from fusee.web.target import WebTarget
 
@@ -42,6 +43,7 @@ class ApiCall(Generic[P, B]):
     """The client's idempotency key, or a new one."""
     identity: Identity
     """The client, which has the route's role. A handler may require a further one."""
+    bulk_jobs: BulkJobs
 
     @property
     def workflow_id(self) -> str:

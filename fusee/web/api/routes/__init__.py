@@ -4,6 +4,7 @@ Each handler turns one call into requests for the engine.
 """
 
 from fusee.web.api.routes import (
+    bulk,
     completions,
     control,
     limits,
@@ -18,6 +19,7 @@ ROUTES = (
     *runs.ROUTES,
     *messages.ROUTES,
     *control.ROUTES,
+    *bulk.ROUTES,
     *completions.ROUTES,
     *schedules.ROUTES,
     *limits.ROUTES,

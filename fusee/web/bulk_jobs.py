@@ -1,0 +1,134 @@
+"""The bulk calls of one web application, which go on after the requests that began them.
+
+They exist only in this process. A client that has lost its call repeats it with the same request
+ID, here or on another replica, and no run gets it twice (BK-2).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any
+
+from fusee.admin.error_mapping import refusal_of
+from fusee.admin.messages import Refusal, RefusalKind
+from fusee.base.errors import FuseeError, Overloaded
+from fusee.client import bulk
+from fusee.engine.reports.list_types import BulkResult
+
+if TYPE_CHECKING:
+    from collections.abc import Hashable
+
+    from fusee.api.requests import Caller, Request
+
+JOBS_MAX = 64
+RUNS_MAX = 1_000_000
+"""How many runs all jobs may have selected together. Each takes about 200 bytes."""
+
+
+class BulkJob:
+    """A selection of runs, and the call on them once it has begun."""
+
+    def __init__(self, selection: bulk.Selection) -> None:
+        self.selection = selection
+        self.result = BulkResult(len(selection.runs))
+        """The outcomes so far."""
+        self.error: Exception | None = None
+        """What has interrupted the call."""
+        self._task: asyncio.Task[None] | None = None
+
+    @property
+    def has_begun(self) -> bool:
+        """Whether `begin` was called."""
+        return self._task is not None
+
+    @property
+    def is_running(self) -> bool:
+        """Whether the call has begun, and has neither finished nor been interrupted."""
+        return self._task is not None and not self._task.done()
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether the call has reached every run."""
+        return self._task is not None and self._task.done() and not self.is_interrupted
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether an error, `stop` or the end of the event loop has ended the call."""
+        return self.error is not None or (self._task is not None and self._task.cancelled())
+
+    def begin(self, caller: Caller, template: Request[Any]) -> None:
+        """Begin the call, for the actor of the present context."""
+        call = bulk.BulkCall(caller, template, self.selection, refusal_of=_refusal_of)
+        self._task = asyncio.create_task(self._run(call), name="fusee-bulk")
+
+    async def _run(self, call: bulk.BulkCall) -> None:
+        try:
+            await call.run(self._note)
+        except Exception as error:
+            self.error = error
+        finally:
+            self.result, self.selection = call.result, bulk.Selection(())
+
+    def _note(self, result: BulkResult) -> None:
+        self.result = result
+
+    def stop(self) -> None:
+        """Send no further requests. Those in flight may still take effect."""
+        if self._task is not None:
+            self._task.cancel()
+
+    async def wait(self, timeout_s: float) -> None:
+        """Wait until the call has ended, or for this long."""
+        if self._task is not None and not self._task.done():
+            await asyncio.wait([self._task], timeout=timeout_s)
+
+
+class BulkJobs:
+    """The newest jobs, by a key of the caller's choice. Use it on one event loop."""
+
+    def __init__(self) -> None:
+        self._jobs: dict[Hashable, BulkJob] = {}
+        self._selecting = asyncio.Lock()
+
+    def find(self, key: Hashable) -> BulkJob | None:
+        """Return a job, if it is still known."""
+        return self._jobs.get(key)
+
+    async def select(
+        self, key: Hashable, caller: Caller, template: Request[Any], runs: str | bulk.Selection
+    ) -> BulkJob:
+        """Return a new job for a query or a selection, or the running one that has this key.
+
+        Raises `BadQuery`, and `Overloaded` if running jobs leave no room.
+        """
+        async with self._selecting:
+            if (job := self._jobs.get(key)) is not None and job.is_running:
+                return job
+            if isinstance(runs, str):
+                runs = await bulk.select(caller, template, runs, runs_max=RUNS_MAX)
+            if (job := self._jobs.get(key)) is not None and job.is_running:
+                return job  # Its confirmation has come meanwhile.
+            self._jobs.pop(key, None)
+            self._make_room(len(runs.runs))
+            job = self._jobs[key] = BulkJob(runs)
+            return job
+
+    def forget(self, key: Hashable) -> None:
+        """Drop a job that has ended."""
+        self._jobs.pop(key, None)
+
+    def _make_room(self, run_count: int) -> None:
+        jobs = self._jobs
+        while len(jobs) >= JOBS_MAX or (
+            run_count + sum(len(job.selection.runs) for job in jobs.values()) > RUNS_MAX
+        ):
+            oldest = next((key for key, job in jobs.items() if not job.is_running), None)
+            if oldest is None:
+                raise Overloaded("too many bulk calls are running; try again when one has ended")
+            del jobs[oldest]
+
+
+def _refusal_of(error: Exception) -> Refusal:
+    # The target of `fusee ui` raises the base class for a refusal whose class it does not know.
+    is_refusal = type(error) is FuseeError
+    return Refusal(RefusalKind.INVALID, str(error)) if is_refusal else refusal_of(error)

@@ -1,0 +1,56 @@
+"""A bulk call on ten times as many runs does at most twelve times as much work."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from functools import partial
+
+import pytest
+
+from fusee import Context, Engine, workflow
+from fusee.io.host.environment import Environment
+from fusee.runtime.backends.standalone import open_directory_backend
+from fusee.sdk.registry import Registry
+from tests.support.aio import in_loop, until
+from tests.support.call_counts import counted_calls
+
+INSTRUCTIONS_PER_TICK = 100
+
+
+@workflow
+async def waits(ctx: Context) -> None:
+    await ctx.wait_for("never")
+
+
+async def work_of(directory, count):
+    """Return the work of each call: its Python calls, and the instructions of its queries."""
+    work, ticks = Counter(), []
+    # On a slow machine, the runs of the larger call would be parked before their turn.
+    assemble, environment = (
+        partial(open_directory_backend, directory),
+        Environment(park_after_s=1e6),
+    )
+    async with Engine(assemble, Registry([waits]), environment=environment) as engine:
+        await asyncio.gather(*(engine.start(waits, f"r{n}") for n in range(count)))
+        await until(lambda: not engine.runtime.core.ready)  # Their first turns do not count.
+        await engine.count()
+        connection = engine.runtime.client.search._executor._connection
+        connection.set_progress_handler(lambda: ticks.append(1), INSTRUCTIONS_PER_TICK)
+        for verb in ("pause", "terminate", "delete"):
+            ticks.clear()
+            with counted_calls() as calls:
+                result = await getattr(engine.bulk("workflow = 'waits'"), verb)()
+            assert result.done == count
+            work[verb, "calls"], work[verb, "sqlite"] = calls.own.total(), len(ticks)
+    return work
+
+
+@pytest.mark.slow
+@in_loop
+async def test_the_work_of_a_bulk_call_grows_with_its_runs(tmp_path):
+    few, many = await work_of(tmp_path / "few", 1_000), await work_of(tmp_path / "many", 10_000)
+
+    growth = {part: many[part] / few[part] for part in few}
+
+    assert max(growth.values()) <= 12, growth
