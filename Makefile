@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster demo-server soak test test-all lint types unit test-slow test-evict test-pythons \
-	test-server test-levels levels test-floors test-loops test-traced test-s3 evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
+	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible \
 	tools ansible-tools
 
@@ -52,7 +52,7 @@ demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-aw
 
 test: lint types unit ## run lint, type checks, and every test that is not marked slow
 
-test-all: test test-slow test-evict test-server test-levels test-pythons test-floors test-loops test-traced test-s3 ## also run the slow tests, and test other Pythons, the oldest dependencies and uvloop
+test-all: test test-slow test-evict test-server test-levels test-pythons test-floors test-loops test-traced test-s3 test-postgresql ## also run the slow tests, and test other Pythons, the oldest dependencies and uvloop
 
 lint: $(DEV) ## run ruff, and check the import layers and the purity of the cores
 	@$(BIN)/ruff check .
@@ -132,6 +132,9 @@ test-traced: $(DEV) ## run a part of the tests under coverage, on Python 3.11
 
 test-s3: $(DEV) ## back up and restore a group with a real S3 server, which it installs: MinIO, or else moto
 	@.ci/s3 $(BIN)/python
+
+test-postgresql: $(DEV) ## test the database integrations on a real PostgreSQL, which it installs unless Debian's is there
+	@.ci/postgresql $(BIN)/python $(PYTEST_OPTIONS)
 
 evict: $(DEV) ## run the in-process tests on engines that evict and replay each run after every operation
 	@$(PYTEST) --evict -m 'not real and not slow and not style'

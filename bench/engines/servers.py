@@ -8,7 +8,8 @@ import pwd
 import secrets
 import signal
 import subprocess
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Generator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from time import monotonic
 from typing import Any, TypeVar
@@ -31,6 +32,7 @@ class Servers:
     def __init__(self, directory: Path, cache: Path) -> None:
         self.directory, self.cache = directory, cache
         self._started: list[tuple[subprocess.Popen[Any], Path, signal.Signals]] = []
+        self._options: dict[subprocess.Popen[Any], dict[str, Any]] = {}
 
     def start(
         self,
@@ -47,6 +49,19 @@ class Servers:
                 list(map(str, command)), stdout=output, stderr=subprocess.STDOUT, **options
             )
         self._started.append((process, log, stop_signal))
+        self._options[process] = options
+
+    @contextmanager
+    def outage(self) -> Generator[None, None, None]:
+        """End all servers, and start them again on the same data after the block."""
+        self.close()
+        ended, self._started = self._started, []
+        try:
+            yield
+        finally:
+            for process, log, stop_signal in ended:
+                command: Any = process.args
+                self.start(log.stem, command, stop_signal=stop_signal, **self._options.pop(process))
 
     async def until_ready(self, attempt: Callable[[], Awaitable[T]]) -> T:
         """Repeat an attempt until it succeeds. Give up at once if a server has exited."""

@@ -204,7 +204,10 @@ class Request(CallStruct, Generic[R], frozen=True):
         """Return the form that replaces the request once an attempt may have been executed."""
         if self.traits.retry == "flagged":
             return replace(self, is_retry=True)
-        return replace(self, since=since) if self.traits.retry == "since" else self
+        if self.traits.retry != "since":
+            return self
+        # A sender that repeats its own request knows of an earlier attempt than the router does.
+        return replace(self, since=getattr(self, "since", 0) or since)
 
     def result_without_run(self, error: RunNotFound) -> R:
         """Return the result if a router finds no newest run for "same_run", or raise the error."""

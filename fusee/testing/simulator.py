@@ -37,6 +37,7 @@ from fusee.testing.world.world import SMALL, Settings, World, WorldWatcher
 
 if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
+    from fusee.integrations.database import BaseDatabase
     from fusee.testing.world.process import Process
 
 REST_S = 1.0
@@ -259,6 +260,24 @@ class Simulator:
         """Remove every open run from memory and replay it, including the parked runs."""
         check_outside(self.world, "sim.evict()")
         await replay_all(self.world)
+
+    async def deliver(self, database: BaseDatabase) -> None:
+        """Deliver a database's outbox, as its relay would, and return when that is done.
+
+        Args:
+            database: A synchronous `Database` of `fusee.integrations`, on SQLite.
+
+        Raises:
+            ConfigError: The database lacks Fusee's tables, or the simulator's key.
+            TypeError: The database is async.
+        """
+        check_outside(self.world, "sim.deliver(...)")
+        if database._outbox.driver.is_async:  # pyright: ignore[reportPrivateUsage]
+            raise TypeError(
+                "sim.deliver needs a synchronous Database, because async drivers use sockets or"
+                " threads; create one on the same SQLite file"
+            )
+        await self.world.call(lambda engine: database.relay(engine).drain())
 
     # ------------------------------------------------------------ running
 

@@ -1,0 +1,181 @@
+"""What the `Database` of every integration has in common."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+import os
+from typing import TYPE_CHECKING, Any, TypedDict
+
+from fusee.api.requests import SignalRequest, StartRequest
+from fusee.base.checksum import hash128
+from fusee.base.durations import seconds, to_us
+from fusee.base.errors import ConfigError
+from fusee.base.names import check_id, check_name
+from fusee.embed.calls import StartView
+from fusee.embed.engine import Engine
+from fusee.embed.options import StartOptions
+from fusee.integrations.connection import run_inline
+from fusee.integrations.outbox import Outbox
+from fusee.integrations.relay import Relay
+from fusee.integrations.steps import TransactionalCall
+from fusee.io.encryption.keys import cipher_of, load_keys
+from fusee.loop.illegal import refuse
+from fusee.loop.workflow_loop import in_workflow_code
+from fusee.record.codec.signature import signature_of
+from fusee.sdk.messages import signal_of
+from fusee.sdk.step import TRANSACTIONAL, step
+from fusee.sdk.workflow import Workflow
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.engine.step_task import OnCancel
+    from fusee.integrations.connection import Driver
+    from fusee.io.encryption.keys import KeySource
+    from fusee.sdk.limits import LimitOption
+    from fusee.sdk.messages import SignalSender
+    from fusee.sdk.retry import Duration, Retry
+
+POLL_S, POLL_WITH_NOTIFICATIONS_S = 0.1, 1.0
+
+
+class StepOptions(TypedDict, total=False):
+    """The options of `fusee.step` that a transactional step may have."""
+
+    name: str | None
+    retry: Retry | None
+    timeout: Duration | None
+    on_cancel: OnCancel | None
+    heartbeat: Duration | None
+    limit: LimitOption | None
+
+
+class BaseDatabase(StartView):
+    """The application's database. A subclass adds `step`, `start` and `signal`."""
+
+    def __init__(self, driver: Driver, key: KeySource | None, outbox: str) -> None:
+        cipher = None if key is None else cipher_of(load_keys(key))
+        self._outbox = Outbox(driver, check_name(outbox, what="name of the outbox"), cipher)
+        self._options = StartOptions()
+
+    def relay(
+        self,
+        engine: Engine,
+        *,
+        poll: Duration | None = None,
+        lease: Duration = "10s",
+        keep: Duration = "7d",
+    ) -> Relay:
+        """Return a relay, which delivers the outbox to an engine and deletes old step results.
+
+        Args:
+            engine: An engine in any mode, or a client of a server. Open it before the relay.
+            poll: How often the relay looks for rows. The default is 0.1 s, and 1 s on PostgreSQL,
+                where a commit also wakes the relay.
+            lease: How long other relays leave the rows alone that this one has taken. After a
+                crash, those rows are delayed by this time.
+            keep: The least time for which a step's result outlives its run. The result is also
+                kept while the engine's backup could restore the run.
+
+        Raises:
+            ConfigError: The engine has an encryption key, and this database has none.
+            ValueError: A duration is invalid.
+        """
+        if not isinstance(engine, Engine):  # pyright: ignore[reportUnnecessaryIsInstance]
+            raise TypeError(
+                f"relay takes a fusee.Engine, not {engine!r}; in a simulation, use sim.deliver(db)"
+            )
+        has_key = engine._cipher is not None  # pyright: ignore[reportPrivateUsage]
+        if has_key and self._outbox.cipher is None and not engine.config.defer_encryption:
+            raise ConfigError(
+                "the engine has an encryption key, but the outbox would hold arguments in clear"
+                " text; pass the same key as Database(key=...), in every process"
+            )
+        if poll is None:
+            poll = POLL_WITH_NOTIFICATIONS_S if self._outbox.driver.is_postgresql else POLL_S
+        if not (seconds(poll) and seconds(lease)):
+            raise ValueError(f"poll={poll!r}, lease={lease!r}: both must be more than zero")
+        return Relay(self._outbox, engine, seconds(poll), seconds(lease), to_us(keep))
+
+    def _step(self, function: Any, options: dict[str, Any], *, takes_session: bool) -> Any:
+        """Return a transactional step, or without a function the decorator that makes one."""
+        for name in options.keys() - StepOptions.__optional_keys__:
+            raise TypeError(f"a transactional step has no option {name!r}")
+        if function is None:
+            return functools.partial(self._step, options=options, takes_session=takes_session)
+        driver = self._outbox.driver
+        _check_function(function, is_async=driver.is_async)
+
+        async def call_async(*args: Any, **kwargs: Any) -> Any:
+            return await TransactionalCall(driver, function).run(args, kwargs)
+
+        def call_sync(*args: Any, **kwargs: Any) -> Any:
+            return run_inline(TransactionalCall(driver, function).run(args, kwargs))
+
+        wrapper: Any = functools.wraps(function)(call_async if driver.is_async else call_sync)
+        if takes_session:
+            wrapper.__signature__ = _without_session(function)
+        setattr(wrapper, TRANSACTIONAL, True)
+        # Keep the options of a `@fusee.step` below this decorator.
+        return step(**options)(wrapper) if options else wrapper
+
+    def _start_request(
+        self, workflow: Workflow[Any, Any], workflow_id: str, args: Any, kwargs: Any
+    ) -> StartRequest:
+        """Check a start, and return the request that `Engine.start` would send."""
+        if not isinstance(workflow, Workflow):  # pyright: ignore[reportUnnecessaryIsInstance]
+            raise TypeError(
+                f"start takes a function decorated with @fusee.workflow, not {workflow!r}"
+            )
+        options = self._options
+        return StartRequest(
+            _checked_id(workflow_id),
+            workflow.name,
+            options.version or workflow.version,
+            workflow.signature.check(args, kwargs),
+            hash128((options.request_id or _new_id()).encode()),
+            options.policy.on_conflict,
+            options.policy.reuse,
+            options.attributes,
+            workflow.retention_s,
+            options=options.sent_options,
+        )
+
+    def _signal_request(
+        self, workflow_id: str, signal: SignalSender[Any] | str, value: Any, signal_id: str | None
+    ) -> SignalRequest:
+        _checked_id(workflow_id)
+        typed = signal_of(signal)
+        signal_id = _new_id() if signal_id is None else check_id(signal_id, what="signal_id")
+        return SignalRequest(workflow_id, None, typed.name, typed.encode(value), signal_id)
+
+
+def _new_id() -> str:
+    return os.urandom(16).hex()
+
+
+def _checked_id(workflow_id: str) -> str:
+    if in_workflow_code():
+        refuse("a write to the outbox", "move it into a step, or use ctx.child or ctx.external")
+    return check_id(workflow_id, what="workflow ID")
+
+
+def _check_function(function: Callable[..., Any], *, is_async: bool) -> None:
+    if not callable(function) or not hasattr(function, "__qualname__"):
+        raise TypeError(f"@db.step decorates a function, not {function!r}")
+    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
+        raise TypeError(f"{function.__qualname__} is a generator, so it cannot be a step")
+    if inspect.iscoroutinefunction(function) != is_async:
+        how, kind = ("async", "`async def`") if is_async else ("synchronous", "a plain `def`")
+        raise TypeError(f"this database is {how}, so {function.__qualname__} must be {kind}")
+
+
+def _without_session(function: Callable[..., Any]) -> inspect.Signature:
+    """Return the signature with which workflows call a step."""
+    signature = signature_of(function)
+    parameters = list(signature.parameters.values())
+    positional = [one.name for one in parameters if one.kind <= one.POSITIONAL_OR_KEYWORD]
+    if not positional or positional[0] in ("self", "cls"):
+        raise TypeError(f"the first parameter of {function.__qualname__} must be the session")
+    return signature.replace(parameters=parameters[1:])

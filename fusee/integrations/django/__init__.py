@@ -1,0 +1,173 @@
+"""Transactional steps and an outbox for Django (docs/database.md).
+
+Add "fusee.integrations.django" to `INSTALLED_APPS`, and run `manage.py migrate`.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, Unpack, overload
+
+from django.db import DEFAULT_DB_ALIAS, InterfaceError, OperationalError, connections, transaction
+
+from fusee.base.errors import ConfigError
+from fusee.integrations.connection import Connection, Driver, Result, check_dialect, run_inline
+from fusee.integrations.database import BaseDatabase, StepOptions
+from fusee.integrations.relay import Relay
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncGenerator, Callable
+
+    from fusee.integrations.outbox import OutboxRequest
+    from fusee.io.encryption.keys import KeySource
+    from fusee.sdk.messages import SignalSender
+    from fusee.sdk.workflow import Workflow
+
+__all__ = ["Database", "Relay"]
+
+P = ParamSpec("P")
+R = TypeVar("R")
+T = TypeVar("T")
+
+
+class Database(BaseDatabase):
+    """The application's PostgreSQL or SQLite database, reached through Django.
+
+    It reads no setting, opens no connection and starts no thread until it is used.
+
+    Args:
+        using: The database's alias in `DATABASES`.
+        key: Encrypts the arguments in the outbox. Pass what `Engine.open` gets.
+        outbox: A name for this application's rows, if several applications with engines of their
+            own share the tables.
+
+    Raises:
+        ConfigError: The key is invalid.
+    """
+
+    def __init__(
+        self,
+        using: str = DEFAULT_DB_ALIAS,
+        *,
+        key: KeySource | None = None,
+        outbox: str = "default",
+    ) -> None:
+        super().__init__(_Driver(using), key, outbox)
+        self._using = using
+
+    @overload
+    def step(self, function: Callable[P, R], /) -> Callable[P, R]: ...
+    @overload
+    def step(
+        self, /, **options: Unpack[StepOptions]
+    ) -> Callable[[Callable[P, R]], Callable[P, R]]: ...
+    def step(self, function: Any = None, /, **options: Any) -> Any:
+        """Make a function a step whose writes to this database take effect exactly once.
+
+        The function runs inside `transaction.atomic`. Its connection is renewed as for a request.
+
+        Args:
+            function: A plain `def`, when the decorator is used without parentheses.
+            **options: `name`, `retry`, `timeout`, `on_cancel`, `heartbeat` and `limit`, as for
+                `fusee.step`.
+        """
+        return self._step(function, options, takes_session=False)
+
+    def start(
+        self, workflow: Workflow[P, Any], workflow_id: str, /, *args: P.args, **kwargs: P.kwargs
+    ) -> None:
+        """Start a run if the current transaction commits.
+
+        Args:
+            workflow: The workflow. Options come from `db.options(...)`, as for `Engine.start`.
+            workflow_id: The ID of the run.
+            *args: The workflow's arguments after `ctx`.
+            **kwargs: The workflow's keyword arguments.
+
+        Raises:
+            TransactionManagementError: The call is outside `transaction.atomic`.
+            PayloadMismatch: The arguments do not match the workflow's signature.
+            ConfigError: The database lacks Fusee's tables.
+        """
+        self._add(self._start_request(workflow, workflow_id, args, kwargs))
+
+    def signal(
+        self,
+        workflow_id: str,
+        signal: SignalSender[T] | str,
+        value: T | None = None,
+        /,
+        *,
+        signal_id: str | None = None,
+    ) -> None:
+        """Signal a run if the current transaction commits.
+
+        Args:
+            workflow_id: The ID whose newest run gets the signal.
+            signal: The signal's definition, or its name.
+            value: The signal's value.
+            signal_id: The run receives only the first signal with this ID.
+
+        Raises:
+            TransactionManagementError: The call is outside `transaction.atomic`.
+            EncodeError: The value does not have the signal's type.
+            ConfigError: The database lacks Fusee's tables.
+        """
+        self._add(self._signal_request(workflow_id, signal, value, signal_id))
+
+    def _add(self, request: OutboxRequest) -> None:
+        if transaction.get_autocommit(self._using):
+            raise transaction.TransactionManagementError(
+                "db.start and db.signal commit with your other writes, so call them inside"
+                f" transaction.atomic(using={self._using!r})"
+            )
+        run_inline(self._outbox.add(_Connection(self._using), request))
+
+
+class _Driver(Driver):
+    connection_errors = (OperationalError, InterfaceError)
+
+    def __init__(self, using: str) -> None:
+        self._using = using
+
+    @property
+    def is_postgresql(self) -> bool:  # type: ignore[override]
+        return check_dialect(connections[self._using].vendor) == "postgresql"
+
+    @asynccontextmanager
+    async def begin(self) -> AsyncGenerator[Connection]:
+        wrapper = connections[self._using]
+        check_dialect(wrapper.vendor)
+        if not wrapper.settings_dict["AUTOCOMMIT"]:
+            raise ConfigError("Fusee needs AUTOCOMMIT, because `atomic` does not commit without it")
+        is_nested = wrapper.in_atomic_block  # As under the simulator in a `TestCase`.
+        try:
+            if not is_nested:
+                wrapper.close_if_unusable_or_obsolete()
+            with transaction.atomic(self._using):
+                yield _Connection(self._using)
+        finally:
+            if not is_nested:
+                wrapper.close_if_unusable_or_obsolete()
+
+    async def connect(self) -> Any:
+        wrapper: Any = connections[self._using]
+        return wrapper.Database.connect(**wrapper.get_connection_params())
+
+
+class _Connection(Connection):
+    how_to_create_tables = (
+        "add 'fusee.integrations.django' to INSTALLED_APPS, and run `manage.py migrate`"
+    )
+
+    def __init__(self, using: str) -> None:
+        self._using = using
+
+    async def _execute(self, sql: str, values: dict[str, Any]) -> Result:
+        with connections[self._using].cursor() as cursor:
+            cursor.execute(re.sub(r":(\w+)", r"%(\1)s", sql), values or None)
+            return Result(cursor.fetchall() if cursor.description else (), cursor.rowcount)
+
+    async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        return function(*args, **kwargs)

@@ -1,0 +1,1 @@
+"""The migrations of the tables that Fusee keeps in a Django project."""

@@ -1,0 +1,161 @@
+"""The outbox table: requests that commit with the application's transaction.
+
+A row holds a whole request with its request ID, so delivering it twice changes nothing (DB-5). A
+relay leases rows, delivers them, and then deletes them.
+
+Row IDs do not commit in order, so no relay remembers how far it has come. It always takes the
+lowest rows of the workflow IDs that have no leased or postponed row (DB-6).
+"""
+
+from __future__ import annotations
+
+import time
+from itertools import accumulate
+from typing import TYPE_CHECKING, NamedTuple
+
+import msgspec
+
+from fusee.api.requests import SignalRequest, StartRequest
+from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.integrations.connection import from_stored, to_stored
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from fusee.integrations.connection import Connection, Driver
+    from fusee.record.encryption.cipher import Cipher
+
+CHANNEL = "fusee_outbox"
+BATCH_ROWS_MAX = 100
+BATCH_BYTES = 2 * PAYLOAD_BYTES_MAX
+"""A batch takes no further row once it has this size."""
+
+OutboxRequest = StartRequest | SignalRequest
+_decode = msgspec.msgpack.Decoder(OutboxRequest).decode
+
+_INSERT = """
+    INSERT INTO fusee_outbox (
+        outbox, workflow_id, action, request, created_us, due_us, lease, attempts, error, is_refused
+    ) VALUES (:outbox, :workflow_id, :action, :request, :now_us, 0, '', 0, '', false)"""
+_WAITING = "FROM fusee_outbox AS own WHERE outbox = :outbox AND is_refused = false"
+_NO_OTHER = """NOT EXISTS (
+    SELECT 1 FROM fusee_outbox AS other
+    WHERE other.workflow_id = own.workflow_id AND other.outbox = own.outbox AND {})"""
+_FIND_DUE = f"""
+    SELECT id, length(request) {_WAITING} AND {_NO_OTHER.format("other.due_us > :now_us")}
+    ORDER BY id LIMIT {BATCH_ROWS_MAX}"""
+_LEASE = """
+    UPDATE fusee_outbox SET lease = :lease, due_us = :until_us, attempts = attempts + 1
+    WHERE id IN ({ids}) AND due_us <= :now_us AND is_refused = false"""
+_IS_BEFORE = "other.id < own.id AND other.is_refused = false AND other.lease != own.lease"
+_READ_LEASED = f"""
+    SELECT id, workflow_id, action, request, attempts FROM fusee_outbox AS own
+    WHERE id IN ({{ids}}) AND lease = :lease AND {_NO_OTHER.format(_IS_BEFORE)} ORDER BY id"""
+_DELETE = "DELETE FROM fusee_outbox WHERE id IN ({ids}) AND lease = :lease"
+_REPORT = """
+    UPDATE fusee_outbox SET lease = '', due_us = :due_us, error = :error, is_refused = :is_refused
+    WHERE id = :id AND lease = :lease"""
+_RELEASE = "UPDATE fusee_outbox SET lease = '', due_us = 0 WHERE id IN ({ids}) AND lease = :lease"
+_FIND_LEASED = f"SELECT id {_WAITING} AND lease != '' LIMIT 1"
+
+
+class Row(NamedTuple):
+    """A leased row. `attempts` counts its leases, including this one."""
+
+    id: int
+    workflow_id: str
+    action: str
+    request: bytes
+    attempts: int
+
+
+class Failure(NamedTuple):
+    """Why a row was not delivered, and when to try again. A refused row has no such time."""
+
+    error: str
+    due_us: int | None
+
+
+class Batch(msgspec.Struct):
+    """The rows under one lease, and what has become of them."""
+
+    lease: str
+    until_us: int
+    ids: list[int] = []
+    rows: list[Row] = []
+    """Those that may be delivered, in order: no earlier row of their IDs has another lease."""
+    delivered: list[int] = []
+    failed: dict[int, Failure] = {}
+
+
+class Outbox:
+    """The rows of one application in the outbox table."""
+
+    def __init__(self, driver: Driver, name: str, cipher: Cipher | None) -> None:
+        self.driver = driver
+        self.name = name
+        self.cipher = cipher
+
+    async def add(self, connection: Connection, request: OutboxRequest) -> None:
+        """Write a row in the application's transaction."""
+        if isinstance(request, StartRequest):
+            action = f"start {request.workflow}"
+        else:
+            action = f"signal {request.name}"
+        place, notifies = self._place(request.workflow_id), self.driver.is_postgresql
+        await connection.execute(
+            _INSERT,
+            outbox=self.name,
+            workflow_id=request.workflow_id,
+            action=action,
+            request=to_stored(msgspec.msgpack.encode(request), self.cipher, place),
+            now_us=time.time_ns() // 1000,
+        )
+        if notifies:
+            await connection.execute(f"NOTIFY {CHANNEL}")  # It is sent at the commit.
+
+    def request_of(self, row: Row) -> OutboxRequest:
+        """Raises `KeyMissing`, `DecodeError`, or msgspec's error for a row of a later release."""
+        request: OutboxRequest = _decode(
+            from_stored(row.request, self.cipher, self._place(row.workflow_id))
+        )
+        return request
+
+    def _place(self, workflow_id: str) -> str:
+        return f"{workflow_id!r} in the outbox {self.name!r}"
+
+    async def lease(self, batch: Batch, now_us: int) -> None:
+        """Fill a batch with rows that are due."""
+        # Its own transaction: SQLite does not wait for a writer's lock after it has read.
+        async with self.driver.begin() as connection:
+            due = (await connection.execute(_FIND_DUE, outbox=self.name, now_us=now_us)).rows
+        before = accumulate((size for _, size in due), initial=0)
+        batch.ids = [row[0] for row, size in zip(due, before, strict=False) if size < BATCH_BYTES]
+        if not batch.ids:
+            return
+        async with self.driver.begin() as connection:
+            lease, times = batch.lease, {"now_us": now_us, "until_us": batch.until_us}
+            await connection.execute(_with_ids(_LEASE, batch.ids), lease=lease, **times)
+            leased = await connection.execute(_with_ids(_READ_LEASED, batch.ids), lease=lease)
+        batch.rows = [Row(*row) for row in leased.rows]
+
+    async def settle(self, batch: Batch) -> None:
+        """Delete the delivered rows, note the errors of others, and release the rest."""
+        async with self.driver.begin() as connection:
+            lease = batch.lease
+            if batch.delivered:
+                await connection.execute(_with_ids(_DELETE, batch.delivered), lease=lease)
+            for row_id, (error, due_us) in batch.failed.items():
+                report = {"error": error, "due_us": due_us or 0, "is_refused": due_us is None}
+                await connection.execute(_REPORT, id=row_id, lease=lease, **report)
+            if len(batch.delivered) + len(batch.failed) < len(batch.ids):
+                await connection.execute(_with_ids(_RELEASE, batch.ids), lease=lease)
+
+    async def has_leased_rows(self) -> bool:
+        """Return whether a relay is delivering rows, or has ended while it did."""
+        async with self.driver.begin() as connection:
+            return bool((await connection.execute(_FIND_LEASED, outbox=self.name)).rows)
+
+
+def _with_ids(sql: str, ids: Iterable[int]) -> str:
+    return sql.format(ids=", ".join(f"{row_id:d}" for row_id in ids))

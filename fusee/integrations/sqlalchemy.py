@@ -1,0 +1,281 @@
+"""Transactional steps and an outbox for SQLAlchemy 2, synchronous or async (docs/database.md)."""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
+
+import sqlalchemy as sa
+from sqlalchemy import exc
+from sqlalchemy.orm import Session
+
+from fusee.integrations.connection import Connection, Driver, Result, check_dialect, run_inline
+from fusee.integrations.database import BaseDatabase, StepOptions
+from fusee.integrations.relay import Relay
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncGenerator, Callable, Coroutine
+
+    from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession
+
+    from fusee.integrations.outbox import OutboxRequest
+    from fusee.io.encryption.keys import KeySource
+    from fusee.sdk.messages import SignalSender
+    from fusee.sdk.workflow import Workflow
+
+__all__ = ["Database", "Relay", "metadata"]
+
+P = ParamSpec("P")
+R = TypeVar("R")
+T = TypeVar("T")
+
+metadata = sa.MetaData()
+"""Fusee's two tables. Add it to Alembic's `target_metadata`, or call its `create_all`."""
+
+sa.Table(
+    "fusee_results",
+    metadata,
+    sa.Column("namespace", sa.Text, primary_key=True),
+    sa.Column("step_key", sa.Text, primary_key=True),
+    sa.Column("result", sa.LargeBinary),
+    sa.Column("check_us", sa.BigInteger, nullable=False),
+    sa.Column("unused_us", sa.BigInteger, nullable=False),
+    sa.Index("fusee_results_due", "namespace", "check_us"),
+)
+sa.Table(
+    "fusee_outbox",
+    metadata,
+    sa.Column("id", sa.BigInteger().with_variant(sa.Integer(), "sqlite"), primary_key=True),
+    sa.Column("outbox", sa.Text, nullable=False),
+    sa.Column("workflow_id", sa.Text, nullable=False),
+    sa.Column("action", sa.Text, nullable=False),
+    sa.Column("request", sa.LargeBinary, nullable=False),
+    sa.Column("created_us", sa.BigInteger, nullable=False),
+    sa.Column("due_us", sa.BigInteger, nullable=False),
+    sa.Column("lease", sa.Text, nullable=False),
+    sa.Column("attempts", sa.BigInteger, nullable=False),
+    sa.Column("error", sa.Text, nullable=False),
+    sa.Column("is_refused", sa.Boolean, nullable=False),
+    sa.Index("fusee_outbox_waiting", "outbox", "is_refused", "id"),
+    sa.Index("fusee_outbox_due", "workflow_id", "outbox", "due_us"),
+    sqlite_autoincrement=True,
+)
+
+
+class Database(BaseDatabase):
+    """The application's PostgreSQL or SQLite database, reached through SQLAlchemy.
+
+    It opens no connection and starts no thread until it is used, so it may be created before a
+    fork.
+
+    Args:
+        engine: SQLAlchemy's `Engine` or `AsyncEngine`. Steps get its isolation level.
+        sessions: Creates the session of a step, such as a `sessionmaker` or SQLModel's `Session`.
+            The default is SQLAlchemy's `Session` or `AsyncSession`.
+        key: Encrypts the arguments in the outbox. Pass what `Engine.open` gets.
+        outbox: A name for this application's rows, if several applications with engines of their
+            own share the tables.
+
+    Raises:
+        ConfigError: The database is of another kind, or the key is invalid.
+    """
+
+    def __init__(
+        self,
+        engine: sa.Engine | AsyncEngine,
+        *,
+        sessions: Callable[..., Session | AsyncSession] | None = None,
+        key: KeySource | None = None,
+        outbox: str = "default",
+    ) -> None:
+        super().__init__(_Driver(engine, sessions), key, outbox)
+
+    @overload
+    def step(self, function: Callable[Concatenate[Any, P], R], /) -> Callable[P, R]: ...
+    @overload
+    def step(
+        self, /, **options: Unpack[StepOptions]
+    ) -> Callable[[Callable[Concatenate[Any, P], R]], Callable[P, R]]: ...
+    def step(self, function: Any = None, /, **options: Any) -> Any:
+        """Make a function a step whose writes to this database take effect exactly once.
+
+        The function gets a session as its first argument, which workflows leave out. All of its
+        work commits when it returns, and none if it raises.
+
+        Args:
+            function: The function, when the decorator is used without parentheses. It is
+                `async def` if the engine is async.
+            **options: `name`, `retry`, `timeout`, `on_cancel`, `heartbeat` and `limit`, as for
+                `fusee.step`.
+        """
+        return self._step(function, options, takes_session=True)
+
+    @overload
+    def start(
+        self,
+        session: Session | sa.Connection,
+        workflow: Workflow[P, Any],
+        workflow_id: str,
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> None: ...
+    @overload
+    def start(
+        self,
+        session: AsyncSession | AsyncConnection,
+        workflow: Workflow[P, Any],
+        workflow_id: str,
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> Coroutine[Any, Any, None]: ...
+    def start(
+        self, session: Any, workflow: Any, workflow_id: str, /, *args: Any, **kwargs: Any
+    ) -> Any:
+        """Start a run if the session's transaction commits. Await this if the session is async.
+
+        Args:
+            session: A session or a connection of this database.
+            workflow: The workflow. Options come from `db.options(...)`, as for `Engine.start`.
+            workflow_id: The ID of the run.
+            *args: The workflow's arguments after `ctx`.
+            **kwargs: The workflow's keyword arguments.
+
+        Raises:
+            PayloadMismatch: The arguments do not match the workflow's signature.
+            ConfigError: The database lacks Fusee's tables.
+        """
+        _check_session(session)
+        return self._add(session, self._start_request(workflow, workflow_id, args, kwargs))
+
+    @overload
+    def signal(
+        self,
+        session: Session | sa.Connection,
+        workflow_id: str,
+        signal: SignalSender[T] | str,
+        value: T = ...,
+        /,
+        *,
+        signal_id: str | None = None,
+    ) -> None: ...
+    @overload
+    def signal(
+        self,
+        session: AsyncSession | AsyncConnection,
+        workflow_id: str,
+        signal: SignalSender[T] | str,
+        value: T = ...,
+        /,
+        *,
+        signal_id: str | None = None,
+    ) -> Coroutine[Any, Any, None]: ...
+    def signal(
+        self,
+        session: Any,
+        workflow_id: str,
+        signal: SignalSender[Any] | str,
+        value: Any = None,
+        /,
+        *,
+        signal_id: str | None = None,
+    ) -> Any:
+        """Signal a run if the session's transaction commits. Await this if the session is async.
+
+        Args:
+            session: A session or a connection of this database.
+            workflow_id: The ID whose newest run gets the signal.
+            signal: The signal's definition, or its name.
+            value: The signal's value.
+            signal_id: The run receives only the first signal with this ID.
+
+        Raises:
+            EncodeError: The value does not have the signal's type.
+            ConfigError: The database lacks Fusee's tables.
+        """
+        _check_session(session)
+        return self._add(session, self._signal_request(workflow_id, signal, value, signal_id))
+
+    def _add(self, session: Any, request: OutboxRequest) -> Coroutine[Any, Any, None] | None:
+        adding = self._outbox.add(_Connection(session), request)
+        return adding if inspect.iscoroutinefunction(session.execute) else run_inline(adding)
+
+
+def _check_session(session: object) -> None:
+    if not hasattr(session, "execute"):
+        raise TypeError(f"the first argument is the transaction's session, not {session!r}")
+
+
+async def _result(returned: Any) -> Any:
+    """Await what a method of an async class returns. The synchronous classes have the same ones."""
+    return await returned if inspect.isawaitable(returned) else returned
+
+
+class _Driver(Driver):
+    connection_errors = (exc.OperationalError, exc.InterfaceError, exc.TimeoutError)
+
+    def __init__(self, engine: Any, sessions: Callable[..., Any] | None) -> None:
+        self.is_async = isinstance(getattr(engine, "sync_engine", None), sa.Engine)
+        if not (self.is_async or isinstance(engine, sa.Engine)):
+            raise TypeError(f"Database takes SQLAlchemy's Engine or AsyncEngine, not {engine!r}")
+        self.is_postgresql = check_dialect(engine.dialect.name) == "postgresql"
+        if sessions is None and self.is_async:
+            from sqlalchemy.ext.asyncio import AsyncSession  # It needs greenlet.
+
+            sessions = AsyncSession
+        self._engine = engine
+        self._sessions = sessions or Session
+
+    @asynccontextmanager
+    async def begin(self) -> AsyncGenerator[Connection]:
+        connection = await _result(self._engine.connect())
+        try:
+            await _result(connection.begin())
+            yield _Connection(connection, self._sessions)
+            try:
+                await _result(connection.commit())
+            except BaseException:
+                # SQLite's transaction may still be open, and the pool would not roll it back.
+                await _result(connection.invalidate())
+                raise
+        finally:
+            await _result(connection.close())
+
+    async def connect(self) -> Any:
+        pooled = await _result(self._engine.raw_connection())
+        connection = pooled.driver_connection
+        pooled.detach()
+        return connection
+
+
+_statement = functools.lru_cache(maxsize=32)(sa.text)
+
+
+class _Connection(Connection):
+    how_to_create_tables = (
+        "add fusee.integrations.sqlalchemy.metadata to Alembic's target_metadata, or call its"
+        " create_all"
+    )
+
+    def __init__(self, connection: Any, sessions: Callable[..., Any] = Session) -> None:
+        self._connection = connection
+        self._sessions = sessions
+
+    async def _execute(self, sql: str, values: dict[str, object]) -> Result:
+        result = await _result(self._connection.execute(_statement(sql), values))
+        return Result(result.all(), 0) if result.returns_rows else Result((), result.rowcount)
+
+    async def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        # The session's own commits and rollbacks only concern a savepoint.
+        session = self._sessions(
+            bind=self._connection, join_transaction_mode="create_savepoint", expire_on_commit=False
+        )
+        try:
+            value = await _result(function(session, *args, **kwargs))
+            await _result(session.commit())
+        finally:
+            await _result(session.close())
+        return value

@@ -1,0 +1,46 @@
+"""The tests run with each library: on SQLite, or on the PostgreSQL of `make test-postgresql`."""
+
+import asyncio
+import os
+import tempfile
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.integrations.apps import FLAVOURS, HAS_POSTGRESQL, PostgreSQL, open_app
+
+
+def pytest_collection_modifyitems(config, items):
+    """On PostgreSQL, leave out the tests that need no database."""
+    if HAS_POSTGRESQL:
+        here = [one for one in items if Path(__file__).parent in one.path.parents]
+        left_out = {one for one in here if "url" not in one.fixturenames}
+        items[:] = [one for one in items if one not in left_out]
+
+
+@pytest.fixture(scope="session")
+def postgresql():
+    if not HAS_POSTGRESQL:
+        yield None
+        return
+    # Not pytest's directory: under root, the server runs as a user who cannot enter that.
+    with (
+        tempfile.TemporaryDirectory(prefix="fusee-postgresql-") as directory,
+        closing(PostgreSQL(Path(directory), os.environ["POSTGRESQL_HOME"])) as server,
+    ):
+        asyncio.run(server.start())
+        yield server
+
+
+@pytest.fixture
+def url(postgresql, tmp_path):
+    """The URL of an empty database."""
+    return f"sqlite:///{tmp_path}/app.db" if postgresql is None else postgresql.empty_database()
+
+
+@pytest.fixture(params=FLAVOURS)
+def app(request, url):
+    with closing(open_app(request.param, url)) as opened:
+        opened.create_tables()
+        yield opened

@@ -1,0 +1,333 @@
+"""Starts and signals commit with the application's transaction, and a relay delivers them."""
+
+import asyncio
+import inspect
+import logging
+from contextlib import suppress
+
+import pytest
+from msgspec.structs import replace
+
+import fusee
+from fusee import Context, Engine, SearchKey, Signal
+from fusee.api.requests import StartRequest
+from fusee.integrations.outbox import BATCH_ROWS_MAX, Batch
+from tests.encryption.canaries import KEY, OTHER_KEY, canaries_in, canary
+from tests.integrations.apps import needs_postgresql, until, with_each_driver, with_one_driver
+from tests.support.aio import in_loop
+
+item = Signal[str]("item")
+customer = SearchKey[str]("customer")
+
+
+@fusee.workflow
+async def cart(ctx: Context, owner: str, size: int = 0) -> list[str]:
+    return [owner] + [await ctx.wait_for(item) for _ in range(size)]
+
+
+@fusee.workflow
+async def unreleased(ctx: Context) -> str:
+    return await ctx.wait_for(item)
+
+
+def opened(**options):
+    return Engine.open(":memory:", workflows=[cart], **options)
+
+
+async def ids_in(engine):
+    return sorted([row.id async for row in engine.runs()])
+
+
+def rows_of(app):
+    return app.query("SELECT workflow_id, is_refused, error FROM fusee_outbox ORDER BY id")
+
+
+def copy_outbox(app):
+    """Return a function that brings the present rows back, as if a relay had died before it could
+    delete them."""
+    app.query("CREATE TABLE copies AS SELECT * FROM fusee_outbox")
+    app.query("UPDATE copies SET attempts = 1")
+    return lambda: app.query("INSERT INTO fusee_outbox SELECT * FROM copies")
+
+
+@in_loop
+async def test_only_a_transaction_that_commits_starts_and_signals(app):
+    async def order(sql, name):
+        await sql.enter(name)
+        await sql.start(cart, name, name, 1)
+        await sql.signal(name, item, "tea")
+        if name == "undone":
+            raise LookupError
+
+    for name in ("done", "undone"):
+        with suppress(LookupError):
+            await app.transact(lambda sql, name=name: order(sql, name))
+    async with opened() as engine, app.db.relay(engine):
+        await until(lambda: not rows_of(app))
+
+        assert await ids_in(engine) == app.entries() == ["done"]
+        assert await engine.get(cart, "done").result() == ["done", "tea"]
+
+
+@in_loop
+async def test_a_transactional_step_can_write_to_the_outbox(app):
+    @app.step
+    async def place(sql) -> None:
+        await sql.start(cart, "b", "from a step")
+
+    @fusee.workflow
+    async def first(ctx: Context) -> None:
+        await ctx.step(place)
+
+    async with Engine.open(":memory:", workflows=[first, cart]) as engine:
+        await engine.run(first, "a")
+        await app.db.relay(engine).drain()
+
+        assert await engine.get(cart, "b").result() == ["from a step"]
+
+
+@in_loop
+async def test_several_relays_deliver_the_rows_of_each_id_once_and_in_order(app):
+    words = [f"{n}" for n in range(BATCH_ROWS_MAX // 2)]
+
+    async def fill(sql):
+        for name in "abc":
+            await sql.start(cart, name, name, len(words))
+        for word in words:
+            for name in "abc":
+                await sql.signal(name, item, word)
+
+    await app.transact(fill)
+    async with opened() as engine, app.db.relay(engine), app.db.relay(engine), app.db.relay(engine):
+        for name in "abc":
+            await until(lambda name=name: name not in {row[0] for row in rows_of(app)})
+            assert await engine.get(cart, name).result() == [name, *words]
+
+
+@with_one_driver
+@in_loop
+async def test_rows_that_are_delivered_again_change_nothing_even_if_the_id_has_a_new_run(app):
+    await app.transact(lambda sql: sql.start(cart, "a", "first", 1, reuse="allow"))
+    await app.transact(lambda sql: sql.signal("a", item, "tea"))
+    bring_back = copy_outbox(app)
+    async with opened() as engine:
+        await app.db.relay(engine).drain()
+        await engine.get(cart, "a").result()
+        second = await engine.options(reuse="allow").start(cart, "a", "second", 1)
+
+        bring_back()
+        await app.db.relay(engine).drain()
+
+        await second.signal(item, "milk")
+        assert await second.result() == ["second", "milk"]
+        assert (await ids_in(engine), rows_of(app)) == (["a", "a"], [])
+
+
+@with_one_driver
+@in_loop
+async def test_a_leased_row_holds_back_only_its_own_id_until_the_lease_lapses(app):
+    await app.transact(lambda sql: sql.start(cart, "a", "a", 1))
+    outbox, dead = app.db._outbox, Batch("a relay that dies", until_us=2**62)
+    await outbox.lease(dead, now_us=1)
+    await app.transact(lambda sql: sql.signal("a", item, "tea"))
+    await app.transact(lambda sql: sql.start(cart, "b", "b"))
+
+    async with opened() as engine, app.db.relay(engine, poll=0.01):
+        await until(lambda: len(rows_of(app)) == 2)
+        assert await ids_in(engine) == ["b"]
+
+        app.query("UPDATE fusee_outbox SET due_us = 1")
+        await until(lambda: not rows_of(app))
+        assert await engine.get(cart, "a").result() == ["a", "tea"]
+
+    # The dead relay wakes up, and a new row has got the ID of its row.
+    await app.transact(lambda sql: sql.start(cart, "c", "c"))
+    app.query(f"UPDATE fusee_outbox SET id = {dead.ids[0]}")
+    dead.delivered = dead.ids
+    await outbox.settle(dead)
+    assert rows_of(app) == [("c", False, "")]
+
+
+@needs_postgresql
+@with_one_driver
+@in_loop
+async def test_a_row_that_commits_after_a_higher_one_is_delivered(app):
+    written, go = [], []
+
+    async def slow(sql):
+        written.append(await sql.start(cart, "low", "low"))
+        await app.pause_until(lambda: go)
+
+    async with opened() as engine:
+        committing = asyncio.create_task(app.transact(slow))
+        await until(lambda: written)
+        await app.transact(lambda sql: sql.start(cart, "high", "high"))
+        async with app.db.relay(engine):
+            await until(lambda: not rows_of(app))
+            assert await ids_in(engine) == ["high"]
+
+            go.append(True)
+            await committing
+            await until(lambda: not rows_of(app))
+        assert await ids_in(engine) == ["high", "low"]
+
+
+@in_loop
+async def test_a_refused_row_is_kept_and_reported_and_blocks_nothing(app, caplog):
+    async def write(sql):
+        await sql.signal("a", item, "too early")
+        await sql.start(cart, "a", "a", 1)
+        await sql.start(cart, "a", "twice", 1)
+        await sql.signal("a", item, "tea")
+
+    await app.transact(write)
+    async with opened() as engine:
+        await app.db.relay(engine).drain()
+
+        assert await engine.get(cart, "a").result() == ["a", "tea"]
+    kept = [(is_refused, error.split(":")[0]) for _, is_refused, error in rows_of(app)]
+    assert kept == [(True, "RunNotFound"), (True, "AlreadyRunning")]
+    errors = [one.getMessage() for one in caplog.records if one.levelno == logging.ERROR]
+    assert len(errors) == 2
+    assert "(start cart for 'a') was refused, and is kept" in errors[1]
+
+
+@with_one_driver
+@in_loop
+async def test_a_start_of_an_unknown_workflow_waits_for_a_deploy_and_keeps_its_place(app):
+    await app.transact(lambda sql: sql.start(unreleased, "a"))
+    await app.transact(lambda sql: sql.signal("a", item, "tea"))
+    await app.transact(lambda sql: sql.start(cart, "b", "b"))
+    async with opened() as engine:
+        await app.db.relay(engine).drain()
+        assert await ids_in(engine) == ["b"]
+    assert [error.split(":")[0] for *_, error in rows_of(app)] == ["UnknownWorkflow", ""]
+
+    async with Engine.open(":memory:", workflows=[unreleased]) as engine, app.db.relay(engine):
+        await until(lambda: not rows_of(app))
+        assert await engine.get(unreleased, "a").result() == "tea"
+
+
+@with_one_driver
+@in_loop
+async def test_a_relay_takes_only_the_rows_of_its_own_outbox(app):
+    other = app.database(outbox="billing")
+    await app.transact(lambda sql: sql.start(cart, "theirs", "a"), other)
+    await app.transact(lambda sql: sql.start(cart, "ours", "a"))
+
+    for db, wanted in ((app.db, "ours"), (other, "theirs")):
+        async with opened() as engine:
+            await db.relay(engine).drain()
+            assert await ids_in(engine) == [wanted]
+
+
+OPTIONS = {
+    "on_conflict": "use_existing",
+    "reuse": "reject",
+    "version": "1",
+    "request_id": "mine",
+    "search": [customer.set("anna")],
+    "delay": "1h",
+    "timeout": "2h",
+    "timeout_grace": "3s",
+    "memo": {"ticket": 7},
+}
+
+
+@with_one_driver
+@in_loop
+async def test_every_option_gives_the_request_that_the_engine_would_send(app):
+    assert {"self", *OPTIONS} == set(inspect.signature(Engine.options).parameters)
+    sent = []
+
+    async def note(handler, request):
+        sent.append(replace(request, trace_context={}))
+        return await handler(request)
+
+    async with opened() as engine:
+        engine.runtime.local.wrap(note, StartRequest)
+        await app.transact(lambda sql: sql.start(cart, "a", "anna", **OPTIONS))
+        await app.db.relay(engine).drain()
+        await engine.options(**OPTIONS).start(cart, "a", "anna")
+
+    assert len(sent) == 2
+    assert sent[0] == sent[1]
+
+
+@with_one_driver
+@in_loop
+async def test_bad_input_is_refused_before_a_row_is_written(app):
+    for write, error in [
+        (lambda sql: sql.start(cart, "a", 5), fusee.PayloadMismatch),
+        (lambda sql: sql.start(cart, "", "a"), ValueError),
+        (lambda sql: sql.start(cart, 7, "a"), TypeError),
+        (lambda sql: sql.start("cart", "a", "a"), TypeError),
+        (lambda sql: sql.start(cart, "a", "a", reuse="sometimes"), ValueError),
+        (lambda sql: sql.signal("a", item, 5), fusee.EncodeError),
+        (lambda sql: sql.signal("a", item, "tea", signal_id=""), ValueError),
+    ]:
+
+        async def catching(sql, write=write, error=error):
+            with pytest.raises(error):
+                await write(sql)
+
+        await app.transact(catching)
+
+    assert rows_of(app) == []
+
+
+@with_one_driver
+@in_loop
+async def test_with_a_key_the_arguments_are_encrypted(app, caplog):
+    async def write(sql):
+        await sql.start(cart, "a", canary("input"), 1, memo={"note": canary("memo")})
+        await sql.signal("a", item, canary("signal"))
+
+    await app.transact(write, app.database(key=KEY))
+    assert canaries_in(b"".join(app.column("SELECT request FROM fusee_outbox"))) == set()
+
+    async with opened(key=[OTHER_KEY, KEY]) as engine:
+        with pytest.raises(fusee.ConfigError, match=r"Database\(key=...\)"):
+            app.db.relay(engine)
+        await app.database(key=OTHER_KEY).relay(engine).drain()
+        assert rows_of(app)[0][2].startswith("KeyMissing")
+
+        async with app.database(key=[OTHER_KEY, KEY]).relay(engine):
+            await until(lambda: not rows_of(app))
+        assert await engine.get(cart, "a").result() == [canary("input"), canary("signal")]
+    assert canaries_in(caplog.text) == set()
+
+
+@needs_postgresql
+@with_each_driver
+@in_loop
+async def test_a_commit_wakes_the_relay_even_after_its_connection_was_lost(app):
+    listeners = "FROM pg_stat_activity WHERE query LIKE 'LISTEN%' AND state = 'idle'"
+
+    async with opened() as engine, app.db.relay(engine, poll="1h"):
+        earlier = []
+        for name in "ab":
+            await until(lambda: app.query(f"SELECT pid {listeners}") not in ([], earlier))  # noqa: B023
+            await asyncio.sleep(0.05)  # Usually the relay is waiting again by now.
+            await app.transact(lambda sql, name=name: sql.start(cart, name, name))
+            await until(lambda: not rows_of(app))
+            earlier = app.query(f"SELECT pid {listeners}")
+            app.query(f"SELECT pg_terminate_backend(pid) {listeners}")
+
+        assert await ids_in(engine) == ["a", "b"]
+
+
+@pytest.mark.parametrize("app", ["django"], indirect=True)
+def test_synchronous_code_starts_a_relay_that_ends_with_its_engine(app):
+    asyncio.run(app.transact(lambda sql: sql.start(cart, "a", "anna")))
+
+    engine = opened()
+    with pytest.raises(fusee.EngineError, match="not open"):
+        app.db.relay(engine).start()
+    with engine:
+        (relay := app.db.relay(engine)).start()
+        asyncio.run(until(lambda: not rows_of(app)))
+        assert engine.sync.get(cart, "a").result() == ["anna"]
+    relay.stop()
+
+    assert relay._threads is None
