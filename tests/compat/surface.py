@@ -8,6 +8,8 @@ from __future__ import annotations
 
 import enum
 import inspect
+from importlib import import_module
+from importlib.util import find_spec
 from pathlib import Path
 
 import click
@@ -28,6 +30,7 @@ NOT_CONSTRUCTED = {
     "Context",
     "Engine",
     "Op",
+    "Relay",
     "Run",
     "StepContext",
     "StubCall",
@@ -101,6 +104,19 @@ def python_facts(module):
     for public in module.__all__:
         value, name = getattr(module, public), f"{module.__name__}.{public}"
         yield from (class_facts if inspect.isclass(value) else function_facts)(name, value)
+
+
+def integration_facts():
+    """Yield the facts of the integrations. Those of a library that is missing stay as recorded."""
+    for library in ("sqlalchemy", "django"):
+        name = f"fusee.integrations.{library}"
+        if find_spec(library) is None:
+            yield from (fact for fact in recorded_facts() if fact.startswith(name))
+            continue
+        module = import_module(name)
+        for public in module.__all__:
+            value, path = getattr(module, public), f"{name}.{public}"
+            yield from class_facts(path, value) if inspect.isclass(value) else [path]
 
 
 def command_facts(name, command):
@@ -198,6 +214,7 @@ def current_facts():
     return {
         *python_facts(fusee),
         *python_facts(fusee.testing),
+        *integration_facts(),
         *command_facts("command fusee", cli),
         *operator_facts(),
         *api_facts(openapi_document("/")),
