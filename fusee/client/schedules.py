@@ -24,6 +24,7 @@ from fusee.base.checksum import hash128
 from fusee.base.durations import instant_us, to_us
 from fusee.base.errors import (
     FuseeError,
+    KeyMissing,
     PayloadMismatch,
     PayloadTooLarge,
     RunHeld,
@@ -106,7 +107,8 @@ class ScheduleClient:
         payload = messages.PUT.encode_input(put)
         if put.must_be_new or put.is_plain_json:
             # Only the schedule's code can check these, so raise `RunHeld` if that cannot run.
-            with suppress(ScheduleNotFound):
+            # A web client may change a schedule that it may not read.
+            with suppress(ScheduleNotFound, KeyMissing):
                 await self.describe(name)
         for attempts_left in reversed(range(_PUT_ATTEMPTS)):
             update_id = self._new_id()

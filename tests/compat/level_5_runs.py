@@ -162,7 +162,11 @@ async def record_runs(engine):
         await engine.get(report, run_id).reset(to=1)
     await asyncio.sleep(1)
     await timed.retry()
-    return {"triggered": triggered, "hung": ["hung"]}
+    acted = await engine.start(obeys, "acted")
+    with fusee.acting_as("anna", reason="INC-1"):
+        await acted.signal("note", 1)
+        await (await acted.reset(to=1)).pause()
+    return {"triggered": triggered, "hung": ["hung"], "acted": ["acted"]}
 
 
 async def check_schedule_goes_on(engine, name, triggered):
@@ -212,6 +216,13 @@ async def check_runs_finish(engine, said):
     assert (info.status, info.status_text) == ("running", "then")
     with pytest.raises(fusee.WorkflowCancelled):
         await finish(background, "background")
+
+    for name in said.get("acted", ()):
+        events = (await engine.get(obeys, name).describe()).control_events
+        assert [event.action for event in events] == ["signal", "reset", "pause"]
+        assert {(event.by, event.reason) for event in events} == {("anna", "INC-1")}
+        await engine.get(obeys, name).resume()
+        assert await finish(obeys, name) == "go"
 
     for name in said["hung"]:
         with pytest.raises(fusee.RunHeld, match="step 'call'"):

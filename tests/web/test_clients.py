@@ -54,4 +54,6 @@ def test_a_typescript_client_is_generated_from_the_document_and_works(tmp_path):
         run(tools / "tsc", *options, "client.ts", cwd=tmp_path)
         printed = run("node", "client.js", f"http://127.0.0.1:{api.port}/api/v1", cwd=tmp_path)
 
-    assert json.loads(printed) == [1, 2, ["eu/cart 7"], "running", "19.80", "WorkflowFinished"]
+    *untyped, typed = json.loads(printed)
+    assert untyped == [1, 2, ["eu/cart 7"], "running", "19.80", "WorkflowFinished"]
+    assert typed == [3, ["tea"] * 3, "29.70", True]
