@@ -1,4 +1,4 @@
-"""Maintain the rollups: derived tables of counts, whose size does not grow with the runs (RU-1).
+"""Maintain the rollups: derived tables of counts, which spare pages from reading runs (RU-1).
 
 `totals` and `activity` follow the rows of `runs`. They are counted in Python, once for a whole
 transaction, because a trigger would run for every row. `state_counts` and `problems` follow
@@ -34,7 +34,8 @@ FILL_RUNS = 10_000
 """How many runs `fill` counts at a time."""
 _COMPLETED = int(Status.COMPLETED)
 _MINUTE_US = 60_000_000
-_INTERVALS_KEPT = max(period.intervals for period in PERIODS.values())
+_INTERVALS_KEPT = 2 * max(period.intervals for period in PERIODS.values())
+"""Counted back from the newest, which a worker whose clock is ahead may have written."""
 
 _GROUP = "state, workflow, step, error_type"
 _IS_PROBLEM = "({row}.state = 'retrying' OR {row}.state = '' AND {row}.has_later_run = 0)"

@@ -257,4 +257,4 @@ def test_the_pages_take_no_more_steps_with_more_runs():
     (few, few_rows), (many, many_rows) = steps_of_pages(1_200), steps_of_pages(6_000)
 
     assert many <= 1.01 * few
-    assert many_rows <= few_rows < (250,)
+    assert many_rows <= few_rows < (450,)
