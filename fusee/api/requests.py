@@ -40,6 +40,7 @@ from fusee.base.limits import (
     COUNTED_RUNS,
     FORWARDED_OUTCOMES_MAX,
     HEARTBEAT_DETAILS_BYTES_MAX,
+    KIB,
     LIMIT_SIZE_MAX,
     MESSAGES_PER_CALL_MAX,
     NAME_BYTES_MAX,
@@ -47,6 +48,7 @@ from fusee.base.limits import (
     PAGE_OPERATIONS_MAX,
     PAGE_RUNS_MAX,
     REASON_CHARS_MAX,
+    STORED_CALL_BYTES_MAX,
 )
 from fusee.base.names import check_id
 from fusee.engine.commands.control import ControlResult
@@ -58,6 +60,7 @@ from fusee.engine.reports.describe import JournalEntry, RunInfo, text_of
 from fusee.engine.reports.list_types import PAGE_RUNS, RunCount, RunPage
 from fusee.engine.reports.page_types import JournalPage, Overview, PeriodName, StatusCounts
 from fusee.engine.reset_types import Reapply, ResetResult
+from fusee.engine.stored_calls import StoredCallInfo
 from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
 from fusee.record.completion_token import Token
@@ -382,6 +385,8 @@ class SignalRequest(Request[bool], frozen=True, tag="signal"):
     """In a retry, the ordinal of the newest run at the first attempt; otherwise 0 (CA-7)."""
     by: By = ""
     reason: Reason = ""
+    call_id: Annotated[str, Meta(max_length=16)] = ""
+    """Identifies a stored call, because several runs of an ID may get one signal ID (SQ-5)."""
 
     traits = Traits(
         changes=True,
@@ -1128,6 +1133,88 @@ class OverviewRequest(Request[Overview], frozen=True, tag="overview"):
         is_unlimited=False,
         feature="the overview",
     )
+
+
+StoredBytes = Annotated[bytes, Meta(max_length=STORED_CALL_BYTES_MAX + KIB)]
+"""An encoded start or signal. Its client has encrypted it, if the directory is encrypted."""
+_STORED_CALLS = Traits(
+    changes=True,
+    generated_id=None,
+    retry="same",
+    level=FormatLevel.STORED_CALLS,
+    user_data="none",
+    executor="server",
+    is_unlimited=False,
+    feature="wait_for_worker=False",
+)
+
+
+class StoredOutcome(msgspec.Struct, frozen=True):
+    """How a worker has executed a stored call. It has taken effect unless there is an error."""
+
+    error: str = ""
+    is_temporary: bool = False
+
+
+class ExecuteStoredRequest(Request[StoredOutcome], frozen=True, tag="execute-stored"):
+    """Have the owner of an ID execute a stored call."""
+
+    workflow_id: Id
+    call: StoredBytes
+    is_encrypted: bool = False
+    is_repeat: bool = False
+    """Whether the call may have been executed before."""
+
+    traits = replace(_STORED_CALLS, executor="owner", is_internal=True, clear_fields=("call",))
+
+    @property
+    def identity(self) -> str:
+        return ""  # The call inside has the key.
+
+
+class StoreCallRequest(Request[None], frozen=True, tag="store-call"):
+    """Have the server store a start or a signal, for the owner of its ID to execute (SQ-1)."""
+
+    workflow_id: Id
+    name: Name
+    version: Name | None
+    """None for a signal."""
+    call: StoredBytes
+    request_id: Id
+    """The call's own idempotency key."""
+    key_ids: list[Name] = []
+    """The client's keys, if it has encrypted the call."""
+    is_retry: bool = False
+
+    traits = replace(_STORED_CALLS, retry="flagged", clear_fields=("call",))
+
+    @property
+    def identity(self) -> str:
+        return self.request_id
+
+
+class ListStoredCallsRequest(Request[list[StoredCallInfo]], frozen=True, tag="stored-calls"):
+    """Return the waiting or the refused calls with numbers below `before`, newest first."""
+
+    is_refused: bool = False
+    before: Ordinal | None = None
+    limit: Annotated[int, Meta(ge=1, le=PAGE_RUNS_MAX)] = PAGE_RUNS
+
+    traits = replace(_STORED_CALLS, changes=False, feature="a list of stored calls")
+
+
+class ChangeStoredCallRequest(Request[bool], frozen=True, tag="change-stored-call"):
+    """Delete a stored call, and store it again if it `retries`. The result says if it existed."""
+
+    number: Ordinal
+    is_refused: bool
+    retries: bool = False
+
+    traits = replace(_STORED_CALLS, feature="a change of a stored call")
+
+    @property
+    def identity(self) -> str:
+        return str(self.number)  # Numbers are never reused.
 
 
 REQUESTS: tuple[type[Request[Any]], ...] = tuple(cast("Any", Request).__subclasses__())

@@ -107,6 +107,8 @@ class FormatLevel(IntEnum):
     """The primary answers the request for the overview."""
     REMOTE_STEPS = 5
     """The primary passes the attempts of steps from their owners to step workers."""
+    STORED_CALLS = 5
+    """A server stores a client's starts and signals until a worker executes them."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -65,6 +65,8 @@ NAME_BYTES_MAX = 256
 ORDINAL_MAX = 2**53
 """The highest run number of an ID. Every JSON parser can represent it exactly."""
 PAYLOAD_BYTES_MAX = 4 * MIB
+STORED_CALL_BYTES_MAX = PAYLOAD_BYTES_MAX + 4 * KIB
+"""An encoded start or signal that a server stores. It must fit in one frame with its wrapper."""
 LIMIT_SIZE_MAX = 1_000_000_000
 """The largest size, count or burst of a `Limit` or `RateLimit`."""
 LIMIT_NAMES_MAX = 1_000

@@ -71,6 +71,10 @@ class WorkerReport(msgspec.Struct, frozen=True):
     missing_code: list[MissingCode] = []
     key_refusal: str = ""
     """The last worker that was refused for its keys, and why; empty once a worker has joined."""
+    stored_calls: int = 0
+    """How many stored calls wait for a worker."""
+    refused_calls: int = 0
+    """How many stored calls were refused since this server became the primary."""
 
     @property
     def shards_text(self) -> str:

@@ -18,6 +18,7 @@ from fusee.cli.output import prepare_streams
 MODULES = {
     "check": "fusee.cli.check",
     "backup": "fusee.cli.backup.commands",
+    "calls": "fusee.cli.calls",
     "cluster": "fusee.cli.cluster.commands",
     "completion": "fusee.cli.completion",
     "config": "fusee.cli.config",

@@ -19,6 +19,7 @@ from fusee.api.archive_report import ArchiveReport
 from fusee.api.encryption import check_call
 from fusee.base.errors import (
     AlreadyRunning,
+    ConfigError,
     EngineStopped,
     FuseeError,
     NotPrimary,
@@ -162,6 +163,9 @@ class LocalDispatcher:
             requests.BackupRequest: self._backup,
             requests.EndRestorePauseRequest: self._end_restore_pause,
             requests.OutcomesRequest: self._accept_outcomes,
+            requests.StoreCallRequest: _needs_server,
+            requests.ListStoredCallsRequest: _needs_server,
+            requests.ChangeStoredCallRequest: _needs_server,
         }
 
     @property
@@ -436,7 +440,7 @@ class LocalDispatcher:
         )
 
     async def _signal(self, request: requests.SignalRequest) -> bool:
-        workflow_id, ordinal, name, payload, _, since, by, reason = astuple(request)
+        workflow_id, ordinal, name, payload, _, since, by, reason, call_id = astuple(request)
         await self.admit()
         unique = request.id_or_new(self.entropy)
         send = partial(
@@ -444,6 +448,8 @@ class LocalDispatcher:
         )
         if by:
             send = partial(send, actor=self.actor_of(by, reason))
+        if call_id:
+            send = partial(send, call_id=call_id)
         signalled = await self._send_signal(workflow_id, send, may_start=False)
         if len(payload) > PAYLOAD_BYTES_WARN:
             self._warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
@@ -846,6 +852,10 @@ class LocalDispatcher:
         if self.core.encryption.encrypts:
             check_readable(found, [closed])
         return ordinal, closed
+
+
+async def _needs_server(request: requests.Request[Any]) -> None:
+    raise ConfigError("only a server stores calls; open this directory with `fusee server`")
 
 
 def _ticket_of(found: RunState | FinishedRun) -> Ticket:

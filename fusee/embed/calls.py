@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
 
+from msgspec.structs import replace
+
 from fusee.admin.run_tree import tree_of
 from fusee.api.requests import Caller, CountRunsRequest, DeleteRequest
 from fusee.base.format_levels import call_at_level
@@ -53,6 +55,7 @@ class StartView:
         timeout: Duration | None = None,
         timeout_grace: Duration | None = None,
         memo: Mapping[str, Any] | None = None,
+        wait_for_worker: bool | None = None,
     ) -> Self:
         """Return a view whose starts use the given options.
 
@@ -81,11 +84,17 @@ class StartView:
                 without it. The default is 30 s.
             memo: JSON values that `describe()` shows, up to 32 KiB. They cannot be searched or
                 changed.
+            wait_for_worker: With False, a client's `start`, `signal_with_start` and `Run.signal`
+                return once the server has stored the call, also while no worker is connected. A
+                refusal is then reported to operators, not raised. An engine that runs workflows
+                executes the call as usual.
 
         Raises:
             ValueError: An option has an invalid value.
         """
         options = self._options.updated(on_conflict, reuse, version, request_id, search)
+        if wait_for_worker is not None:
+            options = replace(options, waits_for_worker=wait_for_worker)
         return self._with_options(options.with_run_options(delay, timeout, timeout_grace, memo))
 
     def _with_options(self, options: StartOptions) -> Self:

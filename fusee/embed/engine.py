@@ -550,6 +550,8 @@ class Engine(OpenableEngine):
         if message is not None:
             request = with_message(request, message)
         client, codec = runtime.client, signature.result_codec
+        if not options.waits_for_worker:
+            client = self._client()
         try:
             began = await client.call(request)
         except (AlreadyRunning, AlreadyFinished) as error:
@@ -559,16 +561,27 @@ class Engine(OpenableEngine):
             error.request_id = request_id
             raise
         return Run(
-            client, workflow_id, began.ordinal, codec, began.started_by_me, began.input_differs
+            client,
+            workflow_id,
+            began.ordinal or None,
+            codec,
+            began.started_by_me,
+            began.input_differs,
         )
 
     def _new_id(self) -> str:
         return self._environment.entropy(16).hex()
 
     def _client(self) -> Caller:
-        if self._state.pending_open is not None and not self._state.pending_open.is_over:
-            return self._state.pending_open
-        return self.runtime.client
+        opening = self._state.pending_open
+        client = self.runtime.client if opening is None or opening.is_over else opening
+        if self._options.waits_for_worker or not (
+            self._registry.is_empty and is_server_url(self.config)
+        ):
+            return client
+        from fusee.client.stored_calls import StoringCaller  # A late import (LI-1).
+
+        return StoringCaller(client)
 
     async def _is_on_another_worker(self, workflow: Workflow[Any, Any]) -> bool:
         """Return whether this engine lacks a workflow that another worker has (SV-18)."""

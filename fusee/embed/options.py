@@ -27,6 +27,7 @@ class StartOptions(msgspec.Struct, frozen=True):
     run_options: RunOptions = RunOptions()
     sent_options: RunOptions | None = None
     """What a request carries: `run_options`, or None if they make no difference."""
+    waits_for_worker: bool = True
 
     def with_run_options(
         self,
@@ -72,4 +73,5 @@ class StartOptions(msgspec.Struct, frozen=True):
             check_count(changed({}, collect(changes))) if changes else {},
             self.run_options,
             self.sent_options,
+            self.waits_for_worker,
         )

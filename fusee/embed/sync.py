@@ -93,6 +93,7 @@ class SyncEngine:
         timeout: Duration | None = None,
         timeout_grace: Duration | None = None,
         memo: Mapping[str, Any] | None = None,
+        wait_for_worker: bool | None = None,
     ) -> SyncEngine:
         """Return this engine with options for `start` and `run`; see `Engine.options`."""
         view = self._engine.options(
@@ -105,6 +106,7 @@ class SyncEngine:
             timeout=timeout,
             timeout_grace=timeout_grace,
             memo=memo,
+            wait_for_worker=wait_for_worker,
         )
         return SyncEngine(view, self._bridge)
 

@@ -18,9 +18,15 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
-    from fusee.record.kinds import LeasesChanged, LimitsChanged, NamespaceChosen, RatesUsed
+    from fusee.record.kinds import (
+        CallStored,
+        LeasesChanged,
+        LimitsChanged,
+        NamespaceChosen,
+        RatesUsed,
+    )
 
-    HiddenRecord = LeasesChanged | LimitsChanged | NamespaceChosen | RatesUsed
+    HiddenRecord = CallStored | LeasesChanged | LimitsChanged | NamespaceChosen | RatesUsed
 
 
 def hidden_groups(
@@ -29,10 +35,11 @@ def hidden_groups(
     records: Sequence[HiddenRecord],
     deleted: Sequence[int],
     level: int,
+    retention_s: int = 0,
 ) -> list[bytes]:
     """Return the groups that add one run for each record, and delete the runs `deleted`."""
     added = (
-        encode_group(hidden_id, ordinal, STARTS | CLOSES, _journal(record, level))
+        encode_group(hidden_id, ordinal, STARTS | CLOSES, _journal(record, level, retention_s))
         for ordinal, record in enumerate(records, start=last_ordinal + 1)
     )
     return [*added, *(encode_deletion(hidden_id, ordinal) for ordinal in deleted)]
@@ -65,9 +72,11 @@ def _on_commit(change: tuple[Core, list[RunState], Sequence[int]]) -> None:
         core.table.delete(runs[0].workflow_id, ordinal, core.log.committed_op)
 
 
-def _started(record: HiddenRecord, level: int) -> Started:
-    return Started("", "", b"", b"", record.at_us, retention_s=0, format_level=level)
+def _started(record: HiddenRecord, level: int, retention_s: int = 0) -> Started:
+    return Started("", "", b"", b"", record.at_us, retention_s=retention_s, format_level=level)
 
 
-def _journal(record: HiddenRecord, level: int) -> bytes:
-    return encode_records([_started(record, level), record, Closed(Status.COMPLETED, record.at_us)])
+def _journal(record: HiddenRecord, level: int, retention_s: int = 0) -> bytes:
+    return encode_records(
+        [_started(record, level, retention_s), record, Closed(Status.COMPLETED, record.at_us)]
+    )

@@ -39,7 +39,9 @@ RATES_ID = "    "
 """The ID of the runs that store the use of rate limits."""
 NAMESPACE_ID = "     "
 """The ID of the run that stores the namespace of transactional steps."""
-HIDDEN_IDS = (LIMITS_ID, LEASES_ID, RATES_ID, NAMESPACE_ID)
+WAITING_CALLS_ID, REFUSED_CALLS_ID = "      ", "       "
+"""The IDs of the runs that hold a server's stored calls."""
+HIDDEN_IDS = (LIMITS_ID, LEASES_ID, RATES_ID, NAMESPACE_ID, WAITING_CALLS_ID, REFUSED_CALLS_ID)
 """Lists, counts and exports leave out the runs of these IDs; see `engine.hidden_runs`."""
 ENCRYPTION_MARKER = "\0encryption"
 """The ID of the deleted run that says that a directory uses encryption. No user can choose it."""

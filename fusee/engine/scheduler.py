@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from fusee.base.limits import BLOCKED_TURNS_MAX
 from fusee.engine.commands.limits import load_limits
 from fusee.engine.commands.restore_pause import load_pause
+from fusee.engine.core import WARNING
 from fusee.engine.deadline import control_timer_fired
 from fusee.engine.encryption import begin_encryption
 from fusee.engine.hidden_runs import append_hidden
@@ -23,7 +24,7 @@ from fusee.engine.residency.crash_loop import BLOCKED_LOOP, CrashLoopGuard
 from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.takeover import ActiveRunLoader, TakeoverReplay
 from fusee.engine.run_state import Hold, RunState
-from fusee.engine.run_table import RATES_ID
+from fusee.engine.run_table import RATES_ID, WAITING_CALLS_ID
 from fusee.engine.stored_rates import load_rates
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION, PREFETCH_POSITION, TRIAL_POSITION
 from fusee.engine.turns import deliver, load, replay_one, timer_fired
@@ -35,6 +36,11 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.residency.timer_index import TimerIndex
     from fusee.engine.run_index import RunIndex
+
+_CALLS_WAIT = (
+    "a server has stored starts or signals in this directory that no worker has executed, and an"
+    " engine leaves them alone; open the directory with `fusee server`, and start a worker"
+)
 
 
 class RunScheduler:
@@ -171,6 +177,10 @@ class RunScheduler:
         load_pause(self.core)
         begin_encryption(self.core)
         load_limits(self.core)
+        if (table := self.core.table).newest_between(
+            WAITING_CALLS_ID, 1, table.last_ordinal(WAITING_CALLS_ID)
+        ):
+            self.core.say([(WARNING, _CALLS_WAIT)])
         load_rates(self.core, partial(append_hidden, self.core, RATES_ID), hashes_keys=True)
         self.core.note_reign_start()
         CrashLoopGuard(self.core, may_blame=not self.has_injected_crashes).install()

@@ -20,6 +20,7 @@ from fusee.record.kinds import (
     Action,
     AnyRecord,
     AttemptFailed,
+    CallStored,
     ChildEnded,
     ChildrenInherited,
     ChildReopened,
@@ -209,7 +210,14 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.has_update_requests = True
         case UpdateRefused() | UpdatesKnown():
             pass  # Only the index of updates uses them.
-        case LimitsChanged() | LeasesChanged() | RatesUsed() | QueuesChanged() | NamespaceChosen():
+        case (
+            CallStored()
+            | LimitsChanged()
+            | LeasesChanged()
+            | RatesUsed()
+            | QueuesChanged()
+            | NamespaceChosen()
+        ):
             pass  # Their runs have no code.
         case ChildStarted() | ChildrenInherited() | ChildEnded() | ChildReopened() | WaiterAdded():
             history.has_links = True

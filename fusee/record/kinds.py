@@ -241,6 +241,8 @@ class SignalReceived(Record, frozen=True, tag=6):
     by: str = ""
     reason: str = ""
     """Who sent it and why, if an operator did. From format level 5 on (K-4)."""
+    call_id: str = ""
+    """Identifies the stored call that has brought it (SQ-5). From format level 5 on."""
 
 
 class Drawn(Record, frozen=True, tag=7):
@@ -780,6 +782,26 @@ class QueuesChanged(Record, frozen=True, tag=59):
     requests: tuple[str, ...]
 
 
+class CallStored(Record, frozen=True, tag=60):
+    """A start or a signal that a server keeps for a worker. From format level 5 on (K-4).
+
+    It belongs to no user's run; see `engine.stored_calls`.
+    """
+
+    at_us: int
+    workflow_id: str
+    name: str
+    """The name of the workflow, or of the signal."""
+    version: str | None
+    """None for a signal."""
+    call: bytes
+    """The request, as its client has encoded and perhaps encrypted it."""
+    is_encrypted: bool
+    is_repeat: bool
+    """Whether the client has sent it before, so that another copy may have taken effect."""
+    refusal: str = ""
+
+
 class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The lease of one shard. `worker` is its holder's ID in hexadecimal."""
 
@@ -830,6 +852,7 @@ AnyRecord = (
     | RatesUsed
     | NamespaceChosen
     | LeasesChanged
+    | CallStored
     | Configured
     | Queued
     | Debounced

@@ -145,6 +145,8 @@ class ServerBackend:
             lost=coordinator.reign.outages.lost_workers(),
             unowned=coordinator.reign.outages.unowned_count(),
             key_refusal=coordinator.reign.outages.key_refusal,
+            stored_calls=coordinator.reign.stored.count,
+            refused_calls=coordinator.reign.stored.refused_count,
         )
 
     def finalize_upgrade(self) -> None:

@@ -16,7 +16,6 @@ from msgspec.structs import replace
 from fusee.api import requests
 from fusee.api.code_types import CodeTypes
 from fusee.api.encryption import KEY_NEEDED, without_key
-from fusee.api.envelopes import Unread
 from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.forwarding import value_of
@@ -29,11 +28,8 @@ from fusee.record.kinds import Status
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.server.control import ControlRecorder
 from fusee.server.reign import can_read
-from fusee.server.routing import no_worker_has
+from fusee.server.routing import no_worker_has, reply_of
 from fusee.server.session import PendingCall
-from fusee.wire.body import body_decoder
-from fusee.wire.calls import CallReply
-from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import NO_WORKER, Answer, Retry
 
 if TYPE_CHECKING:
@@ -42,8 +38,10 @@ if TYPE_CHECKING:
     from fusee.client.local import Handler, LocalDispatcher
     from fusee.engine.commands.control import ControlResult
     from fusee.engine.permits import LimitInfo
+    from fusee.engine.stored_calls import StoredCallInfo
     from fusee.server.coordinator import Coordinator
     from fusee.server.reign import Reign
+    from fusee.server.stored_calls import StoredCalls
 
 T = TypeVar("T")
 
@@ -56,7 +54,6 @@ _NOT_LAPSED = (
     " nothing was done, so try again"
 )
 _encode = msgspec.msgpack.Encoder().encode
-_decode_reply = body_decoder(CallReply)
 
 
 class ServerHandlers:
@@ -84,6 +81,9 @@ class ServerHandlers:
         local.register(requests.EndRestorePauseRequest, self._end_restore_pause)
         local.register(requests.NamespaceRequest, self._namespace)
         local.register(requests.RelayRequest, self._relay)
+        local.register(requests.StoreCallRequest, self._store_call)
+        local.register(requests.ListStoredCallsRequest, self._list_stored_calls)
+        local.register(requests.ChangeStoredCallRequest, self._change_stored_call)
 
     def _route(self, handler: Handler, request: requests.Request[T]) -> Coroutine[Any, Any, T]:
         workflow_id = request.routing_id
@@ -118,7 +118,7 @@ class ServerHandlers:
             encoded = _encode(sent)
             end = await self._ask(reign, workflow_id, encoded, sent.needed_code)
             if isinstance(end, Answer):
-                return request.result_of(value_of(_reply_of(end.reply)))
+                return request.result_of(value_of(reply_of(end.reply)))
             if end.may_have_begun:
                 raise NotPrimary(end.text)
             tries = tries + 1 if end.text == NO_WORKER else 0
@@ -184,7 +184,7 @@ class ServerHandlers:
         end = await self._ask(reign, None, _encode(request), code)
         if isinstance(end, Retry):
             raise NotPrimary(end.text)
-        return request.result_of(value_of(_reply_of(end.reply)))
+        return request.result_of(value_of(reply_of(end.reply)))
 
     async def _code_types(self, request: requests.CodeTypesRequest) -> CodeTypes:
         """Collect the types of each workflow from a worker that has its preferred version."""
@@ -198,7 +198,7 @@ class ServerHandlers:
                 end = await self._ask(reign, None, _encode(requests.CodeTypesRequest(*code)), code)
                 if isinstance(end, Retry):
                     raise NotPrimary(end.text)
-                answer = request.result_of(value_of(_reply_of(end.reply)))
+                answer = request.result_of(value_of(reply_of(end.reply)))
                 settled = {one: types for one, types in found.workflows.items() if one < name}
                 found = merged(found, answer)
                 found.workflows.update(settled)
@@ -252,6 +252,34 @@ class ServerHandlers:
         await self._local.committed(core.log.appended)
         return read_namespace(core.table)
 
+    async def _stored_calls(self, request: requests.Request[Any]) -> StoredCalls:
+        """Return the stored calls once this primary has read those of its predecessor."""
+        request.check_level(self._local.format_level)
+        reign = self._reign()
+        await reign.stored.loaded.wait()
+        await self._local.admit()
+        if self._reign() is not reign:
+            raise NotPrimary("this server has lost its role during the call")
+        return reign.stored
+
+    async def _store_call(self, request: requests.StoreCallRequest) -> None:
+        stored = await self._stored_calls(request)
+        stored.check(request)
+        await self._local.committed(self._local.guarded(stored.store, request))
+
+    async def _list_stored_calls(
+        self, request: requests.ListStoredCallsRequest
+    ) -> list[StoredCallInfo]:
+        found = (await self._stored_calls(request)).describe(request)
+        await self._local.confirmed()
+        return found
+
+    async def _change_stored_call(self, request: requests.ChangeStoredCallRequest) -> bool:
+        exists = self._local.guarded((await self._stored_calls(request)).change, request)
+        await self._local.committed(self._core.log.appended)
+        await self._local.confirmed()
+        return exists
+
     async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:
         await self._local.admit()
         log, core = self._reign().log, self._core
@@ -271,11 +299,3 @@ def _with_version(reign: Reign, request: requests.Request[Any]) -> requests.Requ
     if not isinstance(request, requests.StartRequest) or request.version:
         return request
     return replace(request, version=reign.preferred_version(request.workflow))
-
-
-def _reply_of(encoded: bytes) -> CallReply | Unread:
-    try:
-        reply: CallReply = _decode_reply(encoded)
-    except BadFrame as error:
-        return Unread(str(error))
-    return reply

@@ -35,6 +35,7 @@ from fusee.server.remote_code import announce_code
 from fusee.server.routing import CallRouter
 from fusee.server.session import SessionError
 from fusee.server.shared_log import SharedLog
+from fusee.server.stored_calls import StoredCalls
 from fusee.wire import worker_messages as messages
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import ErrorReply
@@ -115,6 +116,7 @@ class Reign:
         self.is_encrypted = has_marker(core)
         """Whether the encryption marker is committed, or precedes every further append."""
         self.key = KeyInUse(core.table, clock)
+        self.stored = StoredCalls(parts, self.log, self.leases, self.router, self.key)
         self._hangs = RecentHangs(core)
         self._holds = HeldRuns(core)
         self._heartbeats: dict[Session, int] = {}
@@ -195,6 +197,7 @@ class Reign:
         """See `LeaseListener.on_granted`."""
         if (owner := self.leases.shards[shard].session) is not None:
             self._hangs.tell(owner, shard)
+        self.stored.send_all()
         self.router.send_queued(shard)
 
     def on_released(self, session: Session, shard: int) -> None:
@@ -204,6 +207,8 @@ class Reign:
 
     def after_iteration(self) -> None:
         """Do the work that all messages of one iteration share."""
+        if not self.stored.is_loaded:
+            self.stored.load_some()
         if self.leases.is_plan_due:
             self.leases.plan()
             self.router.check_queues()
@@ -218,11 +223,13 @@ class Reign:
             self._census.note_wanted(shard, code)
         self.permits.tick()
         self.outages.tick()
+        self.stored.tick()
 
     def close(self) -> None:
         """End the reign, after all of its sessions. The recorded leases stay as they are (SV-7)."""
         self._census.set_active(False)
         self.permits.close()
+        self.stored.close()
         self.router.check_queues(is_final=True)
 
     def _request_plan(self) -> None:
@@ -331,7 +338,8 @@ class Reign:
             call.code = call.code[0], self.preferred_version(call.code[0])
         request, table = None, self._core.table
         if call.workflow_id is not None:
-            if self.leases.is_vacant(shard_of(call.workflow_id, table.shard_count)):
+            is_vacant = self.leases.is_vacant(shard_of(call.workflow_id, table.shard_count))
+            if is_vacant and not self.router.waits_for_stored(call):
                 request = request_without_worker(table, call.request)
             if request is None:
                 self.router.route(call)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.api.envelopes import Unread
 from fusee.base.checksum import shard_of
 from fusee.base.errors import FuseeError, Overloaded, RunStoreDamaged, UnknownWorkflow
 from fusee.base.limits import (
@@ -23,7 +24,9 @@ from fusee.base.limits import (
 from fusee.record.failure.encode import encode_failure
 from fusee.server.lookups import size_of, state_for_call
 from fusee.server.session import PendingCall, SessionError
-from fusee.wire.calls import ErrorReply
+from fusee.wire.body import body_decoder
+from fusee.wire.calls import CallReply, ErrorReply
+from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import (
     NO_WORKER,
     AdminCall,
@@ -35,6 +38,8 @@ from fusee.wire.worker_messages import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.base.clock import Clock
     from fusee.engine.run_table import RunTable
     from fusee.server.leases import LeaseTable
@@ -47,6 +52,8 @@ QUEUED_NS_MAX = 2_000_000_000
 SMALL_ANSWER_BYTES = 1 * KIB
 """A larger answer is not queued for a congested origin, which asks again instead (SV-12)."""
 _NO_OWNER = "the shard of this ID has no owner that takes calls; see `fusee cluster status`"
+_BEHIND_STORED = "calls that were stored for this ID must be executed first; see `fusee calls list`"
+_decode_reply = body_decoder(CallReply)
 _encode = msgspec.msgpack.Encoder().encode
 
 
@@ -54,6 +61,15 @@ def no_worker_has(code: Code, which: str = "") -> UnknownWorkflow:
     """Return the error for a workflow version that is missing. `which` restricts the workers."""
     name = "@".join(filter(None, code))
     return UnknownWorkflow(f"no connected worker {which}has the workflow {name}; start one")
+
+
+def reply_of(encoded: bytes) -> CallReply | Unread:
+    """Decode the reply in a worker's answer."""
+    try:
+        reply: CallReply = _decode_reply(encoded)
+    except BadFrame as error:
+        return Unread(str(error))
+    return reply
 
 
 class CallRouter:
@@ -68,6 +84,8 @@ class CallRouter:
         """By shard, the calls that wait for an owner, oldest first."""
         self._queued_count = self._queued_bytes = 0
         self._last_number = 0
+        self.waits_for_stored: Callable[[PendingCall], bool] = lambda call: False
+        """Returns whether a call must wait for the stored calls of its ID (SQ-4)."""
 
     # ------------------------------------------------------------ origins
 
@@ -181,7 +199,8 @@ class CallRouter:
             for call in list(self._queues.get(shard, ())):
                 if call.queued_ns > oldest_ns and not is_final:
                     break
-                self.finish(call, Retry(1, False, text, self._leases.is_vacant(shard)))
+                why = _BEHIND_STORED if self._leases.workers and call.after_stored else text
+                self.finish(call, Retry(1, False, why, self._leases.is_vacant(shard)))
 
     # ------------------------------------------------------------ one call
 
@@ -191,6 +210,8 @@ class CallRouter:
         if code is not None and lacks_code and self._leases.moves_for(call.shard, code):
             return False
         if owner is None or owner.is_congested or len(owner.routed) >= ROUTED_CALLS_MAX:
+            return False
+        if self.waits_for_stored(call):
             return False
         assert call.workflow_id is not None
         try:

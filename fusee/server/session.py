@@ -88,6 +88,8 @@ class PendingCall:
     queued_ns: int = 0
     owner: Session | None = None
     owner_number: int = 0
+    after_stored: int = 0
+    """The number of the last stored call that it waits for (SQ-4)."""
     cancel: Callable[[], object] | None = None
     """Set while the server itself executes the call."""
 

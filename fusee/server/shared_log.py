@@ -18,7 +18,7 @@ from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import BATCH_CLOSE_BYTES, ID_BYTES_MAX, KIB
 from fusee.engine.run_state import RunState
-from fusee.engine.run_table import LEASES_ID, RATES_ID
+from fusee.engine.run_table import LEASES_ID, RATES_ID, REFUSED_CALLS_ID, WAITING_CALLS_ID
 from fusee.log.batch import BATCH_BYTES_MAX
 from fusee.record.group import (
     CLOSES,
@@ -47,6 +47,7 @@ if TYPE_CHECKING:
 TICKET_BYTES_MAX = BATCH_BYTES_MAX - 4 * KIB
 """The groups of one ticket must fit in one batch, with its header and its table of sections."""
 UNUSED_IDS_MAX = 10_000
+_SERVER_IDS = (LEASES_ID, RATES_ID, WAITING_CALLS_ID, REFUSED_CALLS_ID)
 _FINAL_STATUSES = frozenset(Status) - {Status.RUNNING}
 
 Head = tuple[int, int, bool]
@@ -105,8 +106,12 @@ class SharedLog:
 
     def append_own(self, workflow_id: str, encoded: Sequence[bytes]) -> Ticket:
         """Append groups of a reserved ID, or of a vacant shard (SV-17), under one ticket."""
-        shard = shard_of(workflow_id, self._core.table.shard_count)
-        groups = [(0, shard, data) for data in encoded]
+        return self.append_own_groups([(workflow_id, data) for data in encoded])
+
+    def append_own_groups(self, encoded: Sequence[tuple[str, bytes]]) -> Ticket:
+        """Like `append_own`, for groups that each come with their ID."""
+        count = self._core.table.shard_count
+        groups = [(0, shard_of(workflow_id, count), data) for workflow_id, data in encoded]
         return self._append(groups, *self._check(groups, is_own=True), None)
 
     def last_ordinal(self, workflow_id: str) -> int:
@@ -186,7 +191,7 @@ class SharedLog:
                 head = self._committed_head(workflow_id)
             # Nearly all groups only add a turn to an open run.
             if group.marks or head != (shard, group.ordinal, True) or not records:
-                if head[0] != shard or (workflow_id in (LEASES_ID, RATES_ID) and not is_own):
+                if head[0] != shard or (workflow_id in _SERVER_IDS and not is_own):
                     raise BadGroup(f"the ID {workflow_id[:100]!r} is not in shard {shard}")
                 after = _head_after(head, group, records)
                 if after != head:

@@ -22,7 +22,7 @@ from fusee.worker.holds import HoldReporter
 from fusee.worker.message_sender import MessageSender
 from fusee.worker.permits import RemotePermits
 from fusee.worker.routed_calls import RoutedCallHandler
-from fusee.worker.router import WorkerRouter
+from fusee.worker.router import ClientRouter, WorkerRouter
 from fusee.worker.shards import ShardOwner
 from fusee.worker.stragglers import OwnStragglers
 
@@ -61,7 +61,8 @@ class WorkerController:
         handlers = WorkerHandlers(local, parts.registry, parts.loop)
         handlers.register(parts.remote_versions)
         with_runs = handlers.with_runs
-        self.router = router = WorkerRouter(local, link, parts.loop, self._check_usable)
+        router_class = WorkerRouter if hello.takes_shards else ClientRouter
+        self.router = router = router_class(local, link, parts.loop, self._check_usable)
         self._detached = DetachedSteps(core, parts.runner, router.forward_outcomes, parts.loop)
         self._messages = MessageSender(
             parts.scheduler, parts.loop, router.call, with_runs, parts.node.stop

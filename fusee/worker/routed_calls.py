@@ -8,14 +8,16 @@ from typing import TYPE_CHECKING, Any
 from msgspec.structs import replace
 
 from fusee.api.envelopes import Unread
-from fusee.api.requests import AnyRequest, StartRequest
+from fusee.api.requests import AnyRequest, ExecuteStoredRequest, StartRequest, StoredOutcome
 from fusee.base.errors import EngineStopped, NotPrimary, Overloaded
 from fusee.base.limits import ROUTED_ANSWER_BYTES_MAX
 from fusee.client.encryption import encode_message
 from fusee.client.local import NOT_OWNED
 from fusee.client.request_executor import RequestExecutor, error_reply
 from fusee.client.start_check import KnownCode
+from fusee.client.stored_calls import outcome_of, unpack_call
 from fusee.wire.body import body_decoder
+from fusee.wire.calls import SignalReply
 from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import Answer, Retry
 
@@ -51,6 +53,7 @@ class RoutedCallHandler(RequestExecutor):
         self._link = link
         self._index = index
         self._tasks: dict[int, asyncio.Task[None]] = {}
+        local.register(ExecuteStoredRequest, self._execute_stored)
 
     def on_call(self, call: RoutedCall) -> None:
         """Begin to execute a call for one of this worker's shards, or for its code."""
@@ -113,3 +116,15 @@ class RoutedCallHandler(RequestExecutor):
         if call.is_from_operator and isinstance(request, StartRequest):
             request = replace(request, retention_s=None)  # Its input is plain JSON.
         return encode_message(await self._reply_to(request))
+
+    async def _execute_stored(self, stored: ExecuteStoredRequest) -> StoredOutcome:
+        core = self._local.core
+        try:
+            reply = await self._execute(unpack_call(core, stored, f"{self._who},"))
+        except Exception as error:
+            if isinstance(error, NotPrimary | EngineStopped) or core.closing:
+                raise
+            return outcome_of(core, error)
+        if isinstance(reply, SignalReply) and reply.input_differs:
+            return StoredOutcome("SignalDropped: the run has another signal with this ID")
+        return StoredOutcome()

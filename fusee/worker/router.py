@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from fusee.api.encryption import REASON_DROPPED
 from fusee.api.envelopes import Unread
-from fusee.api.requests import OutcomesRequest
+from fusee.api.requests import OutcomesRequest, StartRequest
 from fusee.base.errors import KeyMissing, NoQuorum, OutcomeUnknown, PayloadTooLarge
 from fusee.base.limits import (
     FORWARDED_CALL_BYTES_MAX,
@@ -31,14 +31,15 @@ from fusee.base.logging import logger
 from fusee.client.encryption import encode_message, forward
 from fusee.client.forwarding import RequestLost, TooManyRequests, value_of
 from fusee.client.retries import CALL_S, REPEAT, RetryingCaller
+from fusee.client.stored_calls import STORES, pack_call
 from fusee.client.waiters import fail_in_batches
 from fusee.wire.body import body_decoder
-from fusee.wire.calls import CallReply
+from fusee.wire.calls import CallReply, StartReply
 from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import Call, Forget
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Coroutine
 
     from fusee.api.requests import Request
     from fusee.base.errors import EngineError
@@ -195,6 +196,21 @@ class WorkerRouter(RetryingCaller):
         finally:
             self._pending.pop(number, None)
             self._size_bytes -= len(data)
+
+
+class ClientRouter(WorkerRouter):
+    """The `Caller` of a client, which can have the server store a start or a signal (SQ-1)."""
+
+    def call(self, request: Request[T]) -> Coroutine[Any, Any, T]:
+        """See `Caller.call`."""
+        return self._store(request) if STORES.get() else super().call(request)
+
+    async def _store(self, request: Any) -> Any:
+        first = request.for_first_attempt(self._local.entropy)
+        if not isinstance(request, StartRequest):
+            first = replace(first, call_id=self._local.entropy(8).hex())
+        await super().call(pack_call(self._local.core, first))
+        return StartReply(0, False, False) if isinstance(request, StartRequest) else False
 
 
 async def _send_without_key(request: Request[Any], send: Send) -> Any:

@@ -56,6 +56,16 @@ WORKER_METRICS = (
         _of_report(lambda report: {(): len({frozenset(one.workflows) for one in report.workers})}),
     ),
     Metric(
+        "fusee_server_stored_calls",
+        "Stored starts and signals that wait for a worker.",
+        _of_report(lambda report: {(): report.stored_calls}),
+    ),
+    Metric(
+        "fusee_server_stored_calls_refused_total",
+        "Stored starts and signals that a worker has refused.",
+        _of_report(lambda report: {(): report.refused_calls}),
+    ),
+    Metric(
         "fusee_server_sessions_refused_total",
         "Connections of workers and clients that were refused or cut off.",
         _of_report(lambda report: {(why,): count for why, count in report.refused.items()}),

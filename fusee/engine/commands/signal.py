@@ -52,15 +52,19 @@ def signal(
     payload: bytes,
     since: int = 0,
     actor: Actor | None = None,
+    call_id: str = "",
 ) -> SignalAccepted:
     """Record a signal. Raises `CommandRefusal`, and then appends nothing.
 
     A repeated signal is acknowledged again, even if its run has finished since: the sender lost the
     first answer, and a refusal would suggest that the signal was lost. `since` is the ID's newest
     ordinal at the first send. If any run from there on has the signal, no later run gets it (CA-7).
+    With a `call_id`, only the signal of that very call counts there (SQ-5).
     """
     if since and ordinal is None:
         for earlier in runs_since(core.table, workflow_id, since):
+            if call_id and all(one.call_id != call_id for one in signals_in(earlier)[0].values()):
+                continue
             past = was_received(core, earlier, signal_id, name, payload)
             if past is not None:
                 return SignalAccepted(ticket_of(core, earlier), input_differs=not past)
@@ -89,6 +93,8 @@ def signal(
     record = next_signal(core, run, signals, name, signal_id, payload, sender="")
     if actor is not None:
         record = replace(record, by=actor.by, reason=actor.reason)
+    if call_id:
+        record = replace(record, call_id=call_id)
     signals.add(record)
     ticket = core.append(run, [record])
     core.wake()

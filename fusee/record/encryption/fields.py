@@ -49,6 +49,7 @@ ENCRYPTED = frozenset(
 )
 CLEAR = frozenset(
     {
+        "CallStored.call",  # Its client has encrypted it as a whole.
         "Controlled.request_id",
         "Debounced.request_id",
         "NextStart.request_id",

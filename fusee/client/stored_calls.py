@@ -1,0 +1,106 @@
+"""The two ends of a stored call: the client that packs it, and the worker that unpacks it."""
+
+from __future__ import annotations
+
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, TypeVar
+
+from fusee.api.encryption import encrypt_call
+from fusee.api.envelopes import Unread
+from fusee.api.requests import (
+    AnyRequest,
+    SignalRequest,
+    StartRequest,
+    StoreCallRequest,
+    StoredOutcome,
+)
+from fusee.base.errors import (
+    Backlogged,
+    EngineError,
+    KeyMissing,
+    PayloadTooLarge,
+    UnknownWorkflow,
+)
+from fusee.base.limits import STORED_CALL_BYTES_MAX
+from fusee.client.encryption import decrypt_request, encode_message
+from fusee.engine.encryption import NO_KEY, has_marker, is_confidential
+from fusee.wire.body import body_decoder
+from fusee.wire.frame import BadFrame
+
+if TYPE_CHECKING:
+    from fusee.api.requests import Caller, ExecuteStoredRequest, Request
+    from fusee.engine.core import Core
+
+R = TypeVar("R")
+
+STORES: ContextVar[bool] = ContextVar("fusee_stores", default=False)
+"""Tells a client's router to store the present call. Tracing lies between the two."""
+ERROR_CHARS_MAX = 500
+_TEMPORARY = (EngineError, UnknownWorkflow, KeyMissing, Backlogged)
+"""The errors that say nothing against the call itself. Their texts have no user data."""
+_decode_request = body_decoder(AnyRequest)
+
+
+class StoringCaller:
+    """Wraps the `Caller` of a client, so that the server stores starts and signals."""
+
+    def __init__(self, inner: Caller) -> None:
+        self._inner = inner
+
+    @property
+    def format_level(self) -> int:
+        """See `Caller.format_level`."""
+        return self._inner.format_level
+
+    async def call(self, request: Request[R]) -> R:
+        """See `Caller.call`."""
+        token = STORES.set(_can_store(request))
+        try:
+            return await self._inner.call(request)
+        finally:
+            STORES.reset(token)
+
+
+def _can_store(request: Request[Any]) -> bool:
+    """A caller that goes on to wait for a result must learn of a refusal, and needs a worker."""
+    if isinstance(request, StartRequest):
+        return request.is_acknowledged and not (request.message and request.message.is_update)
+    return isinstance(request, SignalRequest)
+
+
+def pack_call(core: Core, request: StartRequest | SignalRequest) -> StoreCallRequest:
+    """Return the request that stores a call, which must have its idempotency key."""
+    call, cipher = encode_message(request.at_level(core.log.format_level)), core.table.codec.cipher
+    if len(call) > STORED_CALL_BYTES_MAX:
+        text = f"the call has {len(call):,} bytes, and may have {STORED_CALL_BYTES_MAX:,}"
+        raise PayloadTooLarge(f"{text}; send less", len(call), STORED_CALL_BYTES_MAX, "call")
+    key_ids: list[str] = []
+    if cipher is not None and is_confidential(core):
+        call, key_ids = encrypt_call(cipher, call), list(cipher.key_ids)
+    elif has_marker(core):
+        raise KeyMissing(NO_KEY)
+    name, version = request.needed_code or (getattr(request, "name", ""), None)
+    return StoreCallRequest(request.workflow_id, name, version, call, request.identity, key_ids)
+
+
+def unpack_call(core: Core, stored: ExecuteStoredRequest, who: str) -> Request[Any] | Unread:
+    """Return the request of a stored call. Raises `KeyMissing` or `DecodeError`."""
+    request: Request[Any] | Unread
+    if stored.is_encrypted:
+        request = decrypt_request(core.table.codec.cipher, stored.call, who)
+    else:
+        try:
+            request = _decode_request(stored.call)
+        except BadFrame as error:
+            request = Unread(str(error))
+    if stored.is_repeat and not isinstance(request, Unread):
+        return request.for_retry(since=1)
+    return request
+
+
+def outcome_of(core: Core, error: Exception) -> StoredOutcome:
+    """Return what the server learns of an error. A refusal's text may quote user data (EN-6)."""
+    is_temporary, name = isinstance(error, _TEMPORARY), type(error).__name__
+    if is_confidential(core) and not is_temporary:
+        return StoredOutcome(name)
+    return StoredOutcome(f"{name}: {error}"[:ERROR_CHARS_MAX], is_temporary)

@@ -1,0 +1,379 @@
+"""Keep the starts and signals of clients that do not wait for a worker, and have them executed.
+
+    stored ──committed──> waiting ──first of its ID──> sent ──executed──> deleted
+                             ^──── no answer, or a temporary error ──┴──refused──> kept
+
+Memory has only the number and the size of each waiting call. The log has the rest (SQ-1 to SQ-5).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, deque
+from dataclasses import dataclass, field
+from functools import partial
+from heapq import heappop, heappush
+from itertools import islice
+from typing import TYPE_CHECKING
+
+import msgspec
+from msgspec.structs import replace
+
+from fusee.api.encryption import KEY_NEEDED
+from fusee.api.requests import ExecuteStoredRequest, StoredOutcome
+from fusee.base.checksum import shard_of
+from fusee.base.durations import instant
+from fusee.base.errors import KeyMissing, Overloaded, RunStoreDamaged
+from fusee.base.format_levels import FormatLevel
+from fusee.base.limits import MIB
+from fusee.base.logging import logger
+from fusee.client.forwarding import value_of
+from fusee.engine.encryption import has_marker
+from fusee.engine.hidden_runs import hidden_groups
+from fusee.engine.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
+from fusee.engine.stored_calls import StoredCallInfo, find_call, hidden_id_of, read_calls
+from fusee.record.group import encode_deletion
+from fusee.record.kinds import CallStored
+from fusee.server.keys import newest_key_id
+from fusee.server.routing import reply_of
+from fusee.server.session import PendingCall
+from fusee.wire.worker_messages import Retry
+
+if TYPE_CHECKING:
+    from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest, StoreCallRequest
+    from fusee.base.ids import Ticket
+    from fusee.runtime.parts import EngineParts
+    from fusee.server.keys import KeyInUse
+    from fusee.server.leases import LeaseTable
+    from fusee.server.routing import CallRouter
+    from fusee.server.shared_log import SharedLog
+    from fusee.wire.worker_messages import Answer
+
+LOGGER = logger("fusee.server")
+WAITING_MAX, WAITING_BYTES_MAX = 100_000, 1024 * MIB
+REFUSED_MAX, REFUSED_RETENTION_S = 100_000, 30 * 86_400
+SENT_MAX, SENT_BYTES_MAX = 32, MIB
+"""How many calls of one shard are with its owner. One call may exceed the size."""
+LOADED_MAX = 500
+"""How many calls a new primary reads in one iteration of its loop."""
+PAUSE_NS_MIN, PAUSE_NS_MAX = 1_000_000_000, 60_000_000_000
+_LEVEL = FormatLevel.STORED_CALLS
+_encode = msgspec.msgpack.Encoder().encode
+
+
+@dataclass(slots=True)
+class _Line:
+    """The waiting calls of one workflow ID."""
+
+    calls: deque[tuple[int, int]] = field(default_factory=deque[tuple[int, int]])
+    """The number and the size of each, oldest first."""
+    may_have_begun: bool = False
+    """Whether a worker may have executed the first."""
+    is_sent: bool = False
+    """Whether the first is with a worker, or its deletion is under way."""
+    pause_ns: int = 0
+    error: str = ""
+    """The temporary error of the first."""
+
+
+class StoredCalls:
+    """The stored calls during one reign."""
+
+    def __init__(
+        self,
+        parts: EngineParts,
+        log: SharedLog,
+        leases: LeaseTable,
+        router: CallRouter,
+        key: KeyInUse,
+    ) -> None:
+        self._core = parts.core
+        self._clock = parts.environment.clock
+        self._log = log
+        self._leases = leases
+        self._router = router
+        self._key = key
+        self._key_of_data: str | None = None
+        self._lines: dict[str, _Line] = {}
+        self._ready: dict[int, dict[str, None]] = {}
+        """By shard, the IDs whose first call can be sent."""
+        self._paused: list[tuple[int, str]] = []
+        """A heap of the IDs that wait after a temporary error, each with the end of its pause."""
+        self._sent: Counter[int] = Counter()
+        self._sent_bytes: Counter[int] = Counter()
+        self.count = self._size_bytes = self.refused_count = 0
+        self.loaded = asyncio.Event()
+        self.is_loaded = False
+        self._unread = read_calls(parts.core.table, is_refused=False)
+        self._is_closed = False
+        router.waits_for_stored = self._is_behind
+        self.load_some()
+
+    def close(self) -> None:
+        """Send nothing more, because the reign has ended."""
+        self._is_closed = True
+        self.loaded.set()
+
+    # ------------------------------------------------------------ a new primary
+
+    def load_some(self) -> None:
+        """Read the next calls that an earlier primary has left. Raises `RunStoreDamaged`."""
+        found = list(islice(self._unread, LOADED_MAX))
+        for number, call in found:
+            line = self._lines.setdefault(call.workflow_id, _Line(may_have_begun=True))
+            line.calls.appendleft((number, len(call.call)))
+            self._count(1, len(call.call))
+        if len(found) == LOADED_MAX:
+            self._core.wake()
+            return
+        self.is_loaded = True
+        self.loaded.set()
+        for workflow_id in sorted(self._lines, key=lambda one: self._lines[one].calls[0]):
+            self._offer(workflow_id)
+
+    # ------------------------------------------------------------ clients and operators
+
+    def check(self, request: StoreCallRequest) -> None:
+        """Raise `Overloaded` or `KeyMissing` if a call must not be acknowledged."""
+        if self.count >= WAITING_MAX or self._size_bytes + len(request.call) > WAITING_BYTES_MAX:
+            raise Overloaded(
+                f"{self.count:,} stored calls with {self._size_bytes:,} bytes wait for a worker,"
+                " and the server keeps no more; nothing was done. See `fusee calls list`"
+            )
+        if not request.key_ids:
+            if has_marker(self._core):
+                raise KeyMissing(KEY_NEEDED)
+            return
+        if not self._key.key_id and self._key_of_data is None:
+            self._key_of_data = newest_key_id(self._core.table)
+        in_use = self._key.key_id or self._key_of_data
+        if in_use and in_use not in request.key_ids:
+            text = f"the workers encrypt with key {in_use}, which this client lacks"
+            raise KeyMissing(f"{text}; give it their key file", in_use)
+
+    def store(self, request: StoreCallRequest) -> Ticket:
+        """Append a client's call."""
+        call = CallStored(
+            self._core.log.now_us(),
+            request.workflow_id,
+            request.name,
+            request.version,
+            request.call,
+            is_encrypted=bool(request.key_ids),
+            is_repeat=request.is_retry,
+        )
+        return self._append_waiting(call, [])
+
+    def change(self, request: ChangeStoredCallRequest) -> bool:
+        """Append the retry or the deletion of a call, and return whether the call exists."""
+        number, is_refused = request.number, request.is_refused
+        call = find_call(self._core.table, number, is_refused=is_refused)
+        if call is None:
+            return False
+        deletion = _deletion(number, is_refused=is_refused)
+        if request.retries:
+            again = replace(call, at_us=self._core.log.now_us(), is_repeat=True, refusal="")
+            self._append_waiting(again, [deletion])
+        else:
+            ticket = self._log.append_own_groups([deletion])
+            if not is_refused:
+                self._core.gate.when(ticket, self._on_discarded, (call, number))
+        return True
+
+    def _on_discarded(self, discarded: tuple[CallStored, int]) -> None:
+        call, number = discarded
+        workflow_id, entry = call.workflow_id, (number, len(call.call))
+        line = self._lines.get(workflow_id)
+        if line is None or entry not in line.calls:
+            return
+        if line.calls[0] != entry:
+            line.calls.remove(entry)
+            self._count(-1, -len(call.call))
+        elif not line.is_sent:
+            self._ready.get(self._shard_of(workflow_id), {}).pop(workflow_id, None)
+            self._paused = sorted(one for one in self._paused if one[1] != workflow_id)
+            self._on_ended(workflow_id)
+
+    def describe(self, request: ListStoredCallsRequest) -> list[StoredCallInfo]:
+        """Return a page of the calls, newest first."""
+        found = read_calls(self._core.table, is_refused=request.is_refused, before=request.before)
+        return [
+            StoredCallInfo(
+                number,
+                instant(call.at_us),
+                call.workflow_id,
+                _kind_of(call),
+                call.name,
+                call.refusal or self._error_of(number, call),
+            )
+            for number, call in islice(found, request.limit)
+        ]
+
+    def _error_of(self, number: int, call: CallStored) -> str:
+        line = self._lines.get(call.workflow_id)
+        return line.error if line is not None and line.calls[0][0] == number else ""
+
+    def _append_waiting(self, call: CallStored, others: list[tuple[str, bytes]]) -> Ticket:
+        last = self._log.last_ordinal(WAITING_CALLS_ID)
+        (group,) = hidden_groups(WAITING_CALLS_ID, last, [call], [], _LEVEL)
+        ticket = self._log.append_own_groups([(WAITING_CALLS_ID, group), *others])
+        self._count(1, len(call.call))
+        self._core.gate.when(ticket, self._on_stored, (call.workflow_id, last + 1, len(call.call)))
+        return ticket
+
+    def _on_stored(self, stored: tuple[str, int, int]) -> None:
+        workflow_id, number, size_bytes = stored
+        line = self._lines.setdefault(workflow_id, _Line())
+        line.calls.append((number, size_bytes))
+        if len(line.calls) == 1:
+            self._offer(workflow_id)
+
+    def _count(self, count: int, size_bytes: int) -> None:
+        self.count += count
+        self._size_bytes += size_bytes
+
+    def _is_behind(self, call: PendingCall) -> bool:
+        """Return whether a client's call must wait for calls that were stored before it (SQ-4)."""
+        if callable(call.origin) or call.origin.takes_shards:
+            return False  # A stored call may itself wait for an operator, or for another run.
+        if not self.is_loaded:
+            return True
+        line = self._lines.get(call.workflow_id or "")
+        if line is None:
+            return False
+        call.after_stored = call.after_stored or line.calls[-1][0]
+        return line.calls[0][0] <= call.after_stored
+
+    # ------------------------------------------------------------ workers
+
+    def send_all(self) -> None:
+        """End all pauses, because the workers or the calls have changed."""
+        self.tick(until_ns=self._clock.monotonic_ns() + PAUSE_NS_MAX)
+
+    def tick(self, until_ns: int = 0) -> None:
+        """Send the calls whose pause has ended, and any that an owner could not take earlier."""
+        until_ns = until_ns or self._clock.monotonic_ns()
+        while self._paused and self._paused[0][0] <= until_ns:
+            workflow_id = heappop(self._paused)[1]
+            self._ready.setdefault(self._shard_of(workflow_id), {})[workflow_id] = None
+        for shard in list(self._ready):
+            self._send_ready(shard)
+
+    def _shard_of(self, workflow_id: str) -> int:
+        return shard_of(workflow_id, self._core.table.shard_count)
+
+    def _offer(self, workflow_id: str) -> None:
+        shard = self._shard_of(workflow_id)
+        self._ready.setdefault(shard, {})[workflow_id] = None
+        self._send_ready(shard)
+
+    def _send_ready(self, shard: int) -> None:
+        has_owner = self._leases.owner_of(shard) is not None
+        for workflow_id in list(islice(self._ready.get(shard, ()), SENT_MAX)):
+            is_full = self._sent[shard] >= SENT_MAX or self._sent_bytes[shard] >= SENT_BYTES_MAX
+            if self._is_closed or is_full or not has_owner:
+                return
+            del self._ready[shard][workflow_id]
+            try:
+                self._send(workflow_id, shard)
+            except RunStoreDamaged as error:
+                self._pause(workflow_id, f"RunStoreDamaged: {error}")
+        if not self._ready.get(shard):
+            self._ready.pop(shard, None)
+
+    def _send(self, workflow_id: str, shard: int) -> None:
+        line = self._lines[workflow_id]
+        number, size_bytes = line.calls[0]
+        call = find_call(self._core.table, number, is_refused=False)
+        if call is None:  # An operator has discarded it while it was sent.
+            line.is_sent = True
+            ticket = self._log.append_own_groups([_deletion(number, is_refused=False)])
+            self._core.gate.when(ticket, self._on_ended, workflow_id)
+            return
+        is_repeat = call.is_repeat or line.may_have_begun
+        request = ExecuteStoredRequest(workflow_id, call.call, call.is_encrypted, is_repeat)
+        code = None if call.version is None else (call.name, call.version)
+        self._sent[shard] += 1
+        self._sent_bytes[shard] += size_bytes
+        line.is_sent, on_end = True, partial(self._on_answer, call, request, shard)
+        self._router.route(PendingCall(on_end, 0, workflow_id, _encode(request), code, size_bytes))
+
+    def _on_answer(
+        self, call: CallStored, request: ExecuteStoredRequest, shard: int, end: Answer | Retry
+    ) -> None:
+        self._sent[shard] -= 1
+        self._sent_bytes[shard] -= len(call.call)
+        if self._is_closed:
+            return
+        if isinstance(end, Retry):
+            line = self._lines[call.workflow_id]
+            line.may_have_begun, line.is_sent = line.may_have_begun or end.may_have_begun, False
+            self._ready.setdefault(shard, {})[call.workflow_id] = None  # For the next tick.
+            return
+        try:
+            outcome = request.result_of(value_of(reply_of(end.reply)))
+        except Exception as error:  # The worker has not reached the call itself.
+            outcome = StoredOutcome(f"{type(error).__name__}: {error}", is_temporary=True)
+        if outcome.is_temporary:
+            self._pause(call.workflow_id, outcome.error)
+        else:
+            self._end(call, outcome.error)
+
+    def _pause(self, workflow_id: str, error: str) -> None:
+        line = self._lines[workflow_id]
+        line.error, line.pause_ns = error, min(max(2 * line.pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX)
+        line.is_sent = False
+        if not self._paused:
+            LOGGER.warning("a stored call for %r waits: %s", workflow_id, error)
+        heappush(self._paused, (self._clock.monotonic_ns() + line.pause_ns, workflow_id))
+
+    def _end(self, call: CallStored, refusal: str) -> None:
+        """Delete the first call of an ID, and keep a copy if it was refused (SQ-3)."""
+        number = self._lines[call.workflow_id].calls[0][0]
+        groups = [_deletion(number, is_refused=False)]
+        if refusal:
+            last = self._log.last_ordinal(REFUSED_CALLS_ID)
+            kept = replace(call, at_us=self._core.log.now_us(), refusal=refusal)
+            oldest = [last + 1 - REFUSED_MAX] if last >= REFUSED_MAX else []
+            added = hidden_groups(
+                REFUSED_CALLS_ID, last, [kept], oldest, _LEVEL, retention_s=REFUSED_RETENTION_S
+            )
+            ticket = self._log.append_own_groups(
+                groups + [(REFUSED_CALLS_ID, one) for one in added]
+            )
+            self._core.gate.when(ticket, self._report, (last + 1, kept))
+        else:
+            ticket = self._log.append_own_groups(groups)
+        self._core.gate.when(ticket, self._on_ended, call.workflow_id)
+
+    def _report(self, refused: tuple[int, CallStored]) -> None:
+        number, call = refused
+        self.refused_count += 1
+        LOGGER.warning(
+            "the stored %s %r for %r was refused (%s); to repeat it, run `fusee calls retry %d`",
+            _kind_of(call),
+            call.name,
+            call.workflow_id,
+            call.refusal,
+            number,
+        )
+
+    def _on_ended(self, workflow_id: str) -> None:
+        """Go on with an ID's next call. Only now can no primary repeat the last one (SQ-2)."""
+        calls, shard = self._lines.pop(workflow_id).calls, self._shard_of(workflow_id)
+        self._count(-1, -calls.popleft()[1])
+        if calls:
+            self._lines[workflow_id] = _Line(calls)
+            self._ready.setdefault(shard, {})[workflow_id] = None
+        if not self._is_closed:
+            self._router.send_queued(shard)
+            self._send_ready(shard)
+
+
+def _kind_of(call: CallStored) -> str:
+    return "signal" if call.version is None else "start"
+
+
+def _deletion(number: int, *, is_refused: bool) -> tuple[str, bytes]:
+    hidden_id = hidden_id_of(is_refused=is_refused)
+    return hidden_id, encode_deletion(hidden_id, number)
