@@ -25,6 +25,7 @@ from sim.harness.cluster import STEP_S, STEPS_MAX, ClusterHarness
 from sim.scenarios import ScenarioFailed
 from sim.server.deployment import Deployment
 from sim.server.faults import MS
+from sim.server.stored_calls import collect
 from sim.workloads.interpreter import workflows
 
 if TYPE_CHECKING:
@@ -65,7 +66,7 @@ class ServerHarness(ClusterHarness):
 
     def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """Return the application. A scenario may override this."""
-        return workflows(service)
+        return [*workflows(service), collect]
 
     async def settle(self) -> list[WorkerMachine]:
         """Wait until the shards are balanced, and return the workers."""

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from sim.workloads.interpreter import Service
 
 NAME: Final = "model_server"
-LEFT_OUT: Final = frozenset({"retention"})
+LEFT_OUT: Final = frozenset({"retention", "stored-calls"})
 FAMILIES: Final = tuple(sorted({*server.FAMILIES, *workload.FAMILIES} - LEFT_OUT))
 MARKS: Final = (*server.LEASE_MARKS, "check:permits", "old:level-4", "schedule:time")
 WORK: Final = {"workflows": 6, "steps": 20, "grants": 5}

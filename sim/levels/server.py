@@ -24,11 +24,14 @@ from sim.cluster.starvation import STARVE
 from sim.cluster.timed_faults import TimedFaults
 from sim.full.coverage import HAPPENINGS
 from sim.levels import cluster
-from sim.server import faults
+from sim.server import faults, stored_calls
 from sim.server.deployment import Deployment
 
 if TYPE_CHECKING:
+    from fusee.sdk.workflow import Workflow
     from fusee.testing.world.outcome import SeedOutcome
+    from sim.checkers.ledger import Ledger
+    from sim.workloads.interpreter import Service
 
 NAME: Final = "server"
 LEFT_OUT: Final = frozenset(
@@ -40,7 +43,7 @@ GROUP: Final = "group"
 ENCRYPTION: Final = "encryption"
 FAMILIES: Final = (
     *(name for name in cluster.FAMILIES if name not in LEFT_OUT),
-    *faults.FAMILIES, faults.WORKER_CRASH, GROUP, ENCRYPTION,
+    *faults.FAMILIES, faults.WORKER_CRASH, GROUP, ENCRYPTION, stored_calls.FAMILY,
 )  # fmt: skip
 LEASE_MARKS: Final = (
     *(f"fault:{kind}" for kind in faults.FAMILIES),
@@ -109,6 +112,22 @@ class Seed(cluster.Seed):
         called: list[Any] = [group.client, *group.workers]
         self.callers = cluster.Callers(called, group.ledger, seed)
         self.clients = self.make_clients()
+
+    def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
+        """See `cluster.Seed.make_workflows`."""
+        return [*super().make_workflows(service, ledger), stored_calls.collect]
+
+    def make_clients(self) -> list[Any]:
+        """Return the clients. In one seed of three, two more have their calls stored."""
+        clients: list[Any] = super().make_clients()
+        if self.seed % 3 == 0 and stored_calls.FAMILY not in self.options.without:
+            ledger = self.group.ledger
+            callers = cluster.Callers([self.group.client], ledger, self.seed)
+            clients += (
+                stored_calls.StoringClient(callers, ledger, stream(self.seed, name), name)
+                for name in ("stored-0", "stored-1")
+            )
+        return clients
 
     async def story(self) -> None:
         """Let the clients work while faults happen, and then let all work finish."""

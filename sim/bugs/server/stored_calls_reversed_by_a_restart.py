@@ -1,0 +1,6 @@
+DESCRIPTION = "A new primary sends the stored calls of an ID newest first (SQ-2)."
+MODULE = "fusee.server.stored_calls"
+FRAGMENT = "line.calls.appendleft((number, len(call.call)))"
+INSTEAD = "line.calls.append((number, len(call.call)))"
+LEVEL = "server"
+SCENARIO = "stored_calls_take_effect_in_order"
