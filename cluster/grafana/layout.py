@@ -641,6 +641,12 @@ WORKERS = Dashboard(
                 {"{{state}}": f"max by (state) (fusee_server_shards{{{GROUP}}})"},
             ),
             Panel(
+                "Stored calls",
+                "Starts and signals that wait for a worker. Should return to 0.",
+                "short",
+                {"calls": f"max(fusee_server_stored_calls{{{GROUP}}})"},
+            ),
+            Panel(
                 "Sessions refused or cut off",
                 "Should be 0. A worker is silent if it is paused, cut off, or blocks its loop.",
                 "ops",

@@ -388,6 +388,21 @@ tests:
               summary: 'Runs of c have no worker: see fusee cluster status'
               runbook: docs/monitoring.md#fuseeshardswithoutworker
 
+  - name: a refused stored call is an alert for an hour
+    interval: 1m
+    input_series:
+      - {series: 'fusee_server_stored_calls_refused_total{cluster="c"}', values: 0x5 1x80}
+    alert_rule_test:
+      - {alertname: FuseeStoredCallRefused, eval_time: 4m, exp_alerts: []}
+      - alertname: FuseeStoredCallRefused
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c}
+            exp_annotations:
+              summary: 'A worker of c has refused a stored start or signal: see fusee calls list --refused'
+              runbook: docs/monitoring.md#fuseestoredcallrefused
+      - {alertname: FuseeStoredCallRefused, eval_time: 70m, exp_alerts: []}
+
   - name: a worker that is replaced is no alert, and one that stays lost is one
     interval: 1m
     input_series:

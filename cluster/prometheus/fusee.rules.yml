@@ -274,6 +274,12 @@ groups:
         annotations:
           summary: 'Runs of {{ $labels.cluster }} have no worker: see fusee cluster status'
           runbook: docs/monitoring.md#fuseeshardswithoutworker
+      - alert: FuseeStoredCallRefused
+        expr: sum by (cluster) (increase(fusee_server_stored_calls_refused_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'A worker of {{ $labels.cluster }} has refused a stored start or signal: see fusee calls list --refused'
+          runbook: docs/monitoring.md#fuseestoredcallrefused
       - alert: FuseeWorkerLost
         expr: max by (cluster) (fusee_problem{code="worker_lost"}) == 1
         for: 5m

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.engine.run_state import FinishedRun
+from fusee.engine.stored_calls import read_calls
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.record.encryption.cipher import key_id_of
 from fusee.record.encryption.turns import encrypted_in, has_data
@@ -40,13 +41,21 @@ def key_ids_of(run: RunState | FinishedRun) -> set[str | None]:
 
 
 def read_key_usage(directory: Path) -> list[KeyUsage]:
-    """Count the runs of a directory by key. Raises the errors of `OfflineDirectory.ask`."""
+    """Count the runs of a directory by key. Raises the errors of `OfflineDirectory.ask`.
+
+    A stored call counts as an open run while it waits, and as a closed one if it was refused.
+    """
 
     def count(found: OfflineRuns) -> Counter[tuple[str | None, bool]]:
-        return Counter(
+        runs = Counter(
             (key_id, run.closed_status is None)
             for run in found.table.all()
             for key_id in key_ids_of(run)
+        )
+        return runs + Counter(
+            (key_id_of(call.call) if call.is_encrypted else None, not is_refused)
+            for is_refused in (False, True)
+            for _, call in read_calls(found.table, is_refused=is_refused)
         )
 
     counts = OfflineDirectory(directory).ask(count)

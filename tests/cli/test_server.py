@@ -157,3 +157,33 @@ def test_the_status_of_a_stopped_server_says_to_start_it(fusee, tmp_path):
     result = fusee("cluster", "status", "--dir", tmp_path)
 
     assert (result.exit_code, "start `fusee server`" in result.stderr) == (9, True)
+
+
+@pytest.mark.real
+def test_operators_list_retry_and_discard_stored_calls(fusee, start_fusee, tmp_path):
+    wait_for_line(start_fusee("server", "--dir", tmp_path), "as a standalone server at")
+    url = f"fusee+unix://{tmp_path}/server.sock"
+
+    def calls(*arguments):
+        return fusee("calls", *arguments, "--dir", tmp_path)
+
+    def listed(*arguments):
+        found = json.loads(calls("list", "-o", "json", *arguments).stdout)["calls"]
+        return [(call["number"], call["workflow_id"], call["kind"]) for call in found]
+
+    with Engine.open(url) as client:
+        later = client.sync.options(wait_for_worker=False)
+        later.get(double, "a").signal("early")
+        runs = [later.start(double, name, 21) for name in ("a", "unwanted")]
+        assert listed("--limit", 2) == [(3, "unwanted", "start"), (2, "a", "start")]
+        assert [calls("discard", 3).exit_code for _ in range(2)] == [0, 9]
+
+        with Engine.open(url, workflows=[double]):
+            assert runs[0].result() == 42
+            assert listed("--refused") == [(1, "a", "signal")]
+            assert "RunNotFound" in calls("list", "--refused").stdout
+            assert calls("retry", 1).exit_code == 0
+            runs[0].describe()
+
+            assert "WorkflowFinished" in calls("list", "--refused").stdout
+            assert (listed(), client.sync.count()) == ([], 1)
