@@ -135,7 +135,7 @@ def _origin_of(file: str) -> FrameOrigin:
     return "library" if _OF_LIBRARY.search(path) else "application"
 
 
-def traceback_lines(failure: FailureInfo) -> Iterator[tuple[FrameOrigin | None, str]]:
+def traceback_lines(failure: FailureInfo) -> Iterator[tuple[str | None, str]]:
     """Yield the lines of a traceback, each with the origin of its frame if it belongs to one."""
     if earlier := failure.cause or failure.context:
         yield from traceback_lines(earlier)

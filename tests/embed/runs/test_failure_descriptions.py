@@ -15,6 +15,7 @@ from fusee.engine.reports.describe import LISTED_ATTEMPTS_MAX, LaterRun
 from fusee.record.kinds import Parked
 from tests.support import incident
 from tests.support.aio import in_loop
+from tests.support.clusters import replicas
 from tests.support.memory_worlds import opened
 
 
@@ -153,3 +154,26 @@ async def test_a_run_names_the_next_and_the_newest_run_of_its_id():
         assert [await later_runs(one) for one in (1, 2, 3)] == [[retry, start], [start], []]
         await client.call(DeleteRequest("w", 3))
         assert await later_runs(2) == [LaterRun(3)]
+
+
+@pytest.mark.parametrize("is_parked", [False, True])
+@pytest.mark.stays("whether the run is loaded")
+@in_loop
+async def test_a_condition_is_known_after_a_failover(is_parked, tmp_path):
+    async def conditions(engine):
+        while not (found := (await engine.get(incident.approval, "w").describe()).conditions):
+            await asyncio.sleep(0.01)
+        return found
+
+    async with replicas(tmp_path, incident.approval) as group:
+        first = await group.primary()
+        engine = group.engines[first]
+        await engine.start(incident.approval, "w")
+        before = await conditions(engine)
+        if is_parked:
+            engine.runtime.scheduler.parking.park(engine.runtime.core.table.latest("w"))
+
+        await group.close(first)
+
+        for other in group.engines.values():
+            assert await conditions(other) == before
