@@ -236,14 +236,15 @@ def _print_head(info: RunInfo) -> None:
 
 
 def _print_control(info: RunInfo) -> None:
-    """Print the run's flags, its start options and the requests that have changed its state."""
+    """Print the run's state, its start options and the requests that have changed its state."""
     flags = {
         "paused": info.paused,
         "cancel requested": info.cancel_requested and info.closed_at is None,
         "finishing": info.finishing,
     }
+    states = dict.fromkeys([info.state, *(name for name, is_set in flags.items() if is_set)])
     lines = {
-        "state": ", ".join(name for name, is_set in flags.items() if is_set),
+        "state": ", ".join(filter(None, states)),
         "parent": info.parent and f"{info.parent}/{info.parent_ordinal}",
         "children": _children_text(info),
         "status text": info.status_text,

@@ -103,6 +103,7 @@ def test_a_journal_shows_operations_outcomes_and_attempts(fusee, shop_dir):
 
     assert lines[0] == "order-1/1  checkout@1  running"
     assert re.fullmatch(r"started \d{4}-\d\d-\d\d \d\d:\d\d:\d\dZ", lines[1])
+    assert lines.pop(2) == "state: waiting"
     assert lines[2].split() == list(JOURNAL_HEADER)
     assert re.fullmatch(
         r' 1 +step +price +\{"sku":"tea"\} +"3.90" +\d\d:\d\d:\d\d +\S+ (µs|ms|s) +1', lines[3]
@@ -117,7 +118,8 @@ def test_a_journal_shows_operations_outcomes_and_attempts(fusee, shop_dir):
 def test_without_a_journal_it_shows_what_the_run_waits_for(fusee, shop_dir):
     lines = lines_of(fusee("runs", "show", "order-1", "--dir", shop_dir))
 
-    assert lines[2:5] == [
+    assert lines[2:6] == [
+        "state: waiting",
         "waits for:",
         " POS  KIND  NAME    ATTEMPT  NEXT  LAST ERROR",
         " 3    wait  review  1",
@@ -335,8 +337,8 @@ def test_a_run_that_nothing_can_wake_says_so(fusee, tmp_path):
         shown = lines_of(fusee("runs", "show", "w", "--dir", tmp_path))
         document = json.loads(fusee("runs", "show", "w", "--dir", tmp_path, "-o", "json").stdout)
 
-    assert shown[2].startswith("nothing can wake it: the code waits at ")
-    assert "test_commands.py" in shown[2]
+    assert shown[3].startswith("nothing can wake it: the code waits at ")
+    assert "test_commands.py" in shown[3]
     assert document["run"]["waits_for_nothing"] in shown[2]
 
 

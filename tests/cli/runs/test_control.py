@@ -23,7 +23,7 @@ def test_a_cancellation_without_an_engine_is_delivered_when_the_code_is_back(fus
     assert first.stdout == "requested the cancellation of order-1/1 (durable)\n"
     assert second.stdout == "order-1/1 was already asked to cancel\n"
     shown = fusee("runs", "show", "order-1", "--dir", shop_dir).stdout
-    assert "state: cancel requested\n" in shown
+    assert "state: waiting, cancel requested\n" in shown
     assert ": customer asked\n" in shown
     with live(shop_dir) as owner, pytest.raises(WorkflowCancelled, match="customer asked"):
         owner.call(owner.engine.get(shop.checkout, "order-1").result)

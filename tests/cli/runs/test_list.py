@@ -86,6 +86,7 @@ def test_lists_and_counts_show_states_and_errors_at_an_owner_and_in_files(fusee,
     _, stuck, healthy = runs("list")
     assert healthy.split()[-4:] == ["waiting", "-", "-", "-"]
     assert stuck.endswith("ConnectionError: 503\\t\\x1b[2J" + "x" * 52 + "...")
+    assert "state: retrying" in runs("show", "stuck")
     counted = runs("count", "--query", "GROUP BY state", "-o", "tsv")
     assert counted == ["STATE\tRUNS", "retrying\t1", "waiting\t1"]
 
