@@ -9,7 +9,7 @@ from sim.store.world import Countdown, StoreWorld
 
 SECOND_US = 1_000_000
 HOUR_US = 3600 * SECOND_US
-STATEMENTS = 12
+STATEMENTS = 30
 """More than a transaction has."""
 
 
