@@ -339,7 +339,7 @@ def test_a_run_that_nothing_can_wake_says_so(fusee, tmp_path):
 
     assert shown[3].startswith("nothing can wake it: the code waits at ")
     assert "test_commands.py" in shown[3]
-    assert document["run"]["waits_for_nothing"] in shown[2]
+    assert document["run"]["waits_for_nothing"] in shown[3]
 
 
 def test_the_footer_says_where_the_code_waits(fusee, shop_dir):
