@@ -54,6 +54,8 @@ def acting_as(name: str, reason: str = "") -> Generator[None]:
 
 def attributed(request: Q, reason: str = "") -> Q:
     """Return a request with its actor: that of `acting_as`, or else the user of this process."""
+    if getattr(request, "by", ""):
+        return request  # An earlier sender has decided.
     name, default_reason = ACTOR.get() or (_default_name(), "")
     return request.with_actor(name, check_reason(reason) or default_reason)
 

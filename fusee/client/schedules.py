@@ -41,7 +41,7 @@ from fusee.base.limits import (
     SCHEDULE_TIMES_MAX,
 )
 from fusee.base.names import check_name, check_reason
-from fusee.client.actor import attributed
+from fusee.client.actor import ACTOR, attributed
 from fusee.client.updates import result_of, send_update
 from fusee.engine.commands.restore_pause import RESTORED
 from fusee.record.attributes import changed
@@ -137,7 +137,8 @@ class ScheduleClient:
 
     async def pause(self, name: str, note: str) -> bool:
         """Pause a schedule, and return whether it was active."""
-        return await self._update(name, messages.PAUSE, check_reason(note))
+        _, reason = ACTOR.get() or ("", "")
+        return await self._update(name, messages.PAUSE, check_reason(note) or reason)
 
     async def resume(self, name: str) -> bool:
         """Resume a schedule, and return whether it was paused."""
@@ -189,9 +190,11 @@ class ScheduleClient:
         return await self._send(name, update, update.encode_input(value), self._new_id())
 
     async def _send(self, name: str, update: Update[Any, O], payload: bytes, update_id: str) -> O:
-        request = UpdateRequest(id_of(name), None, update.name, payload, update_id)
+        request = attributed(UpdateRequest(id_of(name), None, update.name, payload, update_id))
+        if update is messages.PAUSE:  # Its reason is the note, which is encrypted and not logged.
+            request = replace(request, reason="")
         try:
-            reply = await send_update(self._caller, attributed(request))
+            reply = await send_update(self._caller, request)
             return update.decode_result(result_of(request.workflow_id, update.name, reply))
         except (RunNotFound, WorkflowFinished):
             raise _not_found(name) from None

@@ -180,7 +180,7 @@ def test_schedules_and_limits_are_managed_and_each_change_is_logged(api, caplog)
     assert check_schedule(api) == 200
     check_limits(api)
 
-    assert "'localhost' has sent 'pause' to schedule 'eu/leap', with the reason" in caplog.text
+    assert "'localhost' has sent 'pause' to schedule 'eu/leap'" in caplog.text
     assert "'localhost' has set limit 'mail' to 5" in caplog.text
     assert "'localhost' has reset limit 'mail', with the reason 'over'" in caplog.text
 
@@ -195,7 +195,7 @@ def test_encryption_hides_a_schedule_but_lets_it_be_changed(caplog):
 
         assert (with_update.status, api.get("/runs/none").status) == (403, 404)
     assert "sent 'pause'" in caplog.text
-    assert "with the reason" not in caplog.text
+    assert "'audit'" not in caplog.text
 
 
 def test_a_server_without_code_offers_the_same(tmp_path):
