@@ -31,6 +31,7 @@ LATE_MODULES = (
     "fusee.store.search.executor",
     "fusee.record.failure.report",
     "fusee.engine.reports.journal_reader",
+    "fusee.client.code_types",
 )
 """Each comes after those that it imports, so that no single import holds up the loop for long."""
 

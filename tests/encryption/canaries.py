@@ -20,7 +20,7 @@ STORED = {
     "child-input", "child-memo", "child-result", "child-signal", "completion", "completion-error",
     "token-heartbeat", "next-input", "result", "run-error", "cancel-reason", "terminate-reason",
     "pause-reason", "reset-input", "reapplied-signal", "limited-input", "schedule-input",
-    "schedule-note",
+    "schedule-note", "reset-reason", "signal-reason",
 }  # fmt: skip
 """The canaries that a directory without encryption holds."""
 SENT = {"query-input", "query-answer", "rejection"}
@@ -205,10 +205,12 @@ async def exercise(engine) -> None:
         await stopped.result()
 
     first = await engine.start(repeated, "repeated", canary("reset-input"))
-    await first.signal(go, canary("reapplied-signal"))
+    with fusee.acting_as("anna", canary("signal-reason")):
+        await first.signal(go, canary("reapplied-signal"))
+    why = canary("reset-reason")
     result = await first.result()
     await engine.limits.set("one", 2)
-    assert await (await first.reset(to=2, repeat_effects=True)).result() == result
+    assert await (await first.reset(to=2, repeat_effects=True, reason=why)).result() == result
 
     await engine.schedules.put("daily", fusee.Every("1d"), repeated, canary("schedule-input"))
     run_id = await engine.schedules.trigger("daily")

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
 from fusee import WorkflowCancelled
+from fusee.client.actor import process_user
 from tests.support import dev_shop as shop
 from tests.support.owners import live
 
@@ -95,3 +97,25 @@ def test_start_takes_a_delay_a_timeout_and_a_memo(fusee, shop_dir):
     shown = fusee("runs", "show", "later", "--dir", shop_dir).stdout
     for line in ('memo: {"ticket":"T-7"}\n', "delayed until: ", "deadline: ", "journal: 0 "):
         assert line in shown
+
+
+def test_a_run_shows_the_user_and_the_reason_of_each_command(fusee, shop_dir, caplog):
+    def ask(*words):
+        done = fusee("runs", *words, "--dir", shop_dir)
+        assert done.exit_code == 0, done.stderr
+        return done.stdout
+
+    caplog.set_level("INFO", "fusee.audit")
+    with live(shop_dir):
+        ask("reset", "order-1", "--to", "1", "--repeat-effects", "--reason", "bad\x1b[2J quote")
+        ask("signal", "order-1", "note", "1", "--reason", "by phone")
+        ask("terminate", "--query", "id = 'order-1'", "--yes")
+        ask("delete", "order-1/1", "--reason", "old")
+
+    shown, me = ask("show", "order-1"), process_user()
+    assert re.findall(rf"(?m)^(.*) at .* by {re.escape(me)}(.*)", shown) == [
+        ("reset", ": bad\\x1b[2J quote"),
+        ("signal note", ": by phone"),
+        ("terminate", ""),
+    ]
+    assert f"{me!r} has deleted run 'order-1/1', with the reason 'old'" in caplog.text
