@@ -96,6 +96,19 @@ def test_a_reader_without_room_still_gives_the_type_and_the_message(record):
     assert (last.is_shortened, str(last)) == (True, "KeyError: 'a'\n| (shortened)")
 
 
+def test_the_applications_frames_get_the_room_before_those_of_a_library(record):
+    library = {}
+    source = "def down(n): return down(n - 1) if n else 1 / 0"
+    exec(compile(source, "/venv/site-packages/deep.py", "exec"), library)
+    with pytest.raises(ZeroDivisionError) as caught:
+        library["down"](50)
+
+    failure = FailureReader(1_000).read(record(caught.value))
+
+    assert failure.is_shortened
+    assert [one.origin for one in failure.frames][:2] == ["application", "library"]
+
+
 def test_a_missing_class_keeps_its_name(record):
     failure = FailureReader().read(record(StepFailed("declined", "stripe.error:CardError")))
 

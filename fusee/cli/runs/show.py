@@ -161,7 +161,7 @@ def _print_attempts(attempts: list[tuple[int, str, int, FailureInfo]]) -> None:
     for (position, name, failure), alike in groupby(attempts, itemgetter(0, 1, 3)):
         first, *later = (number for _, _, number, _ in alike)
         numbers = f"attempts {first} to {later[-1]}" if later else f"attempt {first}"
-        click.echo(f"{numbers} of {position} ({visible(name)}):")
+        click.echo(f"{visible(name)} at position {position}, {numbers}:")
         _print_traceback(failure)
 
 

@@ -292,16 +292,17 @@ class JournalIndex:
         if closed is not None and closed.status == Status.COMPLETED:
             result = shortened(text_of(closed.payload), PAGE_RUN_VALUE_CHARS_MAX)
         info = self._describe(run, shown, limits)
+        focus = self._focus(info)
         return JournalPage(
             info,
             instant(now_us),
             first,
-            self._operations(positions, PAGE_CHARS_MAX // limit),
+            self._operations(positions, PAGE_CHARS_MAX // limit, focus),
             shortened(text_of(history.started.input), PAGE_RUN_VALUE_CHARS_MAX),
             result,
             self._attributes,
             has_more_pending=closed is None and _has_more_pending(run, history, shown),
-            focus=self._focus(info),
+            focus=focus,
         )
 
     def _focus(self, info: RunInfo) -> int:
@@ -372,7 +373,7 @@ class JournalIndex:
             or (isinstance(record, (*_OF_OPERATION, ChildStarted)) and record.position in wanted)
         ]
 
-    def _operations(self, positions: range, chars_max: int) -> list[PageOperation]:
+    def _operations(self, positions: range, chars_max: int, focus: int) -> list[PageOperation]:
         records = self._records(positions)
         failures: dict[int, list[AttemptFailed]] = {}
         failed_outcomes: dict[int, bytes] = {}
@@ -390,7 +391,8 @@ class JournalIndex:
         operations: list[PageOperation] = []
         for entry in entries_of(records, full_inputs=False):
             position, outcome = entry.position, entry.outcome
-            reader = FailureReader(3 * chars_max)  # The newest failures get the room.
+            # The newest failures get the room.
+            reader = FailureReader(PAGE_CHARS_MAX if position == focus else chars_max)
             failure = (
                 reader.read(failed_outcomes[position]) if position in failed_outcomes else None
             )

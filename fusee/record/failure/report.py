@@ -17,6 +17,7 @@ from fusee.record.failure.recorded import (
     FAILURE_TAG,
     ExceptionRecord,
     FailureInfo,
+    FrameInfo,
     frames_in,
     name_of_class,
 )
@@ -64,13 +65,12 @@ class FailureReader:
     def _failure(self, record: ExceptionRecord, path: tuple[int, ...]) -> FailureInfo:
         """Return one exception. `path` has its number and those of the ones that lead to it."""
         missing = record.state.get("type") if record.type == _STEP_FAILED else None
-        module, _, name = (
-            missing if isinstance(missing, str) and missing else record.type
-        ).rpartition(":")
+        kind = missing if isinstance(missing, str) and missing else record.type
+        module, _, name = kind.rpartition(":")
         message = record.text[: max(MESSAGE_CHARS_MIN, min(self._left // 4, _MESSAGE_CHARS_MAX))]
         self._left -= len(message) + _OVERHEAD_CHARS
         recorded = frames_in(record.traceback)
-        frames = [one for one in recorded[::-1] if self._has_room(one.file, one.function, one.code)]
+        frames = self._fitting(recorded)
         cause, context = self._linked(record.cause, path), self._linked(record.context, path)
         notes = [note for note in record.notes if self._has_room(note)]
         members = [one for link in record.group or () if (one := self._linked(link, path))]
@@ -81,8 +81,16 @@ class FailureReader:
             or (self._left < 0 and not (cause or context) and bool(record.cause or record.context))
         )
         return FailureInfo(
-            name, message, module, frames[::-1], notes, cause, context, members, is_shortened
+            name, message, module, frames, notes, cause, context, members, is_shortened
         )
+
+    def _fitting(self, frames: list[FrameInfo]) -> list[FrameInfo]:
+        """Return the frames that have room: first the application's, and then the innermost."""
+        ranked = sorted(
+            enumerate(frames), key=lambda one: (one[1].origin != "application", -one[0])
+        )
+        kept = {at for at, one in ranked if self._has_room(one.file, one.function, one.code)}
+        return [frame for at, frame in enumerate(frames) if at in kept]
 
     def _linked(self, link: ExceptionRecord | None, path: tuple[int, ...]) -> FailureInfo | None:
         """Follow a link, unless there is no room or it closes a cycle."""
