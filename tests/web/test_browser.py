@@ -60,7 +60,7 @@ def test_an_operator_finds_a_run_and_signals_it_by_keyboard(visit):
     expect(page.locator("h1 .id")).to_have_text(workflow_id)
     page.get_by_role("link", name="Signal").press("Enter")
     expect(page.get_by_label("Name")).to_be_focused()
-    for key in (*"approved", "Tab", *"true", "Tab", "Tab", "Enter"):
+    for key in (*"approved", "Tab", *"true", "Tab", "Tab", "Tab", "Enter"):
         page.keyboard.press(key)
 
     expect(page.locator("#result")).to_contain_text("parcel-7731")
@@ -131,3 +131,45 @@ def test_pages_fit_a_narrow_window_and_remember_the_theme(visit):
     expect(page.locator(".pager")).to_contain_text("71–120 of 120")
     page.get_by_role("link", name="Earlier").click()
     expect(page.locator(".operation .name").first).to_have_text("count-21")
+
+
+def test_an_operator_acts_on_ticked_runs_and_on_all_that_match(visit):
+    with_engine, page, url = visit
+    page.goto(url)
+    expect(page.locator("#bulk-scope")).to_have_text("All runs that match:")
+
+    page.get_by_label("Select the runs of this page").check()
+    page.get_by_label("Select the runs of this page").uncheck()
+    for name in ("order-1040", "order-1043"):
+        page.get_by_label(f"Select {name}, run 1").check()
+    expect(page.locator("#bulk-scope")).to_have_text("2 selected:")
+    page.get_by_role("button", name="Delete").click()
+    page.get_by_label("Reason").fill("a test order")
+    page.get_by_role("button", name="Delete 2 runs").click()
+    expect(page.locator("#state")).to_have_text("Delete: finished")
+    expect(page.locator("#failures")).to_contain_text("run order-1043/1 is open")
+
+    page.goto(f"{url}?status=failed")
+    page.get_by_role("button", name="Retry").click()
+    expect(page.locator("#count")).to_have_text("Retry 1 run?")
+    page.get_by_label("Reason").press("Enter")
+    expect(page.locator("#state")).to_have_text("Retry: finished")
+    assert with_engine(lambda engine: engine.sync.count("id = 'order-1041'")) == 2
+
+
+def test_an_operator_starts_a_run_and_pauses_a_schedule(visit):
+    _, page, url = visit
+    page.goto(url)
+
+    page.get_by_role("link", name="Start a run").click()
+    page.get_by_label("Workflow").select_option("checkout")
+    page.get_by_role("button", name="Next").click()
+    for label, text in (("Workflow ID", "order-7"), ("order.sku", "mug"), ("order.total", "14.50")):
+        page.get_by_label(label).fill(text)
+    page.keyboard.press("Enter")
+    expect(page.locator("#result")).to_contain_text("14.50")
+
+    page.goto(f"{url}schedule?name=nightly-count")
+    page.get_by_role("link", name="Pause").click()
+    page.get_by_label("Reason").press("Enter")
+    expect(page.locator("h1")).to_contain_text("Paused")

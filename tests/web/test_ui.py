@@ -35,9 +35,9 @@ class Browser(Client):
     def ids(self, **parameters):
         return re.findall(r'<a class="id"[^>]*>(.*?)</a>', self.text(**parameters))
 
-    def form(self, **parameters):
+    def form(self, path="action", /, **parameters):
         """Open a confirmation, and return a function that sends it."""
-        reply = self.get(f"action?{urlencode(parameters)}")
+        reply = self.get(f"{path}?{urlencode(parameters, doseq=True)}")
         assert reply.status == 200, reply.data.decode().partition("<main")[2]
         page, own_cookie = reply.data.decode(), reply.headers["set-cookie"].partition(";")[0]
         path = html.unescape(re.search(r'method="post" action="\./(.*?)"', page)[1])
@@ -47,6 +47,7 @@ class Browser(Client):
             headers = {"Cookie": cookie, **({"Origin": origin} if origin else {})}
             return self.send("POST", path, urlencode(hidden | fields).encode(), **headers)
 
+        send.page = page
         return send
 
 

@@ -30,6 +30,7 @@ CALLS_MAX = 8
 """How many requests are in progress at a time. Each blocks a thread."""
 _ERRORS: dict[str, type[errors.FuseeError]] = {
     RefusalKind.NOT_FOUND: errors.RunNotFound,
+    RefusalKind.FINISHED: errors.WorkflowFinished,
     RefusalKind.BAD_QUERY: errors.BadQuery,
     RefusalKind.KEY_MISSING: errors.KeyMissing,
 }

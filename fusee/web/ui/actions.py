@@ -1,32 +1,26 @@
-"""The actions on a run: their confirmation pages, and their execution.
-
-A confirmation page has a random request ID, so a form that is sent twice takes effect once.
-"""
+"""The actions on one run: their confirmation pages, and their execution."""
 
 from __future__ import annotations
 
-import secrets
+from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple, get_args
 
 from fusee.api import requests
 from fusee.base.checksum import hash128
 from fusee.base.errors import ReservedId
-from fusee.base.names import check_id, check_name, check_reason
+from fusee.base.names import check_id, check_name
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reset_types import Reapply
-from fusee.record.failure.recorded import text_of
 from fusee.record.schedules import SCHEDULE_WORKFLOW
-from fusee.web.errors import INTERNAL_ERROR, status_of
-from fusee.web.identity import AccessDenied, Role
+from fusee.web.identity import Role
+from fusee.web.ui import forms
 from fusee.web.ui.formats import link
-from fusee.web.ui.page import Page, PageCall
-from fusee.web.values import parse_json, payload_of
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping
-
     from fusee.engine.reports.describe import RunInfo
     from fusee.engine.reset_types import ResetResult
+    from fusee.web.ui.forms import Form
+    from fusee.web.ui.page import Page, PageCall
 
 
 class RunAction(NamedTuple):
@@ -55,6 +49,13 @@ ACTIONS = {
             "The retry is recorded.",
         ),
         RunAction(
+            "pause",
+            "Running steps finish, but no step starts until the run is resumed. Signals are"
+            " buffered, and the run's time limit still applies.",
+            "The run is paused.",
+        ),
+        RunAction("resume", "The run continues where it was paused.", "The run is resumed."),
+        RunAction(
             "reset",
             "A new run takes over from an earlier position, and calls the operations from there"
             " again. If this run is open, it is terminated.",
@@ -75,54 +76,52 @@ ACTIONS = {
         ),
     )
 }
+_CONTROL_VERBS: dict[str, requests.ControlVerb] = {v: v for v in get_args(requests.ControlVerb)}
+_REAPPLY: dict[str, Reapply] = {choice: choice for choice in get_args(Reapply)}
 
 
 def actions_for(info: RunInfo) -> list[RunAction]:
     """Return the actions that apply to a run in its present state."""
-    if info.later_runs:  # Only the newest run of an ID can be reset or retried.
-        return []
     if info.workflow == SCHEDULE_WORKFLOW:
-        return [ACTIONS["retry"]] if info.held else []
-    names: set[str] = set() if info.status == RunStatus.CONTINUED else {"reset"}
+        return [ACTIONS["retry"]] if info.held and not info.later_runs else []
+    names = {"fork"}
     if info.status == RunStatus.RUNNING:
-        names |= {"signal", "cancel", "terminate"}
-    if info.status in (RunStatus.FAILED, RunStatus.TIMED_OUT) or info.held:
-        names.add("retry")
+        names |= {"signal", "resume" if info.paused else "pause", "cancel", "terminate"}
+    if info.status != RunStatus.CONTINUED and not info.later_runs:
+        names.add("reset")
+        if info.status in (RunStatus.FAILED, RunStatus.TIMED_OUT) or info.held:
+            names.add("retry")
     return [action for action in ACTIONS.values() if action.name in names]
 
 
 async def confirmation_page(call: PageCall) -> Page:
     """Return the form of an action. For a reset with a position, it lists what runs again."""
     action, info = await _action_and_run(call)
-    form = {"request": secrets.token_hex(16)}
-    if action.name != "reset" or not call.parameters.get("to"):
-        return _form_page(action, info, form)
-    form |= {name: call.parameters.get(name, "") for name in ("to", "reapply")}
+    if action.name not in ("reset", "fork") or not call.parameters.get("to"):
+        return _page(action, info, forms.new_form())
+    form = forms.new_form(**{n: call.parameters.get(n, "") for n in ("to", "reapply", "new_id")})
     try:
-        plan = await call.target.call(_reset_request(call, info, form, is_dry_run=True))
+        plan = await call.target.call(_reset_request(call, action, info, form, is_dry_run=True))
     except Exception as error:
-        return _refused_page(action, info, form, error)
-    return _form_page(action, info, form, plan=plan)
+        return _page(action, info, form, error)
+    return _page(action, info, form, plan=plan)
 
 
-async def execute(call: PageCall, form: Mapping[str, str]) -> Page | str:
+async def execute(call: PageCall, form: Form) -> Page | str:
     """Execute an action. Return the URL to continue at, or the form with the reason it failed."""
     action, info = await _action_and_run(call)
     try:
-        ordinal = await _send(call, action.name, info, form)
+        shown = await _send(call, action, info, form)
     except Exception as error:
-        return _refused_page(action, info, form, error)
-    signal_id = _request_id(form).hex() if action.name == "signal" else None
-    return link("run", id=info.id, run=ordinal, done=action.name, signal=signal_id)
+        return _page(action, info, form, error)
+    return link("run", **{"id": info.id, "run": info.ordinal, "done": action.name, **shown})
 
 
 async def _action_and_run(call: PageCall) -> tuple[RunAction, RunInfo]:
-    if not call.allows_actions:
-        raise AccessDenied(403, "actions are off; the setting web.actions turns them on")
     action = ACTIONS.get(call.parameters.get("do", ""))
+    forms.require(call, Role.READ if action is None else action.role)
     if action is None:
         raise ValueError(f"there is no such action; the actions are: {', '.join(ACTIONS)}")
-    call.identity.require(action.role)
     page = await call.target.call(requests.JournalPageRequest(*call.run(), first=0, limit=1))
     info = page.info
     # The engine accepts a termination, which deletes the schedule.
@@ -133,45 +132,41 @@ async def _action_and_run(call: PageCall) -> tuple[RunAction, RunInfo]:
     return action, info
 
 
-async def _send(call: PageCall, name: str, info: RunInfo, form: Mapping[str, str]) -> int:
-    """Send the request of an action, and return the ordinal of the run to show next."""
+async def _send(call: PageCall, action: RunAction, info: RunInfo, form: Form) -> dict[str, object]:
+    """Send the request of an action, and return the parameters of the run's page that follows."""
     target, request_id = call.target, _request_id(form)
-    if name == "signal":
-        text = form.get("value", "").strip()
-        payload = payload_of(parse_json(text.encode()) if text else None, target.format_level)
-        signal = check_name(form.get("name", "").strip(), what="signal's name")
-        request = requests.SignalRequest(info.id, info.ordinal, signal, payload, request_id.hex())
-        if await target.call(request):
+    if action.name == "signal":
+        name, payload = forms.signal_in(call, form)
+        signal = requests.SignalRequest(info.id, info.ordinal, name, payload, request_id.hex())
+        if await target.call(signal):
             raise ValueError("this form has already sent another value; open it again")
-    elif name == "reset":
-        return (await target.call(_reset_request(call, info, form, is_dry_run=False))).ordinal
-    elif name == "retry":
+        return {"signal": signal.signal_id}
+    if action.name == "retry":
         retry = requests.RetryRequest(info.id, info.ordinal, request_id, info.ordinal)
-        return (await target.call(retry)).ordinal
-    else:
-        verb: requests.ControlVerb = "cancel" if name == "cancel" else "terminate"
-        reason = check_reason(form.get("reason", ""))
+        return {"run": (await target.call(retry)).ordinal}
+    if verb := _CONTROL_VERBS.get(action.name):
         await target.call(
-            requests.ControlRequest(info.id, info.ordinal, verb, reason, request_id, is_retry=True)
+            requests.ControlRequest(info.id, info.ordinal, verb, "", request_id, is_retry=True)
         )
-    return info.ordinal
+        return {}
+    reset = _reset_request(call, action, info, form, is_dry_run=False)
+    return {"id": reset.workflow_id, "run": (await target.call(reset)).ordinal}
 
 
-def _request_id(form: Mapping[str, str]) -> bytes:
-    return hash128(check_id(form.get("request", ""), what="form's request ID").encode())
+def _request_id(form: Form) -> bytes:
+    return hash128(forms.request_id(form).encode())
 
 
 def _reset_request(
-    call: PageCall, info: RunInfo, form: Mapping[str, str], *, is_dry_run: bool
-) -> requests.ResetRequest:
-    fields = PageCall(call.target, form, call.allows_actions, call.identity)
+    call: PageCall, action: RunAction, info: RunInfo, form: Form, *, is_dry_run: bool
+) -> requests.ResetRequest | requests.ForkRequest:
+    fields = replace(call, parameters=form)
     text = form.get("to", "").strip()
     position = fields.number("to", requests.EVERY_POSITION) if text.isdecimal() else None
-    choices: dict[str, Reapply] = {choice: choice for choice in get_args(Reapply)}
-    reapply = choices.get(form.get("reapply") or "all")
+    reapply = _REAPPLY.get(form.get("reapply") or "all")
     if reapply is None:
-        raise ValueError(f"reapply must be one of: {', '.join(choices)}")
-    return requests.ResetRequest(
+        raise ValueError(f"reapply must be one of: {', '.join(_REAPPLY)}")
+    request = requests.ResetRequest(
         info.id,
         info.ordinal,
         _request_id(form),
@@ -181,25 +176,17 @@ def _reset_request(
         confirmed_to=fields.number("confirmed_to", requests.EVERY_POSITION) or 0,
         is_dry_run=is_dry_run,
     )
+    if action.name == "reset":
+        return request
+    return request.into(check_id(form.get("new_id", "").strip(), what="new ID"))
 
 
-def _refused_page(
-    action: RunAction, info: RunInfo, form: Mapping[str, str], error: Exception
-) -> Page:
-    status = status_of(error)
-    if status == INTERNAL_ERROR:
-        raise error
-    return _form_page(action, info, form, problem=text_of(error), status=status)
-
-
-def _form_page(
+def _page(
     action: RunAction,
     info: RunInfo,
-    form: Mapping[str, str],
+    form: Form,
+    error: Exception | None = None,
     *,
     plan: ResetResult | None = None,
-    problem: str = "",
-    status: int = 200,
 ) -> Page:
-    values = {"action": action, "info": info, "form": form, "plan": plan, "problem": problem}
-    return Page("action.html", values, status)
+    return forms.form_page("action.html", form, error, action=action, info=info, plan=plan)

@@ -26,7 +26,19 @@ from fusee.record.failure.report import plain_error
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.guard import RequestGuard
 from fusee.web.identity import AccessDenied, identity_of
-from fusee.web.ui import actions, csrf, formats, operations, overview, run_list, runs
+from fusee.web.ui import (
+    actions,
+    argument_fields,
+    bulk_actions,
+    csrf,
+    formats,
+    operation_actions,
+    operations,
+    overview,
+    run_list,
+    runs,
+    start_action,
+)
 from fusee.web.ui.page import Page, PageCall
 
 if TYPE_CHECKING:
@@ -38,23 +50,31 @@ if TYPE_CHECKING:
     from fusee.runtime.config import WebConfig
     from fusee.web.access import AccessPolicy
     from fusee.web.target import WebTarget
+    from fusee.web.ui.forms import Form
 
     PageFunction = Callable[[PageCall], Awaitable[Page]]
+    FormFunction = Callable[[PageCall, Form], Awaitable[Page | str]]
 
 LOGGER = logger("fusee.web")
-FORM_FIELDS_MAX = 20
+FORM_FIELDS_MAX = argument_fields.FIELDS_MAX + 20
 CLUSTER_PAGES_MAX = 8
 """How many requests poll the replicas at a time. Each takes a descriptor for every replica."""
 PAGES: dict[str, PageFunction] = {
     "/": run_list.list_page,
     "/overview": overview.overview_page,
     "/run": runs.run_page,
-    "/action": actions.confirmation_page,
     "/schedules": operations.schedules_page,
     "/schedule": operations.schedule_page,
     "/limits": operations.limits_page,
     "/cluster": operations.cluster_page,
 }
+FORMS: dict[str, tuple[PageFunction, FormFunction]] = {
+    "/action": (actions.confirmation_page, actions.execute),
+    "/start": (start_action.start_form, start_action.start_run),
+    "/schedule-action": (operation_actions.schedule_form, operation_actions.change_schedule),
+    "/limit": (operation_actions.limit_form, operation_actions.change_limit),
+}
+"""By path, the function that shows a form, and the one that executes it."""
 STATIC_TYPES = {"ui.css": "text/css", "ui.js": "text/javascript", "icon.svg": "image/svg+xml"}
 
 
@@ -66,18 +86,21 @@ def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASG
 
     async def show(function: PageFunction, request: Request) -> Response:
         try:
-            return _render(request, await function(call_of(request)))
+            call = call_of(request)
+            page = await function(call)
+            page.values.update(may=call.may, parameters=call.parameters)
+            return _render(request, page)
         except Exception as error:
             return _render(request, _error_page(request, error))
 
-    async def act(request: Request) -> Response:
+    async def act(function: FormFunction, request: Request) -> Response:
         try:
             body = (await request.body()).decode()
             form = dict(parse_qsl(body, max_num_fields=FORM_FIELDS_MAX, errors="strict"))
             csrf.check_token(request, form)
             call = call_of(request)
             with acting_as(call.identity.name, form.get("reason", "")):
-                outcome = await actions.execute(call, form)
+                outcome = await function(call, form)
         except Exception as error:
             outcome = _error_page(request, error)
         if isinstance(outcome, str):
@@ -90,9 +113,13 @@ def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASG
         async with polls:
             return await operations.cluster_page(call)
 
-    pages = {**PAGES, "/cluster": cluster_page}
+    bulk = bulk_actions.BulkPages()
+    forms = {**FORMS, "/bulk": (bulk.confirmation_page, bulk.execute)}
+    pages = {**PAGES, "/cluster": cluster_page, "/bulk-progress": bulk.progress_page}
     routes = [Route(path, partial(show, function)) for path, function in pages.items()]
-    routes.append(Route("/action", act, methods=["POST"]))
+    for path, (form_page, execute) in forms.items():
+        routes.append(Route(path, partial(show, form_page)))
+        routes.append(Route(path, partial(act, execute), methods=["POST"]))
     routes += (Route(f"/static/{name}", partial(_static_file, name)) for name in STATIC_TYPES)
     app = Starlette(routes=routes, exception_handlers={HTTPException: _routing_error})
     app.router.redirect_slashes = False
@@ -139,7 +166,7 @@ def _templates() -> jinja2.Environment:
 
 def _render(request: Request, page: Page) -> Response:
     path = request.scope["path"].removeprefix(request.scope.get("root_path", ""))
-    token = csrf.token_for(request) if page.template == "action.html" else ""
+    token = csrf.token_for(request) if page.has_form else ""
     text = (
         _templates()
         .get_template(page.template)

@@ -28,13 +28,14 @@ class PageCall:
         """Return whether to offer the client the actions that need a role."""
         return self.allows_actions and role in self.identity.roles
 
-    def number(self, name: str, highest: int) -> int | None:
-        """Return a parameter that counts from 1, or None if it is absent. Raises `ValueError`."""
+    def number(self, name: str, highest: int, lowest: int = 1) -> int | None:
+        """Return a whole number, or None if the parameter is absent. Raises `ValueError`."""
         text = self.parameters.get(name, "").strip()
         if not text:
             return None
-        if not (text.isdecimal() and len(text) <= 20 and 1 <= int(text) <= highest):
-            raise ValueError(f"{name}={text[:40]!r}: give a whole number from 1 to {highest:,}")
+        if not (text.isdecimal() and len(text) <= 20 and lowest <= int(text) <= highest):
+            wanted = f"a whole number from {lowest} to {highest:,}"
+            raise ValueError(f"{name}={text[:40]!r}: give {wanted}")
         return int(text)
 
     def run(self) -> tuple[str, int | None]:
@@ -50,3 +51,5 @@ class Page:
     template: str
     values: dict[str, Any] = field(default_factory=dict[str, Any])
     status: int = 200
+    has_form: bool = False
+    """Whether the page needs a CSRF token."""

@@ -70,7 +70,7 @@ async def run_page(call: PageCall) -> Page:
         "schedule": _schedule_of(page),
         "is_schedule": info.workflow == SCHEDULE_WORKFLOW,
         "children": await _children(call, page),
-        "actions": actions_for(info) if call.allows_actions else [],
+        "actions": [action for action in actions_for(info) if call.may(action.role)],
         "done": done and done.done,
     }
     return Page("run.html", values)

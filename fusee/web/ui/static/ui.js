@@ -65,9 +65,9 @@ function update(old, fresh) {
   }
 }
 
-// An update must not move the row that the user is about to open, or change selected text.
+// An update must not move a row that the user has ticked or is about to open, or change selected text.
 function isInUse() {
-  return !getSelection().isCollapsed || document.querySelector("tbody a:hover, tbody a:focus-visible");
+  return !getSelection().isCollapsed || document.querySelector("tbody a:hover, tbody a:focus-visible, tbody :checked, td.tick:hover");
 }
 
 function followUpdates(main, button, notice) {
@@ -85,6 +85,7 @@ function followUpdates(main, button, notice) {
     if (response.ok && fresh) {
       if (!isPaused && !isInUse()) update(main, fresh);
       document.title = page.title;
+      showTicked();
       showProblem("");
     } else if (!main.querySelector("#problem")) {
       showProblem(page.querySelector("#problem")?.textContent || `The server answered with ${response.status}.`);
@@ -135,3 +136,22 @@ document.addEventListener("keydown", (event) => {
     search.focus();
   }
 });
+
+// Say which runs the buttons above a list act on.
+function showTicked() {
+  const all = document.getElementById("tick-all");
+  if (!all) return;
+  const boxes = [...document.querySelectorAll("td.tick input")];
+  const count = boxes.filter((box) => box.checked).length;
+  all.checked = count === boxes.length;
+  all.indeterminate = count > 0 && !all.checked;
+  document.getElementById("bulk-scope").textContent = count ? `${count} selected:` : "All runs that match:";
+}
+
+document.addEventListener("change", (event) => {
+  if (event.target.id === "tick-all") {
+    for (const box of document.querySelectorAll("td.tick input")) box.checked = event.target.checked;
+  }
+  showTicked();
+});
+addEventListener("pageshow", showTicked); // The browser restores the ticks when the user goes back.

@@ -1,0 +1,206 @@
+"""The actions on many runs: first their count, then the progress and the failures.
+
+The confirmation page lists the runs and keeps them, so the call reaches no run that the user has
+not been told of (BK-1).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
+from urllib.parse import urlencode
+
+from fusee.base.limits import ORDINAL_MAX
+from fusee.base.names import check_id
+from fusee.client import bulk
+from fusee.record.failure.recorded import text_of
+from fusee.search.expressions import Compare, QueryField, narrowed
+from fusee.search.expressions import text_of as query_text
+from fusee.search.parser import parse
+from fusee.web.bulk_jobs import BulkJobs
+from fusee.web.identity import Role
+from fusee.web.ui import forms
+
+if TYPE_CHECKING:
+    from starlette.datastructures import QueryParams
+
+    from fusee.api.requests import ControlVerb, Request
+    from fusee.web.bulk_jobs import BulkJob
+    from fusee.web.ui.forms import Form
+    from fusee.web.ui.page import Page, PageCall
+
+LISTED_RUNS = 8
+FIRST_WAIT_S = 1.0
+"""A call that ends within this time shows its result at once."""
+
+
+class BulkAction(NamedTuple):
+    """An action's name, the runs that it takes, what it does, and its past participle."""
+
+    name: str
+    takes: str
+    effect: str
+    done: str
+    is_destructive: bool = False
+    role: Role = Role.OPERATE
+
+
+ACTIONS = {
+    action.name: action
+    for action in (
+        BulkAction(
+            "retry",
+            "failed or held, and the newest of their ID",
+            "Finished steps are not repeated. A failed step runs again with its idempotency key.",
+            "Retried",
+        ),
+        BulkAction("pause", "open", "No step starts until they are resumed.", "Paused"),
+        BulkAction("resume", "open", "Those that are paused continue.", "Resumed"),
+        BulkAction(
+            "signal",
+            "open",
+            "Each receives this signal once. It cannot be taken back.",
+            "Signalled",
+            role=Role.CALL,
+        ),
+        BulkAction(
+            "cancel",
+            "open",
+            "Their code receives a cancellation, and may clean up before it ends.",
+            "Asked to cancel",
+            is_destructive=True,
+        ),
+        BulkAction(
+            "terminate",
+            "open",
+            "They end at once. None of their code runs, so nothing is cleaned up or compensated.",
+            "Terminated",
+            is_destructive=True,
+        ),
+        BulkAction(
+            "delete",
+            "closed",
+            "The runs and all their data are deleted. This cannot be undone.",
+            "Deleted",
+            is_destructive=True,
+        ),
+    )
+}
+
+
+class _Wanted(NamedTuple):
+    """The action and the runs that a URL names. Ticked runs go before the list's query."""
+
+    action: BulkAction
+    query: str
+    ticked: tuple[str, ...]
+
+    @classmethod
+    def of(cls, call: PageCall) -> _Wanted:
+        action = ACTIONS.get(call.parameters.get("do", ""))
+        forms.require(call, Role.READ if action is None else action.role)
+        if action is None:
+            raise ValueError(f"there is no such action; the actions are: {', '.join(ACTIONS)}")
+        ticked = cast("QueryParams", call.parameters).getlist("run")
+        return cls(action, call.parameters.get("query", ""), tuple(ticked))
+
+    def link(self, page: str, **more: str) -> str:
+        """Return the URL of a page about the same action and runs."""
+        given = {"do": self.action.name, "query": self.query, "run": self.ticked, **more}
+        return f"./{page}?{urlencode(given, doseq=True)}"
+
+    def runs(self) -> str | bulk.Selection:
+        """Return the query or the selection. Raises `ValueError`."""
+        if self.ticked:
+            return bulk.selection_of(map(_ref_of, self.ticked))
+        # The user sees the count before anything happens, so a list without a condition will do.
+        if (search := parse(self.query)).where is None:
+            return query_text(narrowed(search, [Compare(QueryField("run"), ">", 0)]))
+        return self.query
+
+    def template(self, request_id: str, signal: tuple[str, bytes] = ("", b"")) -> Request[Any]:
+        """Return the request that each run gets."""
+        match self.action.name:
+            case "signal":
+                return bulk.signal(*signal, request_id)
+            case "retry":
+                return bulk.retry(request_id)
+            case "delete":
+                return bulk.delete()
+            case verb:
+                return bulk.control(cast("ControlVerb", verb), "", request_id)
+
+
+def _ref_of(text: str) -> bulk.RunRef:
+    workflow_id, _, number = text.rpartition("/")
+    if not (number.isdecimal() and len(number) <= 20 and 1 <= int(number) <= ORDINAL_MAX):
+        raise ValueError(f"run={text[:80]!r}: give an ID, a slash and the number of a run")
+    return bulk.RunRef(check_id(workflow_id, what="workflow ID"), int(number))
+
+
+class BulkPages:
+    """The pages of the bulk calls of one web UI."""
+
+    def __init__(self) -> None:
+        self._jobs = BulkJobs()
+
+    async def confirmation_page(self, call: PageCall) -> Page:
+        """Select the runs, and return the form with their count.
+
+        With the parameter `request`, the form continues an interrupted call.
+        """
+        wanted = _Wanted.of(call)
+        earlier = call.parameters.get("request")
+        form = forms.new_form(request=earlier) if earlier else forms.new_form()
+        return self._form_page(wanted, await self._select(call, wanted, form), form)
+
+    async def execute(self, call: PageCall, form: Form) -> Page | str:
+        """Begin or stop a call, and return the URL of its progress."""
+        wanted, request_id = _Wanted.of(call), forms.request_id(form)
+        job = self._jobs.find((call.identity.name, request_id, wanted))
+        if "stop" in form:
+            if job is not None:
+                job.stop()
+                await job.wait(FIRST_WAIT_S)
+            return wanted.link("bulk-progress", request=request_id)
+        if job is None:  # Another process has shown the form, or this one has restarted.
+            job = await self._select(call, wanted, form)
+            confirmed = form.get("count", "")
+            if not (confirmed.isdecimal() and len(confirmed) < 20) or job.result.total > int(
+                confirmed
+            ):
+                error = ValueError("more runs match now than you have confirmed; nothing was done")
+                return self._form_page(wanted, job, form, error)
+        if not job.has_begun:
+            try:
+                signal = (
+                    forms.signal_in(call, form) if wanted.action.name == "signal" else ("", b"")
+                )
+            except Exception as error:
+                return self._form_page(wanted, job, form, error)
+            job.begin(call.target, wanted.template(request_id, signal))
+        await job.wait(FIRST_WAIT_S)
+        return wanted.link("bulk-progress", request=request_id)
+
+    async def progress_page(self, call: PageCall) -> Page:
+        """Return the progress and the failures of a call."""
+        wanted, request_id = _Wanted.of(call), forms.request_id(call.parameters)
+        job = self._jobs.find((call.identity.name, request_id, wanted))
+        return forms.form_page(
+            "bulk_progress.html",
+            {"request": request_id},
+            wanted=wanted,
+            job=job if job is not None and job.has_begun else None,
+            error_text="" if job is None or job.error is None else text_of(job.error),
+        )
+
+    async def _select(self, call: PageCall, wanted: _Wanted, form: Form) -> BulkJob:
+        request_id = forms.request_id(form)
+        key, template = (call.identity.name, request_id, wanted), wanted.template(request_id)
+        return await self._jobs.select(key, call.target, template, wanted.runs())
+
+    def _form_page(
+        self, wanted: _Wanted, job: BulkJob, form: Form, error: Exception | None = None
+    ) -> Page:
+        first = job.selection.runs[:LISTED_RUNS]
+        total = job.result.total
+        return forms.form_page("bulk.html", form, error, wanted=wanted, total=total, first=first)

@@ -1,0 +1,57 @@
+"""What all forms share: the check of a client's role, the request ID, and refusals.
+
+Each form has a random request ID, so a form that is sent twice takes effect once.
+"""
+
+from __future__ import annotations
+
+import secrets
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.names import check_id, check_name
+from fusee.record.failure.recorded import text_of
+from fusee.web.errors import INTERNAL_ERROR, status_of
+from fusee.web.identity import AccessDenied
+from fusee.web.ui.page import Page
+from fusee.web.values import parse_json, payload_of
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
+
+    from fusee.web.identity import Role
+    from fusee.web.ui.page import PageCall
+
+    Form = Mapping[str, str]
+
+
+def require(call: PageCall, role: Role) -> None:
+    """Raise `AccessDenied` unless actions are on, and the client has a role."""
+    if not call.allows_actions:
+        raise AccessDenied(403, "actions are off; the setting web.actions turns them on")
+    call.identity.require(role)
+
+
+def new_form(**fields: str) -> dict[str, str]:
+    """Return the fields of a form that is shown for the first time."""
+    return {"request": secrets.token_hex(16), **fields}
+
+
+def request_id(form: Form) -> str:
+    """Return the request ID of a form. Raises `ValueError`."""
+    return check_id(form.get("request", ""), what="form's request ID")
+
+
+def signal_in(call: PageCall, form: Form) -> tuple[str, bytes]:
+    """Return the name and the payload of the signal in a form. Raises `ValueError`."""
+    text = form.get("value", "").strip()
+    payload = payload_of(parse_json(text.encode()) if text else None, call.target.format_level)
+    return check_name(form.get("name", "").strip(), what="signal's name"), payload
+
+
+def form_page(template: str, form: Form, error: Exception | None = None, **values: Any) -> Page:
+    """Return the page of a form, with the reason why it was refused. Raises an unexpected error."""
+    status = 200 if error is None else status_of(error)
+    if error is not None and status == INTERNAL_ERROR:
+        raise error
+    problem = "" if error is None else text_of(error)
+    return Page(template, {"form": form, "problem": problem, **values}, status, has_form=True)

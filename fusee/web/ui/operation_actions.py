@@ -1,0 +1,129 @@
+"""The actions on schedules and on limits."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, NamedTuple, cast, get_args
+
+from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest
+from fusee.base.durations import instant
+from fusee.base.errors import ScheduleNotFound, UnknownLimit
+from fusee.base.limits import LIMIT_SIZE_MAX
+from fusee.client.schedules import ScheduleClient
+from fusee.sdk.limits import check_period
+from fusee.sdk.schedules.state import Overlap
+from fusee.search.instants import parse_instant
+from fusee.web.identity import Role
+from fusee.web.ui import forms
+from fusee.web.ui.formats import link
+
+if TYPE_CHECKING:
+    from datetime import datetime
+
+    from fusee.engine.permits import LimitInfo
+    from fusee.sdk.schedules.messages import ScheduleListRow
+    from fusee.web.ui.forms import Form
+    from fusee.web.ui.page import Page, PageCall
+
+SCHEDULE_EFFECTS = {
+    "pause": "The schedule starts no runs until it is resumed, and does not catch up on the times"
+    " that pass. Its open runs go on.",
+    "resume": "The schedule starts runs again, from its next time on.",
+    "trigger": "The schedule starts an extra run now, even if it is paused.",
+    "backfill": "The schedule starts a run for each of its times in this period that has not had"
+    " one. Both ends count.",
+}
+
+
+class _ScheduleAction(NamedTuple):
+    name: str
+    row: ScheduleListRow
+
+
+async def schedule_form(call: PageCall) -> Page:
+    """Return the form of an action on a schedule."""
+    return _schedule_page(await _schedule_action(call), forms.new_form())
+
+
+async def change_schedule(call: PageCall, form: Form) -> Page | str:
+    """Execute an action on a schedule, and return the URL of its page, or the refused form."""
+    action = await _schedule_action(call)
+    name, started = action.row.name, None
+    try:
+        request_id = forms.request_id(form)
+        client = ScheduleClient(call.target, lambda: request_id)
+        overlap = cast("Overlap | None", form.get("overlap"))  # The client checks it.
+        if action.name == "pause":
+            await client.pause(name, form.get("reason", ""))
+        elif action.name == "resume":
+            await client.resume(name)
+        elif action.name == "trigger":
+            started = int(await client.trigger(name, overlap) is not None)
+        else:
+            period = _time_in(form, "from"), _time_in(form, "to")
+            started = (await client.backfill(name, *period, overlap or "buffer_all")).accepted
+    except Exception as error:
+        return _schedule_page(action, form, error)
+    return link("schedule", name=name, done=action.name, started=started)
+
+
+async def _schedule_action(call: PageCall) -> _ScheduleAction:
+    forms.require(call, Role.OPERATE)
+    action, name = call.parameters.get("do", ""), call.parameters.get("name", "")
+    if action not in SCHEDULE_EFFECTS:
+        raise ValueError(f"there is no such action; the actions are: {', '.join(SCHEDULE_EFFECTS)}")
+    row = next(
+        (row for row in await ScheduleClient(call.target, str).rows() if row.name == name), None
+    )
+    if row is None:
+        raise ScheduleNotFound(f"there is no schedule {name!r}")
+    return _ScheduleAction(action, row)
+
+
+def _time_in(form: Form, field: str) -> datetime:
+    text = form.get(field, "").strip()
+    if (found := parse_instant(text)) is None:
+        raise ValueError(f"{field}: {text[:40]!r} is no time; write it like 2026-06-02 14:00")
+    return instant(found.at_us)
+
+
+def _schedule_page(action: _ScheduleAction, form: Form, error: Exception | None = None) -> Page:
+    values = {"effect": SCHEDULE_EFFECTS[action.name], "overlaps": get_args(Overlap)}
+    return forms.form_page("schedule_action.html", form, error, action=action, **values)
+
+
+# ---------------------------------------------------------------- limits
+
+
+async def limit_form(call: PageCall) -> Page:
+    """Return the form that changes a limit."""
+    limit = await _limit(call)
+    return forms.form_page("limit.html", forms.new_form(size=str(limit.size)), limit=limit)
+
+
+async def change_limit(call: PageCall, form: Form) -> Page | str:
+    """Change a limit or remove its change. Return the URL of the list, or the refused form."""
+    limit = await _limit(call)
+    try:
+        request = ChangeLimitRequest(limit.name, None, forms.request_id(form))
+        if "restore" not in form:
+            fields, per = replace(call, parameters=form), form.get("per", "").strip()
+            size = fields.number("size", LIMIT_SIZE_MAX, lowest=0)
+            if size is None:
+                raise ValueError("give the new size")
+            per_us = check_period(float(per) if per.isdecimal() else per) if per else 0
+            burst = fields.number("burst", LIMIT_SIZE_MAX) or 0
+            request = ChangeLimitRequest(limit.name, size, request.request_id, per_us, burst)
+        await call.target.call(request)
+    except Exception as error:
+        return forms.form_page("limit.html", form, error, limit=limit)
+    return link("limits", done="change")
+
+
+async def _limit(call: PageCall) -> LimitInfo:
+    forms.require(call, Role.OPERATE)
+    name = call.parameters.get("name", "")
+    for limit in await call.target.call(ListLimitsRequest()):
+        if limit.name == name:
+            return limit
+    raise UnknownLimit(f"there is no limit {name!r}")

@@ -1,0 +1,97 @@
+"""The form that starts a run."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from fusee.api.code_types import CodeTypes
+from fusee.api.requests import CodeTypesRequest, StartRequest
+from fusee.api.run_options import RunOptions
+from fusee.base.checksum import hash128
+from fusee.base.errors import FuseeError
+from fusee.base.format_levels import FormatLevel
+from fusee.base.names import check_id, check_name
+from fusee.web.identity import Role
+from fusee.web.ui import forms
+from fusee.web.ui.argument_fields import arguments_in, fields_of
+from fusee.web.ui.formats import link
+from fusee.web.ui.page import Page
+from fusee.web.values import parse_json, payload_of
+
+if TYPE_CHECKING:
+    from fusee.web.ui.argument_fields import Field
+    from fusee.web.ui.forms import Form
+    from fusee.web.ui.page import PageCall
+
+_PYTHON_ADVICE = re.compile(r"( and reuse=\S+ forbids another)?; (choose|use) another ID, or .*")
+_ADVICE = "; choose another ID"
+
+
+class _Start(NamedTuple):
+    """The workflow that a URL names, and the fields of its arguments; None for one text of JSON."""
+
+    types: CodeTypes
+    workflow: str
+    fields: list[Field] | None
+
+
+async def start_form(call: PageCall) -> Page:
+    """Return the choice of a workflow, or the form with the arguments of the chosen one."""
+    return _page(await _start_of(call), forms.new_form())
+
+
+async def start_run(call: PageCall, form: Form) -> Page | str:
+    """Start a run. Return the URL of its page, or the form with the reason it failed."""
+    start = await _start_of(call)
+    try:
+        request = _request_of(call, start, form)
+        began = await call.target.call(request)
+        if began.input_differs:
+            raise ValueError("this form has already started a run with other values; open it again")
+    except Exception as error:
+        page = _page(start, form, error)
+        page.values["problem"] = _PYTHON_ADVICE.sub(_ADVICE, page.values["problem"])
+        return page
+    return link("run", id=request.workflow_id, run=began.ordinal)
+
+
+async def _start_of(call: PageCall) -> _Start:
+    forms.require(call, Role.CALL)
+    try:
+        types = await call.target.call(CodeTypesRequest())
+    except FuseeError:  # The run can still be started by name, with JSON.
+        types = CodeTypes()
+    workflow = call.parameters.get("workflow", "").strip()
+    if not workflow and len(types.workflows) == 1:
+        (workflow,) = types.workflows
+    known = None if "json" in call.parameters else types.workflows.get(workflow)
+    return _Start(types, workflow, known and fields_of(known.input, types.definitions))
+
+
+def _request_of(call: PageCall, start: _Start, form: Form) -> StartRequest:
+    arguments: Any
+    if start.fields is not None:
+        arguments = arguments_in(form, start.fields)
+    elif not isinstance(arguments := parse_json(form.get("json", "{}").encode()), dict):
+        raise ValueError('write the arguments as one object, such as {"name": "value"}')
+    level, options = call.target.format_level, None
+    if level >= FormatLevel.RUN_CONTROL:  # A start has no actor of its own.
+        reason = {"reason": form["reason"]} if form.get("reason") else {}
+        options = RunOptions().updated(memo={"started_by": call.identity.name, **reason})
+    return StartRequest(
+        check_id(form.get("id", "").strip(), what="workflow ID"),
+        check_name(start.workflow, what="workflow's name"),
+        "",
+        payload_of(arguments, level) if arguments else b"",
+        hash128(forms.request_id(form).encode()),
+        "fail",
+        # A second run of an ID repeats its effects, so it needs the user's consent.
+        "allow" if "reuse" in form else "reject",
+        options=options,
+    )
+
+
+def _page(start: _Start, form: Form, error: Exception | None = None) -> Page:
+    known = start.types.workflows.get(start.workflow)
+    return forms.form_page("start.html", form, error, start=start, known=known)
