@@ -20,7 +20,7 @@ from tests.support import ui_shop
 from tests.support.browser import chromium
 
 IMAGES = Path(__file__).parents[2] / "docs" / "images"
-PICTURES = {"web-ui.png": ("overview", 900), "web-ui-run.png": ("run", None)}
+PICTURES = {"web-ui.png": ("overview", 770), "web-ui-run.png": ("run", None)}
 """The page of each picture, and the height at which it is cut off."""
 PAGES = {
     "overview": "overview",
