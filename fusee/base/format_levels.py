@@ -97,6 +97,8 @@ class FormatLevel(IntEnum):
     """A server asks its workers for the types of their workflows and messages."""
     QUEUES = 5
     """A run can wait in a queue, and a start can be debounced."""
+    DROPPED_STEPS = 5
+    """A run records that its code has cancelled a read-only step that was being retried."""
     TOKEN_CHECKS = 5
     """The primary answers a request that only checks a completion token."""
     PARKED_CONDITIONS = 5

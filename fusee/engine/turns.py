@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import HANGS_MAX
 from fusee.engine import control
 from fusee.engine.commands.query import (
@@ -53,6 +54,7 @@ from fusee.record.kinds import (
     Outcome,
     Scheduled,
     Status,
+    StepDropped,
 )
 
 if TYPE_CHECKING:
@@ -295,6 +297,8 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
     if program.cancelled:
         for op in program.take_cancelled():
             HANDLERS[op.kind].cancel(core, run, op)
+            if op.position in run.attempts and op.read_only:
+                _record_dropped(core, run, op.position)
     called, program.called = program.called, []
     for op in called:
         if program.pending.get(op.position) is op and not op.cancel_requested:
@@ -305,6 +309,13 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
         update.after_turn(core, run)
     if run.queries:
         answer_queries(core, run)
+
+
+def _record_dropped(core: Core, run: RunState, position: int) -> None:
+    """Record that a retried step ends without an outcome. After a crash, the replay does it."""
+    if core.log.format_level >= FormatLevel.DROPPED_STEPS:
+        del run.attempts[position]
+        core.append(run, [StepDropped(position, core.log.recent_us)])
 
 
 def _check_replay(core: Core, run: RunState, program: Program, history: History) -> None:

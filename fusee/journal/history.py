@@ -58,6 +58,7 @@ from fusee.record.kinds import (
     Stage,
     Started,
     StatusText,
+    StepDropped,
     UpdateRefused,
     UpdateRequested,
     UpdatesKnown,
@@ -185,6 +186,8 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.deliveries.append(msgspec.structs.replace(completed, at_us=record.at_us))
         case AttemptFailed():
             history.attempts[record.position] = record
+        case StepDropped():
+            history.attempts.pop(record.position, None)
         case Heartbeat():
             history.heartbeats[record.position] = record
         case CompletionStarted():

@@ -379,6 +379,16 @@ class Finishing(Record, frozen=True, tag=48):
     at_us: int
 
 
+class StepDropped(Record, frozen=True, tag=52):
+    """The code has cancelled a read-only step that was being retried, and so it gets no outcome.
+
+    Lists learn from it that the run no longer retries. From format level 5 on (K-4).
+    """
+
+    position: int
+    at_us: int
+
+
 class Resumed(Record, frozen=True, tag=34):
     """The engine resumes the run, after `crashes` processes in a row ended during its work (CL-1).
 
@@ -865,6 +875,7 @@ AnyRecord = (
     | UpdatesKnown
     | Patched
     | Finishing
+    | StepDropped
     | Resumed
     | Hung
     | Reset

@@ -132,7 +132,7 @@ class _Translator:
                 yield events.ChildLinked(*head, record.position, record.ordinal, record.is_new)
             case kinds.ChildrenInherited() | kinds.ChildEnded() | kinds.WaiterAdded():
                 pass
-            case kinds.ChildReopened() | kinds.ParentNotified():
+            case kinds.ChildReopened() | kinds.ParentNotified() | kinds.StepDropped():
                 pass
             case kinds.Reset():
                 yield events.Reset(*head, record.position, record.is_retry, record.reapply)

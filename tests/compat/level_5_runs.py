@@ -93,6 +93,20 @@ async def background(ctx: Context) -> None:
     await task
 
 
+@fusee.step(read_only=True, retry=fusee.Retry(None, initial="3650d", max="3650d"))
+async def look_up() -> None:
+    raise ConnectionError("503")
+
+
+@workflow
+async def impatient(ctx: Context) -> str:
+    """Cancels a read-only step between two attempts."""
+    looking = ctx.step(look_up)
+    await ctx.wait_for(add)
+    looking.cancel()
+    return await ctx.wait_for(app.go)
+
+
 @fusee.step(limit=ONCE)
 async def rare() -> None:
     """May run once in ten years."""
@@ -110,6 +124,7 @@ async def report(ctx: Context) -> str:
 
 
 WORKFLOWS = [obeys, tolerant, late_parent, lingers, cart, chain, background, rationed, report]
+WORKFLOWS += [impatient]
 CALENDAR = Cron("0 * 29 2 *", "Europe/Berlin", fold="first")
 FIRST, SECOND = (datetime(2024, 2, 29, hour, tzinfo=UTC) for hour in (9, 10))
 SCHEDULES = ("begun-at-4", "begun-at-5")
@@ -145,11 +160,13 @@ async def record_runs(engine):
     await (await engine.start(chain, "chain", [])).signal(app.go, "one", signal_id="used")
     cancelled = await engine.start(background, "background")
     await engine.start(obeys, "hung")
+    dropping = await engine.start(impatient, "dropped")
     await asyncio.sleep(1)
 
     core = engine.runtime.core  # Only a worker appends these records by itself.
     core.append(core.table.open_run("hung", 1), [Hung(at_us, "step 'call'") for at_us in (1, 2)])
     await filled.signal(add, 2)
+    await dropping.signal(add, 1)
     await cancelled.cancel()
     child = engine.get(obeys, "reopened")
     await child.signal(app.go, "fail")
@@ -166,7 +183,7 @@ async def record_runs(engine):
     with fusee.acting_as("anna", reason="INC-1"):
         await acted.signal("note", 1)
         await (await acted.reset(to=1)).pause()
-    return {"triggered": triggered, "hung": ["hung"], "acted": ["acted"]}
+    return {"triggered": triggered, "dropped": ["dropped"], "hung": ["hung"], "acted": ["acted"]}
 
 
 async def check_schedule_goes_on(engine, name, triggered):
@@ -223,6 +240,10 @@ async def check_runs_finish(engine, said):
         assert {(event.by, event.reason) for event in events} == {("anna", "INC-1")}
         await engine.get(obeys, name).resume()
         assert await finish(obeys, name) == "go"
+
+    for name in said.get("dropped", ()):
+        assert await engine.count(f"id = '{name}' AND state = 'waiting'") == 1
+        assert await finish(impatient, name) == "go"
 
     for name in said["hung"]:
         with pytest.raises(fusee.RunHeld, match="step 'call'"):

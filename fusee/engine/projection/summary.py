@@ -29,6 +29,7 @@ from fusee.record.kinds import (
     Parked,
     Scheduled,
     Stage,
+    StepDropped,
     StoredRecord,
 )
 
@@ -136,7 +137,7 @@ class Summary(msgspec.Struct, omit_defaults=True):
             case AttemptFailed(position, attempt) if position in self.steps:
                 problem = Problem(self.steps[position], attempt + 1, _error_of(record.failure))
                 self.retries[position] = problem, record.due_us
-            case CompletionStarted():
+            case CompletionStarted() | StepDropped():
                 self.steps.pop(record.position, None)
                 self.retries.pop(record.position, None)
             case Configured():

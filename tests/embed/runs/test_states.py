@@ -91,6 +91,11 @@ async def job(ctx: Context, kind: str) -> None:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(awaited(ctx.step(never_ends)))
                 tasks.create_task(awaited(ctx.step(charge)))
+        case "drops":
+            looking = ctx.options(read_only=True).step(down_for_long)
+            await ctx.wait_for("go")
+            looking.cancel()
+            await ctx.step(never_ends)
         case "done":
             pass
         case _:
@@ -204,6 +209,21 @@ async def test_a_run_whose_step_succeeds_at_last_has_no_error_any_more(
         assert (paused.state, paused.error) == ("paused", "ConnectionError: 503")
         row = (await rows_of(engine))["stuck"]
         assert (row.step, row.attempt, row.error, row.error_type) == (None, None, None, None)
+
+
+@in_loop
+async def test_a_run_that_has_cancelled_a_read_only_step_no_longer_retries(tmp_path: Path) -> None:
+    async with opened(tmp_path) as engine:
+        run = await engine.start(job, "drops", "drops")
+        await until_listed(engine, "state = 'retrying'")
+
+        await run.signal("go")
+
+        await until_listed(engine, "state = 'active' AND error IS NULL")
+        assert (await run.describe()).state == "active"
+    async with opened(tmp_path) as engine:
+        assert (await engine.get(job, "drops").describe()).held is None
+        assert (await rows_of(engine))["drops"].state == "active"
 
 
 @pytest.mark.parametrize(
