@@ -14,11 +14,12 @@ if TYPE_CHECKING:
 class StateAtCall:
     """What was durable for one ID at the moment a call arrived."""
 
-    __slots__ = ("changes", "closed", "newest")
+    __slots__ = ("batch_count", "changes", "closed", "newest")
 
     def __init__(self, facts: Facts, workflow_id: str) -> None:
         self.newest = facts.newest.get(workflow_id, 0)
         run = f"{workflow_id}/{self.newest}"
+        self.batch_count = len(facts.batches)
         self.closed = run in facts.closed
         self.changes = len(facts.attributes.get(run, ()))
         """How many versions of the newest run's search attributes were durable."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.reports.describe import RunStatus
+from sim.checkers.run_states import misreported
 
 if TYPE_CHECKING:
     from collections.abc import Collection, Iterator
@@ -24,6 +25,11 @@ def mislisted(
         if said is None:
             yield f"{run} is listed, and its start is not durable"
             continue
+        yield from misreported(facts, past.batch_count, row)
+        if row.has_later_run and facts.newest[workflow_id] == row.ordinal:
+            yield f"{run} is listed with a later run, and has none"
+        if not row.has_later_run and any(other.ordinal > row.ordinal for other in rows):
+            yield f"{run} is listed without a later run, and has one"
         is_newest = row.ordinal == past.newest
         # A run that started after the request may be shown in any of its states.
         since = past.changes if is_newest else len(said) if row.ordinal < past.newest else 1

@@ -9,8 +9,10 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from fusee import FuseeError
 from fusee.record.kinds import Action, Configured, Controlled, OpKind, Resumed, Scheduled, Status
 from fusee.testing.world.outcome import Stuck
+from sim.checkers.run_states import misreported
 from sim.model.caller import address
 from sim.model.programs import POLICIES, SIGNALS, WAKE
 from sim.model.semantics.replies import CRASHES_MAX
@@ -19,6 +21,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
     from random import Random
 
+    from fusee import Engine, RunInfo
+    from fusee.engine.reports.describe import RunListRow
     from sim.model.caller import Call, Caller
     from sim.model.programs import ProgramGenerator
     from sim.model.semantics.events import Result
@@ -28,7 +32,7 @@ T = TypeVar("T")
 ACTIONS: Final = {
     "start": 7, "with_start": 2, "signal": 4, "update": 5, "query": 3, "describe": 1, "complete": 3,
     "cancel": 2, "terminate": 0.7, "pause": 1.5, "reset": 2, "retry": 1, "repeat": 1, "aim": 6,
-    "deploy": 0.5, "resize": 0.3, "delete": 0.5, "flood": 1,
+    "deploy": 0.5, "resize": 0.3, "delete": 0.5, "flood": 1, "list": 3,
 }  # fmt: skip
 """The relative frequency of each action."""
 START_OPTIONS: Final = {"delay": 0.15, "timeout": 0.25, "grace": 0.7}
@@ -257,6 +261,25 @@ class Clients:
 
     async def _describe(self, workflow_id: str, ordinal: int | None) -> None:
         await self._caller.send(self._caller.describe(workflow_id, ordinal))
+
+    async def _list(self, workflow_id: str, ordinal: int | None) -> None:
+        """List the runs of an ID and describe one. Both must report what the runs are doing."""
+        ledger = self._ledger
+        batch_count = len(ledger.facts.batches)
+
+        async def make(engine: Engine) -> list[RunListRow | RunInfo]:
+            rows = [row async for row in engine.runs(f"id = '{workflow_id}'")]
+            run = engine.get(self._caller.application.workflow, workflow_id)
+            return [*rows, await run.describe()] if rows else []
+
+        def on_reply(_: object, reports: Any, error: BaseException | None) -> None:
+            for report in reports or ():
+                for text in misreported(ledger.facts, batch_count, report):
+                    ledger.blame(text)
+
+        answer = await self._caller.gateway.attempt(make, on_reply)
+        if answer is not None and not isinstance(answer[1], FuseeError | None):
+            raise answer[1]
 
     async def _complete(self, workflow_id: str, ordinal: int | None, operation: str = "") -> None:
         """Use a token, most often a valid one. Sometimes a cancellation competes with it."""
