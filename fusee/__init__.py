@@ -63,6 +63,7 @@ if TYPE_CHECKING:
         StepError,
         StepFailed,
         StepTimeout,
+        StepWorkerLost,
         StillRunning,
         StorageFull,
         UnknownHandler,
@@ -113,7 +114,7 @@ if TYPE_CHECKING:
     from fusee.sdk.schedules.calendar import At, Cron, Every
     from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
     from fusee.sdk.schedules.scheduled_start import ScheduledStart
-    from fusee.sdk.step import step
+    from fusee.sdk.step import remote_step, step
     from fusee.sdk.workflow import Workflow, workflow
 
 __all__ = [
@@ -201,6 +202,7 @@ __all__ = [
     "StepError",
     "StepFailed",
     "StepTimeout",
+    "StepWorkerLost",
     "StillRunning",
     "StorageFull",
     "SyncEngine",
@@ -229,6 +231,7 @@ __all__ = [
     "current_step",
     "is_error",
     "register_type",
+    "remote_step",
     "step",
     "workflow",
 ]
@@ -269,7 +272,7 @@ _HOMES = {
     "fusee.sdk.schedules.calendar": ("At", "Cron", "Every"),
     "fusee.sdk.schedules.messages": ("ScheduleInfo", "ScheduleListRow"),
     "fusee.sdk.schedules.scheduled_start": ("ScheduledStart",),
-    "fusee.sdk.step": ("step",),
+    "fusee.sdk.step": ("remote_step", "step"),
     "fusee.sdk.workflow": ("Workflow", "workflow"),
 }
 _HOME_OF = {name: home for home, names in _HOMES.items() for name in names}

@@ -73,12 +73,16 @@ from fusee.wire.calls import (
     DurationUs,
     Id,
     Name,
+    Offer,
+    OfferEvent,
     Ordinal,
     Payload,
     SignalReply,
     StartMessage,
     StartReply,
     StepOutcome,
+    StepPoll,
+    StepPollReply,
     ValueReply,
 )
 
@@ -1215,6 +1219,49 @@ class ChangeStoredCallRequest(Request[bool], frozen=True, tag="change-stored-cal
     @property
     def identity(self) -> str:
         return str(self.number)  # Numbers are never reused.
+
+
+_BROKER_TRAITS = Traits(
+    changes=False,
+    generated_id=None,
+    retry="same",
+    level=FormatLevel.REMOTE_STEPS,
+    user_data="none",  # Its sender has encrypted each document (RP-7).
+    executor="server",
+    is_unlimited=True,
+    is_follow_up=True,
+    feature="a remote step",
+)
+
+
+class OffersRequest(Request[bool], frozen=True, tag="offers"):
+    """Tell the broker an owner's next offers. The result is False if it has dropped the session."""
+
+    session: Name
+    batch: int
+    """From 1, which begins the session."""
+    offers: list[Offer]
+
+    traits = replace(_BROKER_TRAITS, is_internal=True)
+
+
+class OfferEventsRequest(Request[list[OfferEvent] | None], frozen=True, tag="offer-events"):
+    """Wait for an owner's next events. The result is None if the broker has dropped the session."""
+
+    session: Name
+    seen: int
+
+    traits = replace(_BROKER_TRAITS, is_internal=True)
+
+
+class PollStepsRequest(Request[StepPollReply], frozen=True, tag="poll-steps"):
+    """Take a step worker's poll, heartbeat or finish to the broker."""
+
+    poll: StepPoll
+    has_key: bool = False
+    """The step worker decrypts calls itself. Otherwise the process that it asks does."""
+
+    traits = _BROKER_TRAITS
 
 
 REQUESTS: tuple[type[Request[Any]], ...] = tuple(cast("Any", Request).__subclasses__())

@@ -324,6 +324,10 @@ class HeartbeatTimeout(StepError, TimeoutError):
     """One attempt of a step, or an awaited completion, sent no heartbeat in time."""
 
 
+class StepWorkerLost(StepError):
+    """Several step workers in a row died or were cut off while they ran one attempt of a step."""
+
+
 class CompletionFailed(StepError):
     """The holder of a completion token has failed the operation with this message."""
 

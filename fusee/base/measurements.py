@@ -138,6 +138,8 @@ class Measurements:
         """By workflow label and range of attempts. It is replaced as a whole, never changed."""
         self.pending_timers: int | None = None
         self.limits: dict[str, LimitUsage] = {}
+        self.pools: dict[str, tuple[int, int]] = {}
+        """By pool, how many attempts wait for a step worker, and how many run."""
         """By name. It is replaced as a whole, never changed."""
         self.schedules: dict[str, Counter[str]] = {OTHER_WORKFLOW: Counter()}
         """The events of each schedule. A new name replaces the dict, and never changes it."""

@@ -19,7 +19,7 @@ _FORM = "name it as MODULE:ATTR, for example shop.app:workflows"
 def load_workflows(target: str) -> list[Workflow[Any, Any]]:
     """Import and return the workflows that `target` names, or fail with a usage error."""
     module_name, path = split_target(target)
-    module = _import(module_name)
+    module = load_module(module_name)
     value: Any = module
     for part in path.split("."):
         try:
@@ -49,13 +49,14 @@ def split_target(target: str) -> tuple[str, str]:
     return module_name, path
 
 
-def _import(name: str) -> ModuleType:
+def load_module(name: str, form: str = _FORM) -> ModuleType:
+    """Import a module, or fail with a usage error. `form` says how to name it."""
     try:
         return importlib.import_module(name)
     except ModuleNotFoundError as error:
         is_path = "/" in name or (name.endswith(".py") and os.path.isfile(name))
         if is_path:
-            raise _usage(f"{name!r} is a path, not a module; {_FORM}") from None
+            raise _usage(f"{name!r} is a path, not a module; {form}") from None
         if error.name is not None and (name == error.name or name.startswith(f"{error.name}.")):
             raise _usage(
                 f"there is no module {error.name!r} here; run this in the project's directory, or"

@@ -35,6 +35,7 @@ MODULES = {
     "server": "fusee.cli.server",
     "schedule": "fusee.cli.schedule.commands",
     "ui": "fusee.cli.ui.command",
+    "work": "fusee.cli.work",
 }
 """The module of each subcommand."""
 

@@ -30,7 +30,7 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import Ticket
-from fusee.base.limits import INDEX_IDLE_S, PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
+from fusee.base.limits import INDEX_IDLE_S, PAYLOAD_BYTES_WARN, STEP_LEASE_S, WAITING_CALLS_MAX
 from fusee.base.version import __version__
 from fusee.client.actor import log_action
 from fusee.client.results import UnobservedFailures, within
@@ -61,6 +61,7 @@ from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.wire.calls import StartMessage, StartReply
 
 if TYPE_CHECKING:
+    from fusee.client.broker_service import BrokerService
     from fusee.client.search import SearchService
     from fusee.engine.commands.delete import Deleted
     from fusee.engine.core import Core
@@ -125,6 +126,9 @@ class LocalDispatcher:
         """Returns the registered versions of a workflow; none if this engine lacks its code."""
         self.wait_for_parent: Callable[[str], Coroutine[Any, Any, None]] | None = None
         """Waits until a reset or retried run's parent has its notice; None if that is immediate."""
+        self.step_lease_s = STEP_LEASE_S
+        self.broker: BrokerService | None = None
+        """Made for the first request about a remote step, and dropped when the reign ends."""
         self._waiters: set[asyncio.Future[Any]] = set()
         self._bound_answer = self.answer
         self._unobserved = UnobservedFailures(core, loop)
@@ -163,6 +167,9 @@ class LocalDispatcher:
             requests.BackupRequest: self._backup,
             requests.EndRestorePauseRequest: self._end_restore_pause,
             requests.OutcomesRequest: self._accept_outcomes,
+            requests.OffersRequest: self._call_broker,
+            requests.OfferEventsRequest: self._call_broker,
+            requests.PollStepsRequest: self._call_broker,
             requests.StoreCallRequest: _needs_server,
             requests.ListStoredCallsRequest: _needs_server,
             requests.ChangeStoredCallRequest: _needs_server,
@@ -268,6 +275,7 @@ class LocalDispatcher:
         """Fail all waiting calls, in batches, because this engine is no longer the primary."""
         waiters, self._waiters = self._waiters, set()
         fail_in_batches(self._loop, waiters, lambda: error)
+        self._drop_broker()
         self._room.set()
 
     def stop(self, error: EngineStopped) -> None:
@@ -276,10 +284,16 @@ class LocalDispatcher:
             if not future.done():
                 future.set_exception(error)
         self._waiters.clear()
+        self._drop_broker()
         self._unobserved.log_all()
         if self._journals is not None:
             self._journals.clear()
         self._room.set()
+
+    def _drop_broker(self) -> None:
+        if self.broker is not None:
+            self.broker.close()
+            self.broker = None
 
     def wake_if_room(self) -> None:
         """Wake the calls that wait for room, if the log takes new work again."""
@@ -671,6 +685,15 @@ class LocalDispatcher:
         await self.committed(self.core.log.appended)
         await self.confirmed()
         return answers
+
+    async def _call_broker(self, request: requests.Request[Any]) -> Any:
+        self._check_usable()
+        if self.broker is None:
+            from fusee.client.broker_service import BrokerService  # Most applications need none.
+
+            request.check_level(self.format_level)
+            self.broker = BrokerService(self.answer, self.wait_for, self.step_lease_s)
+        return await self.broker.call(request)
 
     async def _accept_outcomes(self, request: requests.OutcomesRequest) -> None:
         """Record the step outcomes of an earlier primary, for the steps that are still pending.

@@ -49,6 +49,15 @@ def record_undelivered(core: Core, run: RunState, arrival: OpResult) -> None:
         run.inbox.append(arrival)
 
 
+def record_now(core: Core, run: RunState, position: int) -> None:
+    """Record an operation's outcome before its turn, if it is in the inbox: its sender waits."""
+    for item in run.inbox:
+        if type(item) is OpResult and item.position == position and not item.recorded:
+            drop_from_inbox(core, run, position)
+            record_undelivered(core, run, item)
+            return
+
+
 def record_inbox(core: Core, run: RunState) -> None:
     """Record the outcomes in the inbox of a run that is about to lose its next turn.
 

@@ -84,6 +84,10 @@ class StepTask(msgspec.Struct, eq=False):
     may then get its result (LD-6)."""
     details: bytes = b""
     """The payload of the last heartbeat details that earlier calls of this step recorded."""
+    pool: str = ""
+    """Set by the executor if a step worker of this pool is to run the function."""
+    awaits_pool: bool = False
+    """Set by the executor while no step worker runs that attempt."""
 
     @property
     def run_key(self) -> str:

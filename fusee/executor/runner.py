@@ -11,6 +11,9 @@ attempt has not begun: a cancellation removes it, and closing starts none.
 
 An attempt with limits first waits in the `Limiter`, and joins its queue once it has their permits.
 It returns them when its function has really ended, which may be long after a timeout (LM-1).
+
+An attempt of a pool waits in `RemoteAttempts` instead of a queue, and a step worker calls its
+function. It never counts as running here, so closing and moves do not wait for it.
 """
 
 from __future__ import annotations
@@ -56,6 +59,7 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
     from fusee.executor.lag_admission import MeasureLag
     from fusee.executor.limiter import T, TableFactory
+    from fusee.executor.pools import RemoteAttempts
     from fusee.executor.process_pool import ProcessPool
     from fusee.io.host.environment import Environment, Threads
 
@@ -108,6 +112,9 @@ class StepRunner:
         self._processes: ProcessPool | None = None
         """Made for the first step that needs it."""
         self._processes_max = process_steps
+        self._remote: RemoteAttempts | None = None
+        """Made for the first step of a pool."""
+        self._has_pools, self._entropy = environment.has_pools, environment.entropy
         self._clock = environment.clock
         self._attempts: dict[StepTask, Attempt] = {}  # In the order in which they began.
         self.in_flight = self._attempts.keys()
@@ -117,7 +124,7 @@ class StepRunner:
         self._shell = EagerTask(loop)
         self._heartbeats = HeartbeatMonitor(
             loop,
-            is_running=lambda attempt: attempt.task in self._attempts and not self.closing,
+            is_running=self._is_running,
             record=self._record_details,
             on_timeout=self._missed_heartbeat,
         )
@@ -129,6 +136,8 @@ class StepRunner:
         """Times a sample of the functions; None unless the engine has a health endpoint."""
         self.prepare_context: Callable[[Attempt], object] = CURRENT.set
         """Sets the context variables of an attempt; called in its context, before its function."""
+        self.trace_headers: Callable[[], dict[str, str]] = dict
+        """Returns the trace context that `prepare_context` has set, for a step worker."""
 
     def bind(self, core: Core) -> None:
         """Connect the runner to the engine that it reports to."""
@@ -152,15 +161,18 @@ class StepRunner:
 
     @property
     def queued(self) -> list[Attempt]:
-        """Attempts that have their permits, and wait for room or for the right to act."""
-        return [attempt for waiting in (*self._queues, self._delayed) for attempt in waiting]
+        """Attempts that have their permits, and wait to begin here or belong to a pool."""
+        remote = [attempt for attempt in self._remote or () if attempt.has_permits]
+        return [one for waiting in (*self._queues, self._delayed, remote) for one in waiting]
 
     # ------------------------------------------------------------ StepExecutor
 
     def start(self, task: StepTask) -> None:
         """Run an attempt as soon as there is room."""
         attempt = Attempt(task, self._heartbeats)
-        if attempt.spec.is_transactional and not self._give_namespace(attempt):
+        if attempt.spec.pool and self._has_pools:
+            self._start_remote(attempt)
+        elif attempt.spec.is_transactional and not self._give_namespace(attempt):
             self._without_namespace.append(attempt)
         elif task.call.limits:
             self._limiter.request(attempt)
@@ -212,6 +224,9 @@ class StepRunner:
         if task in self._attempts:
             self._request_stop(self._attempts[task], kills=True)
             return
+        if task.pool and self._remote is not None:
+            self._remote.cancel(task)
+            return
         attempt = self._limiter.withdraw(task) or self._take_queued(task)
         if attempt is not None:
             attempt.request_stop()
@@ -227,9 +242,14 @@ class StepRunner:
                     return attempt
         return None
 
-    def withdraw(self, tasks: Collection[StepTask]) -> list[StepTask]:
-        """Remove and return those of `tasks` that wait for room. Nothing is reported for them."""
-        withdrawn = [task for task in tasks if self._limiter.withdraw(task) is not None]
+    def withdraw(self, tasks: Collection[StepTask], *, is_moving: bool = False) -> list[StepTask]:
+        """Remove and return those of `tasks` that wait for room. Nothing is reported for them.
+
+        If their run `is_moving`, this includes those that step workers run, for its next owner.
+        """
+        withdrawn = self._remote.withdraw(tasks, with_running=is_moving) if self._remote else []
+        tasks = [task for task in tasks if not task.pool]
+        withdrawn += [task for task in tasks if self._limiter.withdraw(task) is not None]
         wanted = set(tasks).difference(self._attempts, withdrawn)
         removed: list[Attempt] = []
         for waiting in self._all_queues if wanted else ():
@@ -244,6 +264,9 @@ class StepRunner:
     def _permitted(self, attempt: Attempt) -> None:
         """Queue an attempt that has got its permits. It begins in a later callback."""
         attempt.has_permits = True
+        if attempt.task.pool and self._remote is not None:
+            self._remote.on_permitted(attempt)
+            return
         guard = self._core.crash_guard
         if guard is not None:
             self._delayed.append(attempt)
@@ -313,6 +336,8 @@ class StepRunner:
     def cut_off(self) -> None:
         """Ask every function to stop. Only one that ends without having noticed still counts."""
         self._limiter.withdraw_all()
+        if self._remote is not None:
+            self._remote.cut_off()
         for attempt in self.queued:
             self._return_permits(attempt)
         for waiting in self._all_queues:
@@ -347,6 +372,11 @@ class StepRunner:
         done, _ = await asyncio.wait((self._idle,), timeout=max(0.0, timeout_s))
         return bool(done)
 
+    def _is_running(self, attempt: Attempt) -> bool:
+        if attempt.task.pool and self._remote is not None:
+            return self._remote.is_running(attempt)
+        return attempt.task in self._attempts and not self.closing
+
     def _left(self, attempt: Attempt) -> None:
         """Clean up after the function of an attempt has ended."""
         self._attempts.pop(attempt.task, None)
@@ -357,6 +387,63 @@ class StepRunner:
         if self._idle is not None and not self._attempts:
             self._idle.set_result(None)
             self._idle = None
+
+    # ------------------------------------------------------------ attempts of pools
+
+    def _start_remote(self, attempt: Attempt) -> None:
+        if self._remote is None:
+            from fusee.executor.pools import RemoteAttempts  # Most applications have no pools.
+
+            self._remote = RemoteAttempts(self, self._core, self.caller, self._loop, self._entropy)
+        self._remote.start(attempt)
+
+    def end_session(self) -> None:
+        """Leave the attempts of pools to their runs' next owners: this worker has lost its runs."""
+        if self._remote is not None:
+            self._remote.end_session()
+
+    def may_begin(self) -> bool:
+        """Return whether a step worker may be given an attempt now (E-2)."""
+        return self._may_act() and not (self._log.pressure is _STOP_STEPS or self._core.draining)
+
+    def request_permits(self, attempt: Attempt) -> None:
+        """Ask for the permits of an attempt's limits, unless it has them or has asked."""
+        if attempt.task.call.limits and not (attempt.has_permits or attempt.task.awaits_permit):
+            self._limiter.request(attempt)
+
+    def begin_remote(self, attempt: Attempt, *, is_attached: bool) -> dict[str, str]:
+        """Start an attempt's timeouts and, unless it runs already, its span. Return its trace."""
+        attempt.started_us = self._log.now_us()
+        self._function_starts(attempt)
+        if is_attached:
+            return {}
+        if self.meter is not None and self.meter.step_samples_left:
+            attempt.timed_since_ns = self.meter.begin_step_sample()
+        variables = attempt.task.call.variables.copy()
+        variables.run(self.prepare_context, attempt)
+        return variables.run(self.trace_headers) or attempt.task.started.trace_context
+
+    def end_remote(self, attempt: Attempt, *, keeps_permits: bool = False) -> None:
+        """End an attempt's timeouts and its wait for permits, and record its details."""
+        self._heartbeats.flush(attempt)
+        self._end_timeouts(attempt)
+        self._limiter.withdraw(attempt.task)
+        if not keeps_permits:
+            self._return_permits(attempt)
+
+    def renew(self, attempt: Attempt) -> Attempt:
+        """End a call that has no outcome, and return the attempt for the next one."""
+        self.end_remote(attempt)
+        attempt.task.details = attempt.sent_details or attempt.task.details
+        return Attempt(attempt.task, self._heartbeats)
+
+    def report_value(self, attempt: Attempt, value: Any) -> None:
+        """Report the value that a step worker has sent."""
+        self._returned(attempt, value)
+
+    def report_error(self, attempt: Attempt, error: BaseException, *, is_final: bool) -> None:
+        """Report the failure of an attempt of a pool."""
+        self._fail(attempt, error, is_final=is_final)
 
     # ------------------------------------------------------------ starting
 
@@ -521,7 +608,7 @@ class StepRunner:
         self._heartbeats.forget(attempt)
 
     def _record_details(self, attempt: Attempt, details: bytes) -> None:
-        with self._stopping_on_error():
+        with self.stopping_on_error():
             record_details(self._core, attempt.task, details)
 
     def _thread_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
@@ -606,7 +693,7 @@ class StepRunner:
         if len(payload) > PAYLOAD_BYTES_WARN:
             LOGGER.warning("%s", large_payload(f"the result of step '{task.name}'", len(payload)))
         result = OpResult(task.position, _VALUE, payload, value, task.attempt)
-        try:  # `_stopping_on_error` would cost four calls.
+        try:  # `stopping_on_error` would cost four calls.
             finish_attempt(self._core, task, result)
         except BaseException as error:
             self._on_bug(error)
@@ -663,21 +750,23 @@ class StepRunner:
         if attempt.is_lost:
             return
         self._fail(attempt, error)
+        if attempt.task.pool and self._remote is not None:
+            self._remote.on_expired(attempt)
 
     def _fail(self, attempt: Attempt, error: BaseException, *, is_final: bool = False) -> None:
         self._heartbeats.flush(attempt)
         if attempt.timed_since_ns is not None and not is_final:
             self._end_sample(attempt, attempt.timed_since_ns)
-        with self._stopping_on_error():
+        with self.stopping_on_error():
             fail_attempt(self._core, attempt.task, error, attempt.started_us, is_final=is_final)
 
     def _abandon(self, attempt: Attempt) -> None:
         self._heartbeats.flush(attempt)
-        with self._stopping_on_error():
+        with self.stopping_on_error():
             finish_attempt(self._core, attempt.task, None)
 
     @contextmanager
-    def _stopping_on_error(self) -> Generator[None]:
+    def stopping_on_error(self) -> Generator[None]:
         """Stop the engine if it raises: nothing awaits the caller, so the run would hang."""
         try:
             yield

@@ -33,6 +33,7 @@ from fusee.base.limits import (
     OPEN_CHILDREN_MAX,
     OPERATIONS_MAX,
     OPERATIONS_MAX_MIN,
+    STEP_LEASE_S,
     SYNC_THREADS_MAX,
 )
 from fusee.runtime import setting_types as types
@@ -178,6 +179,9 @@ class WebConfig(_Table):
     )
     roles: Mapping[str, Sequence[str]] | None = _setting(
         types.ROLES, "The roles of each client's name, and under * those of all other names.", None
+    )
+    step_lease: Duration = _setting(
+        types.duration(LEASE_S_MIN), "How long a silent step worker keeps its steps.", STEP_LEASE_S
     )
 
 

@@ -106,6 +106,7 @@ class MetricsService(Service):
         environment: Environment,
         workflows: Iterable[str],
         check_space: Callable[[], None],
+        pool_usage: Callable[[], dict[str, tuple[int, int]]],
     ) -> None:
         self._core = core
         self._runner = runner
@@ -114,6 +115,7 @@ class MetricsService(Service):
         self._loop = loop
         self._environment = environment
         self._check_space = check_space
+        self._pool_usage = pool_usage
         self.measurements = Measurements(workflows)
         self._meter = Meter(self.measurements, core.gate, environment.clock.monotonic_ns)
         self._sampled_op = core.log.committed_op
@@ -144,6 +146,7 @@ class MetricsService(Service):
         self._meter.count_committed()
         measurements.applied_op = core.table.index.applied_op
         measurements.is_encrypted = has_marker(core)
+        measurements.pools = self._pool_usage()
         if core.gate.shut:  # Only the primary knows these (MX-2).
             measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
             measurements.limits, measurements.retrying_runs = {}, None

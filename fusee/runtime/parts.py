@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Protocol
 
 import msgspec
 
+from fusee.base.durations import seconds
 from fusee.base.logging import logger
 from fusee.client.local import LocalDispatcher
 
@@ -80,4 +81,5 @@ class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
             python=self.environment.python,
         )
         dispatcher.versions_of = self.registry.versions
+        dispatcher.step_lease_s = seconds(self.config.web.step_lease)
         return dispatcher

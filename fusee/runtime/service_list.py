@@ -115,7 +115,7 @@ class ServiceList:
         # Imported here because most engines have no metrics.
         from fusee.runtime.metrics_service import MetricsService
 
-        parts = self._parts
+        parts, local = self._parts, self._controller.local
         self.metrics = MetricsService(
             parts.core,
             parts.runner,
@@ -125,6 +125,7 @@ class ServiceList:
             environment=parts.environment,
             workflows=[name for name, _ in parts.registry.code],
             check_space=self.check_space,
+            pool_usage=lambda: {} if local.broker is None else local.broker.usage(),
         )
         return self.metrics
 
@@ -221,6 +222,7 @@ class TelemetryService(Service):
     def start(self) -> None:
         self._core.observe_appends(self._runs.on_append)
         self._runner.prepare_context = self._prepare_context
+        self._runner.trace_headers = self._runs.current_headers
 
     def tick(self) -> None:
         if self._core.gate.shut:

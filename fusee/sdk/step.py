@@ -11,12 +11,13 @@ import functools
 import inspect
 import sys
 from collections.abc import Callable, Iterable, Iterator
-from types import FunctionType, MethodType
-from typing import Any, TypeVar, cast, get_args, overload
+from types import FunctionType, MethodType, ModuleType
+from typing import Any, Generic, TypeVar, cast, get_args, overload
 
 import msgspec
 
 from fusee.base.durations import seconds
+from fusee.base.errors import NonRetryable
 from fusee.base.names import check_name
 from fusee.engine.permits import LimitUse
 from fusee.engine.step_task import OnCancel
@@ -32,6 +33,8 @@ from fusee.sdk.limits import BaseLimit, LimitOption, uses_of
 from fusee.sdk.retry import Duration, Retry
 
 F = TypeVar("F", bound=Callable[..., Any])
+Input = TypeVar("Input")
+Result = TypeVar("Result")
 
 _DECLARATION = "__fusee_step__"
 _BOUND_SIGNATURE = "__fusee_bound_signature__"
@@ -74,6 +77,7 @@ class _Declaration(msgspec.Struct, frozen=True):
     in_process: bool = False
     is_legacy: bool = True
     """False if it stands above `@staticmethod` or `@classmethod`; see `_legacy_options`."""
+    pool: str = ""
 
 
 def make_options(
@@ -120,6 +124,7 @@ def step(
     process: bool = False,
     heartbeat: Duration | None = None,
     limit: LimitOption | None = None,
+    pool: str | None = None,
 ) -> Callable[[F], F]: ...
 def step(
     fn: F | None = None,
@@ -133,6 +138,7 @@ def step(
     process: bool = False,
     heartbeat: Duration | None = None,
     limit: LimitOption | None = None,
+    pool: str | None = None,
 ) -> F | Callable[[F], F]:
     """Set the options of a step function, as `@fusee.step(retry=fusee.Retry(5))`.
 
@@ -155,14 +161,17 @@ def step(
         heartbeat: The longest time for which an attempt may go without calling
             `current_step().heartbeat()`. It then fails with `HeartbeatTimeout`.
         limit: A `Limit` or `RateLimit`, or a list of them. Each attempt waits for their permits.
+        pool: The name of a pool. A step worker of that pool (`fusee work`) then calls the function,
+            and the engine does not.
 
     Returns:
         The function itself. For a callable that cannot hold attributes, such as a bound method or a
         builtin, a `functools.partial` that carries the options.
 
     Raises:
-        TypeError: If an option has the wrong type, or the function cannot run in a step process.
-        ValueError: If the name or a duration is invalid.
+        TypeError: If an option has the wrong type, or the function cannot run in a step process or
+            a pool.
+        ValueError: If a name or a duration is invalid.
     """
     if type(process) is not bool:
         raise TypeError(
@@ -171,6 +180,10 @@ def step(
     options = make_options(
         name, retry, timeout, read_only, on_cancel, heartbeat=heartbeat, limit=limit
     )
+    if pool is not None:
+        check_name(pool, what="pool name")
+        if process:
+            raise TypeError("a step of a pool takes no process=True; run more `fusee work` instead")
 
     def decorate(target: F) -> F:
         # Attribute access returns the function inside these two, so it must carry the options.
@@ -180,7 +193,9 @@ def step(
             raise TypeError(f"@step decorates a function, not {target!r}")
         if process:
             _check_importable(function)
-        declaration = _Declaration(options, process, is_legacy=not is_descriptor)
+        if pool:
+            _check_sendable(function)
+        declaration = _Declaration(options, process, not is_descriptor, pool or "")
         try:
             setattr(function, _DECLARATION, declaration)
         except (AttributeError, TypeError, ValueError):  # ValueError: a frozen pydantic model
@@ -190,6 +205,80 @@ def step(
         return target
 
     return decorate if fn is None else decorate(fn)
+
+
+class remote_step(Generic[Input, Result]):  # noqa: N801 - it is used like `step`
+    """A step whose code is elsewhere, as in `remote_step[Invoice, str]("render", pool="node")`.
+
+    The type arguments are those of its one input and of its result. Call it like any step, with
+    `ctx.step(render, invoice)`. A step worker in any language runs it.
+
+    Args:
+        name: The name by which step workers know the step. It is also its name in the journal.
+        pool: The pool whose step workers run it.
+        retry: The retry policy.
+        timeout: The time limit of one attempt, from when a step worker takes it.
+        on_cancel: What a cancellation does to a running attempt; see `fusee.step`.
+        heartbeat: The longest time for which an attempt may go without a heartbeat.
+        limit: A `Limit` or `RateLimit`, or a list of them.
+
+    Raises:
+        TypeError: If an option has the wrong type.
+        ValueError: If a name or a duration is invalid.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        *,
+        pool: str,
+        retry: Retry | None = None,
+        timeout: Duration | None = None,
+        on_cancel: OnCancel | None = None,
+        heartbeat: Duration | None = None,
+        limit: LimitOption | None = None,
+    ) -> None:
+        check_name(name, what="step name")
+        options = make_options(
+            name, retry, timeout, None, on_cancel, heartbeat=heartbeat, limit=limit
+        )
+        declaration = _Declaration(options, pool=check_name(pool, what="pool name"))
+        # The simulator tells steps apart by their modules and names.
+        vars(self).update({_DECLARATION: declaration, "__qualname__": name, "__module__": pool})
+
+    def __call__(self, input: Input, /) -> Result:
+        """Raise `NonRetryable`: only a step worker has the code."""
+        name = name_of(self)
+        raise NonRetryable(
+            f"the code of step '{name}' is elsewhere: call it with ctx.step(...), and in a test"
+            " replace it with Simulator.stub"
+        )
+
+    # Both are computed at first use, because `typing` sets `__orig_class__` after `__init__`.
+
+    @functools.cached_property
+    def __signature__(self) -> inspect.Signature:
+        taken, returned = get_args(getattr(self, "__orig_class__", None)) or (Any, Any)
+        only = inspect.Parameter("input", inspect.Parameter.POSITIONAL_ONLY, annotation=taken)
+        return inspect.Signature([only], return_annotation=returned)
+
+    @functools.cached_property
+    def __fusee_spec__(self) -> StepSpec:
+        return StepSpec(self)
+
+
+def _check_sendable(fn: Callable[..., Any]) -> None:
+    """Raise `TypeError` unless a function's name and its arguments say everything about a call."""
+    layers = layers_of(fn)
+    if isinstance(fn, remote_step):
+        return
+    if _is_plain_object(fn) or any(
+        isinstance(one, (functools.partial, MethodType)) for one in layers
+    ):
+        raise TypeError(
+            f"a step worker cannot call {name_of(fn)}, because it would not get what a partial, a"
+            " method or an object holds; use a plain function, and pass everything as arguments"
+        )
 
 
 def _check_importable(fn: Callable[..., Any]) -> None:
@@ -228,10 +317,12 @@ class StepSpec:
         "heartbeat_s",
         "in_process",
         "is_async",
+        "is_elsewhere",
         "is_transactional",
         "limits",
         "name",
         "on_cancel",
+        "pool",
         "read_only",
         "result",
         "retry",
@@ -250,6 +341,12 @@ class StepSpec:
         """Whether the function runs in a step process."""
         if self.in_process:
             _check_importable(fn)  # A decorator above `@step` may have made it async.
+        self.pool = declared.pool
+        self.is_elsewhere = isinstance(fn, remote_step)
+        if self.pool:
+            _check_sendable(fn)
+            if self.is_transactional:
+                raise TypeError(f"the transactional step {own_name} cannot run in a pool")
         self.name = options.name or own_name
         self.retry = options.retry
         self.timeout_s = options.timeout_s
@@ -285,19 +382,39 @@ def limits_in_modules(functions: Iterable[Callable[..., Any]]) -> Iterator[Limit
             # Ask for the type, because `isinstance` would wake a lazy proxy.
             if issubclass(type(value), BaseLimit):
                 yield value.use
-            elif type(value) is FunctionType and (declared := _declaration_of(value)):
+            elif type(value) in (FunctionType, remote_step) and (
+                declared := _declaration_of(value)
+            ):
                 yield from declared.options.limits or ()
+
+
+def pool_steps_in(module: ModuleType) -> Iterator[StepSpec]:
+    """Yield the globals of a module that are functions with `@step(pool=...)`."""
+    for value in list(vars(module).values()):
+        is_function = type(value) is FunctionType or "__wrapped__" in _own_attributes(value)
+        if is_function and _resolve_declaration(value).pool:
+            yield spec_of(value)
+
+
+def _own_attributes(value: object) -> dict[str, Any]:
+    """Return the `__dict__` of an object without running its code: it may be a lazy proxy."""
+    try:
+        found: dict[str, Any] = object.__getattribute__(value, "__dict__")
+    except AttributeError:
+        return {}
+    return found
 
 
 def _resolve_declaration(fn: Callable[..., Any]) -> _Declaration:
     """Return the outermost declaration. That of a partial adds to the one of its function."""
-    options, in_process = NO_OPTIONS, False
+    options, in_process, pool = NO_OPTIONS, False, ""
     for layer in layers_of(fn):
         if (declared := _declaration_of(layer)) is not None:
             options, in_process = options.over(declared.options), in_process or declared.in_process
+            pool = pool or declared.pool
             if not isinstance(layer, functools.partial):
                 break
-    return _Declaration(options, in_process)
+    return _Declaration(options, in_process, pool=pool)
 
 
 def _legacy_options(fn: Callable[..., Any]) -> StepOptions:

@@ -68,7 +68,10 @@ _LISTED_RUN_BYTES = 50
 """The estimated size of one run in a list of active or due runs."""
 _decode = body_decoder(
     requests.request_union(
-        lambda traits: traits.executor in ("server", "any_worker") and not traits.is_internal
+        lambda traits: (
+            traits.executor == "server"
+            or (traits.executor == "any_worker" and not traits.is_internal)
+        )
     )
 )
 _decode_for_run = body_decoder(

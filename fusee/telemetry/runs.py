@@ -79,6 +79,12 @@ class RunTelemetry:
         """Start the span of an attempt. Call it in the context that its function will run in."""
         self._guarded(partial(self._begin_attempt, attempt))
 
+    def current_headers(self) -> dict[str, str]:
+        """Return the current trace context as headers, for a step worker."""
+        headers: dict[str, str] = {}
+        self._guarded(partial(propagate.inject, headers))
+        return headers
+
     def on_append(self, run: RunState, records: Sequence[AnyRecord]) -> None:
         """A run has appended records: report them once they are committed."""
         for record in records:

@@ -115,6 +115,7 @@ class Simulator:
             events_max=_check_events(events_max),
         )
         self.world.function_of = self._calls.function_of
+        self.world.has_pools = False
         self.engine = SimEngine(self.world)
         """The engine for the scenario and for steps, with the calls of `fusee.Engine`.
 

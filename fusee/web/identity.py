@@ -33,6 +33,8 @@ class Role(StrEnum):
     """Start runs, and send them signals and updates."""
     OPERATE = "operate"
     """Stop, pause, retry, reset and delete runs, and change schedules and limits."""
+    WORK = "work"
+    """Take the attempts of remote steps, and send their outcomes."""
 
 
 ALL_ROLES = frozenset(Role)

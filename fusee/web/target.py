@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import asyncio
 import os
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar, cast
+
+from msgspec.structs import replace
 
 from fusee.api.encryption import needs_key, without_key
 from fusee.api.requests import (
     Caller,
+    PollStepsRequest,
 )
+from fusee.api.step_documents import decrypted, encrypted, is_encrypted
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import EngineStopped, KeyMissing
 from fusee.client.actor import ACTOR, attributed
@@ -23,8 +27,14 @@ if TYPE_CHECKING:
     from fusee.io.net.tls import Tls
     from fusee.runtime.backends.standalone import OpenProgress
     from fusee.runtime.lifecycle import Runtime
+    from fusee.wire.calls import StepPollReply
 
 R = TypeVar("R")
+
+_STEP_KEY_NEEDED = (
+    "the data of steps is encrypted here; give the step worker the key (fusee work --key-file), or"
+    " let it poll a process that has the key and the setting web.decrypt, which a server never has"
+)
 
 
 def without_decryption(request: Request[R]) -> Request[R]:
@@ -104,7 +114,9 @@ class EngineTarget:
             request = attributed(request)
 
         def call(runtime: Runtime) -> Awaitable[R]:
-            owner = OwnerTarget(runtime)
+            owner, sent = OwnerTarget(runtime), cast("object", request)
+            if isinstance(sent, PollStepsRequest):
+                return cast("Awaitable[R]", self._poll_steps(owner, sent))
             if owner.is_server and owner.is_confidential and needs_key(request):
                 raise KeyMissing(
                     "this call needs the encryption key, which a server never has; use the HTTP API"
@@ -114,6 +126,24 @@ class EngineTarget:
             return owner.call(without_decryption(request) if hides_data else request)
 
         return await self.run_on_engine(call)
+
+    async def _poll_steps(self, owner: OwnerTarget, request: PollStepsRequest) -> StepPollReply:
+        """Encrypt and decrypt for a step worker that has no key (RP-7)."""
+        poll, report = request.poll, request.poll.report
+        if report and report.data and owner.is_confidential and not is_encrypted(report.data):
+            if owner.cipher is None:
+                raise KeyMissing(_STEP_KEY_NEEDED)
+            kind = "outcome" if report.is_outcome else "details"
+            data = encrypted(owner.cipher, kind, report.token, report.data)
+            poll = replace(poll, report=replace(report, data=data))
+        if request.has_key or not poll.slots:
+            return await owner.call(replace(request, poll=poll))
+        cipher = owner.cipher if self._decrypts else None
+        if cipher is None and owner.is_confidential:
+            raise KeyMissing(_STEP_KEY_NEEDED)
+        reply = await owner.call(replace(request, poll=poll))
+        calls = [(token, decrypted(cipher, "call", token, call)) for token, call in reply.calls]
+        return replace(reply, calls=calls)
 
     async def run_on_engine(self, function: Callable[[Runtime], Awaitable[R]]) -> R:
         """Await a function on the engine's loop. Raises `EngineStopped` if it takes no calls."""

@@ -259,9 +259,9 @@ class ShardOwner:
         self._index.clear()
 
     def _withdraw(self, runs: Collection[RunState]) -> None:
-        """Drop the attempts whose functions have not begun."""
+        """Drop the attempts whose functions have not begun, or run on step workers (RP-3)."""
         tasks = [task for run in runs for task in run.in_flight.values()]
-        withdrawn = set(self._runner.withdraw(tasks))
+        withdrawn = set(self._runner.withdraw(tasks, is_moving=True))
         for task in tasks:
             if task in withdrawn:
                 del task.run.in_flight[task.position]
@@ -321,6 +321,7 @@ class ShardOwner:
         runs += self._remove(_ALL_SHARDS)
         self.remote.end_session()
         self._stragglers.end_session()
+        self._runner.end_session()
         self._detached.detach(runs, transferable(withdraw_uncommitted(runs, undecided)))
         for run in [*runs, *core.ready]:  # Copies for queries are in no table.
             run.timers.clear()

@@ -82,6 +82,7 @@ def knowing_everything() -> Vitals:
     measurements.held_runs = {("checkout", "no-code"): 1}
     measurements.retrying_runs = {("checkout", "20+"): 1}
     measurements.is_encrypted, measurements.key_ids = True, ("6e128348",)
+    measurements.pools = {"gpu": (4, 2)}
     measurements.limits = {
         "crawl": LimitUsage(20, None, 20, 3, 50, 1.5),
         "llm": LimitUsage(None, 10.0, None, 0, 7, 0.0),

@@ -186,6 +186,7 @@ def is_sent_in(mode, traits):
     if traits.is_internal:
         senders = {
             "owner": ("worker", "client"),
+            "server": ("standalone", "primary", "worker"),
             "any_worker": ("server",),
             "receiver": ("backup",),
         }

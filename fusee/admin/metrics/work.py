@@ -236,6 +236,18 @@ WORK_METRICS = (
         ("limit",),
     ),
     Metric(
+        "fusee_pool_waiting_steps",
+        "Attempts of remote steps that wait for a step worker. Primary only.",
+        _measured(lambda it: {(pool,): waiting for pool, (waiting, _) in it.pools.items()}),
+        ("pool",),
+    ),
+    Metric(
+        "fusee_pool_running_steps",
+        "Attempts of remote steps that step workers run. Primary only.",
+        _measured(lambda it: {(pool,): running for pool, (_, running) in it.pools.items()}),
+        ("pool",),
+    ),
+    Metric(
         "fusee_schedule_starts_total",
         "Runs that a schedule has started.",
         _by_schedule(STARTED),

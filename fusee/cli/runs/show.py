@@ -125,6 +125,9 @@ def print_run(info: RunInfo, journal: list[JournalEntry] | None, result: str | N
         for p in info.pending:
             if p.waits_for_limits:
                 click.echo(f"{p.position} waits for limit {visible(', '.join(p.waits_for_limits))}")
+            if p.pool is not None and not p.waits_for_limits:
+                doing = "waits for a step worker of" if p.waits_for_pool else "runs in"
+                click.echo(f"{p.position} {doing} pool {visible(p.pool)}")
             if p.heartbeat_at is not None:
                 details = f"  {visible(p.details[:RESULT_CHARS_MAX])}" if p.details else ""
                 click.echo(f"last heartbeat of {p.position}: {timestamp(p.heartbeat_at)}{details}")

@@ -112,7 +112,7 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
     if run.heartbeats and position in run.heartbeats:
         attempt.details = run.heartbeats[position].details
     core.steps.start(attempt)
-    if attempt.awaits_permit and core.crash_guard is not None:
+    if (attempt.awaits_permit or attempt.pool) and core.crash_guard is not None:
         core.crash_guard.review(run)
 
 

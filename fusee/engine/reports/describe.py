@@ -87,6 +87,10 @@ class PendingOperation(msgspec.Struct, frozen=True):
     """The details of that heartbeat, as JSON text."""
     waits_for_limits: list[str] = []
     """The names of a step's limits while it waits for their permits. Known only to its engine."""
+    pool: str | None = None
+    """The pool of a remote step, during an attempt. Known only to its engine."""
+    waits_for_pool: bool = False
+    """Whether no step worker runs that attempt yet."""
 
 
 class UnreadSignal(msgspec.Struct, frozen=True):
@@ -552,6 +556,7 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
         if position in history.completions:
             due_us = record.due_us  # Its start function is not retried any more.
         beat = history.heartbeats.get(position)
+        attempt = run.in_flight.get(position) if isinstance(run, RunState) else None
         codec = None
         if program is not None and record.op in (OpKind.WAIT, OpKind.COMPLETION):
             codec = cast("Wait", program.pending[position]).codec
@@ -567,6 +572,8 @@ def _pending(run: RunState | FinishedRun, history: History) -> list[PendingOpera
                 heartbeat_at=instant(beat.at_us) if beat else None,
                 details=text_of(beat.details) if beat and beat.details else None,
                 waits_for_limits=_awaited_limits(run, position),
+                pool=(attempt and attempt.pool) or None,
+                waits_for_pool=attempt is not None and attempt.awaits_pool,
             )
         )
     return found

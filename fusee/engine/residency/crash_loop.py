@@ -331,11 +331,11 @@ class CrashLoopGuard:
 
 
 def _is_working(run: RunState, work: _Work, now_us: int) -> bool:
-    """Return whether a run is doing its interrupted work. A wait for permits is no work."""
+    """Return whether a run is doing its interrupted work. A wait for permits or a pool is none."""
     if not run.is_open:
         return False
     attempts = [run.in_flight[position] for position in work.steps if position in run.in_flight]
-    if is_loading(run) or not all(attempt.awaits_permit for attempt in attempts):
+    if is_loading(run) or not all(one.awaits_permit or one.pool for one in attempts):
         return True
     if run.program is None:
         return False

@@ -149,6 +149,8 @@ class Environment(msgspec.Struct, frozen=True):
     function_of: Callable[[StepSpec], Callable[..., Any]] = attrgetter("fn")
     """Returns the function to call for a step. A test may return a substitute, which must be async
     if the step's own function is."""
+    has_pools: bool = True
+    """False runs the steps of pools here like any other, for users' tests."""
     start_periodic_check: Callable[[Callable[[], None], float, str], PeriodicCheck] = (
         ThreadPeriodicCheck
     )

@@ -207,6 +207,7 @@ class Process:
             turns_max=self.world.settings.turns_max,
             has_injected_crashes=True,
             function_of=partial(self.world.function_of, self),
+            has_pools=self.world.has_pools,
             python="3.x",
         )
 

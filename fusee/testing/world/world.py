@@ -132,6 +132,8 @@ class World:
         self.watcher = watcher or WorldWatcher()
         self.function_of: Callable[[Process, StepSpec], Callable[..., Any]] = _its_own
         """Returns the function that a process calls for a step."""
+        self.has_pools = True
+        """See `Environment.has_pools`."""
         self.wall_offset_us = 0
         self.process: Process | None = None
         self.lives = 0

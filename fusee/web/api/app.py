@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 import uuid
-from contextlib import nullcontext
+from contextlib import nullcontext, suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
 from urllib.parse import quote, unquote
@@ -34,6 +35,8 @@ from fusee.web.identity import AccessDenied, Role, identity_of
 from fusee.web.values import parse_json
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable
+
     from starlette.requests import Request
     from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -109,7 +112,8 @@ async def _answer(target: WebTarget, jobs: BulkJobs, route: ApiRoute, request: R
         reason = getattr(body, "reason", "") or getattr(parameters, "reason", "")
         with acting_as(identity.name, reason) if route.role is Role.OPERATE else nullcontext():
             call = ApiCall(target, path, parameters, body, key, identity, jobs)
-            answer = await route.handler(call)
+            work = route.handler(call)
+            answer = await (_while_connected(request, work) if route.ends_with_client else work)
         return _json(200, answer, headers)
     except AccessDenied as denied:
         return _refusal(denied)
@@ -121,6 +125,28 @@ async def _answer(target: WebTarget, jobs: BulkJobs, route: ApiRoute, request: R
         if status in (429, 503):
             headers["Retry-After"] = _RETRY_AFTER_S
         return _error(status, type(error).__name__, message, headers)
+
+
+async def _while_connected(request: Request, work: Awaitable[object]) -> object:
+    """Await a handler, and cancel it if its client goes away: a poll must then take no attempt."""
+    watcher = asyncio.ensure_future(request.receive())  # The body has been read.
+    scope = asyncio.timeout(None)
+
+    def on_disconnect(_: object) -> None:
+        with suppress(RuntimeError):  # The handler has just ended.
+            scope.reschedule(0)
+
+    try:
+        async with scope:
+            watcher.add_done_callback(on_disconnect)
+            return await work
+    except TimeoutError:
+        if not scope.expired():
+            raise
+        raise AccessDenied(408, "the client has closed its side of the connection") from None
+    finally:
+        watcher.remove_done_callback(on_disconnect)
+        watcher.cancel()
 
 
 def _decoded(text: str) -> str:

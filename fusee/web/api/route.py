@@ -75,6 +75,8 @@ class ApiRoute:
     body: Any = None
     """A struct type, `Any` for a value of the user's, or None if the route takes no body."""
     takes_key: bool = False
+    ends_with_client: bool = False
+    """Whether the handler is cancelled when its client disconnects."""
 
     @property
     def variables(self) -> list[str]:

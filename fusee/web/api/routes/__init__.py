@@ -12,6 +12,7 @@ from fusee.web.api.routes import (
     runs,
     schedules,
     starts,
+    steps,
 )
 
 ROUTES = (
@@ -21,6 +22,7 @@ ROUTES = (
     *control.ROUTES,
     *bulk.ROUTES,
     *completions.ROUTES,
+    *steps.ROUTES,
     *schedules.ROUTES,
     *limits.ROUTES,
 )

@@ -1,0 +1,106 @@
+"""The JSON documents that a run's owner and a step worker exchange (docs/step-protocol.md).
+
+They hold all user data of a remote step. With payload encryption each is encrypted as a whole, so
+the broker and a server see only ciphertext (RP-7).
+"""
+
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import Meta, Raw
+
+from fusee.base.durations import LATEST_US
+from fusee.base.errors import DecodeError, StepFailed
+from fusee.record.encryption.cipher import VERSION, BadCiphertext, Cipher, decrypt
+from fusee.record.failure.encode import decode_failure
+from fusee.record.failure.recorded import TRACEBACK_MARK
+
+Kind = Literal["call", "details", "outcome"]
+NULL = Raw(b"null")
+ABSENT = Raw()
+
+
+class StepCall(msgspec.Struct, omit_defaults=True):
+    """One attempt of a step. It has either `arguments` or `input`."""
+
+    pool: str
+    step: str
+    key: str
+    """The idempotency key, which all attempts of the step share."""
+    attempt: int
+    arguments: Raw = ABSENT
+    """For `@step(pool=...)`: an object with the arguments by name."""
+    input: Raw = ABSENT
+    """For `remote_step`: its one value."""
+    details: Raw = ABSENT
+    """The last recorded heartbeat details of earlier calls."""
+    timeout: float | None = None
+    heartbeat: float | None = None
+    trace: dict[str, str] = {}
+
+
+class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True):
+    """The error of an attempt."""
+
+    message: str
+    type: str = "Error"
+    traceback: str = ""
+    non_retryable: bool = False
+    retry_after: Annotated[float, Meta(ge=0, le=LATEST_US / 1e6)] | None = None
+    cause: "StepFailure | None" = None
+    exception: Raw = ABSENT
+    """From a step worker in Python: the exception as Fusee records it."""
+
+    def error(self) -> Exception:
+        """Return the exception that the workflow gets. Raises `DecodeError`."""
+        if self.exception:
+            return decode_failure(bytes(self.exception))
+        error = StepFailed(self.message, self.type)
+        if self.traceback:
+            error.add_note(TRACEBACK_MARK + self.traceback)
+        if self.cause is not None:
+            error.__cause__ = self.cause.error()
+        return error
+
+
+class StepResult(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True):
+    """How an attempt has ended: with `failure` if that is set, and else with `value`."""
+
+    value: Raw = ABSENT
+    failure: StepFailure | None = None
+    details: Raw = ABSENT
+    partial: bool = False
+    """The function may have stopped early, because it was asked to or its process is closing."""
+
+    def __post_init__(self) -> None:
+        if self.failure is not None and payload_in(self.value):
+            raise ValueError("an outcome has a value or a failure, not both")
+
+
+def payload_in(field: Raw) -> bytes:
+    """Return the payload of a field's value. That of None is empty."""
+    return b"" if field == NULL else bytes(field)
+
+
+def is_encrypted(document: bytes) -> bool:
+    """Return whether a document is ciphertext. No JSON begins with that byte."""
+    return document.startswith(VERSION)
+
+
+def encrypted(cipher: Cipher | None, kind: Kind, token: str, document: bytes) -> bytes:
+    """Encrypt a document so that it fits only this token. Without a cipher, return it as it is."""
+    return document if cipher is None else cipher.encrypt(document, _context(kind, token))
+
+
+def decrypted(cipher: Cipher | None, kind: Kind, token: str, document: bytes) -> bytes:
+    """Return the JSON of a document. Raises `KeyMissing` or `DecodeError`."""
+    if not is_encrypted(document):
+        return document
+    try:
+        return decrypt(cipher, document, _context(kind, token))
+    except BadCiphertext as error:
+        raise DecodeError(f"the {kind} of a remote step cannot be decrypted: {error}") from None
+
+
+def _context(kind: Kind, token: str) -> bytes:
+    return f"fusee step {kind} {token}".encode()

@@ -1,0 +1,196 @@
+"""`fusee work`: run the steps of pools, for an engine that may be on another machine."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import signal
+import ssl
+import sys
+from pathlib import Path
+from queue import SimpleQueue
+from typing import TYPE_CHECKING
+
+import click
+
+import fusee
+from fusee.base.addresses import WEB_PORT
+from fusee.base.durations import seconds
+from fusee.base.errors import ConfigError
+from fusee.base.limits import STEP_SLOTS_MAX
+from fusee.base.logging import logger
+from fusee.base.text import decode_text, stripped
+from fusee.cli.app_loader import load_module
+from fusee.cli.exit_codes import ExitCode
+from fusee.cli.key_option import command_cipher, key_option
+from fusee.client.step_connection import StepApi
+from fusee.client.step_worker import StepWorker
+from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
+from fusee.runtime.systemd import SystemdNotifier
+from fusee.sdk.step import pool_steps_in
+from fusee.telemetry.export import exporting
+
+if TYPE_CHECKING:
+    from fusee.sdk.step import StepSpec
+
+LOGGER = logger("fusee.work")
+_FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
+
+
+@click.command()
+@click.argument("modules", metavar="MODULE...", nargs=-1, required=True)
+@click.option(
+    "--pool",
+    "pools",
+    multiple=True,
+    required=True,
+    metavar="NAME",
+    help="A pool to serve. Repeatable.",
+)
+@click.option(
+    "--slots",
+    type=click.IntRange(1, STEP_SLOTS_MAX),
+    default=1,
+    show_default=True,
+    metavar="N",
+    help="How many steps run at a time.",
+)
+@click.option(
+    "--url",
+    "urls",
+    multiple=True,
+    default=[f"http://127.0.0.1:{WEB_PORT}"],
+    show_default=True,
+    metavar="URL",
+    help="The HTTP API. Repeat it for each replica of a group.",
+)
+@click.option(
+    "--token-file", type=_FILE, metavar="FILE", help="A file with a token that has the role work."
+)
+@click.option(
+    "--ca-file", type=_FILE, metavar="FILE", help="The authority of the API's certificate (PEM)."
+)
+@click.option(
+    "--cert-file",
+    type=_FILE,
+    metavar="FILE",
+    help="A client certificate and its private key, in one file (PEM).",
+)
+@key_option
+@click.option(
+    "--drain",
+    default="10s",
+    show_default=True,
+    metavar="DURATION",
+    help="How long running steps may go on after SIGTERM.",
+)
+@click.option(
+    "--log-level",
+    type=click.Choice(["debug", "info", "warning", "error"], case_sensitive=False),
+    default="info",
+    show_default=True,
+    help="The lowest level that is logged, unless MODULE sets up logging itself.",
+)
+def work(
+    *,
+    modules: tuple[str, ...],
+    pools: tuple[str, ...],
+    slots: int,
+    urls: tuple[str, ...],
+    token_file: Path | None,
+    ca_file: Path | None,
+    cert_file: Path | None,
+    drain: str,
+    log_level: str,
+) -> None:
+    """Run the functions of each MODULE that have @step(pool=NAME), until SIGTERM.
+
+    The step worker gets its attempts from the HTTP API of an engine, a replica, a worker or a
+    server. On the first SIGTERM or Ctrl-C it takes no more, and gives back those that have not
+    ended after --drain. A second signal ends it at once.
+    """
+    try:
+        drain_s = seconds(drain)
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="--drain") from None
+    api = StepApi(urls, _token_in(token_file), _tls_of(ca_file, cert_file))
+    steps = _steps_of(modules, pools)
+    logging.basicConfig(level=log_level.upper(), format="%(asctime)s %(levelname)s %(message)s")
+    ends: SimpleQueue[Exception | None] = SimpleQueue()
+
+    def on_signal(number: int, frame: object) -> None:
+        for stop in STOP_SIGNALS:
+            signal.signal(stop, lambda number, frame: os._exit(ExitCode.INTERRUPTED))
+        ends.put(None)
+
+    def on_ready() -> None:
+        names = " ".join(f"{spec.pool}/{spec.name}" for spec in steps)
+        text = "fusee %s runs %s for %s with --slots %d, pid %d"
+        LOGGER.info(text, fusee.__version__, names, " ".join(urls), slots, os.getpid())
+        if "NOTIFY_SOCKET" in os.environ:
+            SystemdNotifier(asyncio.get_running_loop(), lambda: False).report_ready()
+
+    reset_stop_signals_in_children()
+    for stop in STOP_SIGNALS:
+        signal.signal(stop, on_signal)
+    with exporting({"service.name": "fusee-work"}):
+        worker = StepWorker(
+            steps, api, slots=slots, cipher=command_cipher(), on_failure=ends.put, on_ready=on_ready
+        )
+        worker.start()
+        failure = ends.get()
+        worker.close(drain_s)
+    if failure is not None:
+        raise failure
+
+
+def _steps_of(modules: tuple[str, ...], pools: tuple[str, ...]) -> list[StepSpec]:
+    """Import the modules, and return their steps of the given pools."""
+    if "" not in sys.path:
+        sys.path.insert(0, "")
+    found: dict[tuple[str, str], StepSpec] = {}
+    for name in modules:
+        module = load_module(name.partition(":")[0], "name it as in an import: shop.steps")
+        for spec in pool_steps_in(module):
+            if found.setdefault((spec.pool, spec.name), spec).fn is not spec.fn:
+                raise click.UsageError(
+                    f"two steps of pool {spec.pool!r} are called {spec.name!r}; give one of them"
+                    " another name= in @step"
+                )
+    known = sorted({pool for pool, _ in found})
+    for pool in pools:
+        if pool not in known:
+            raise click.UsageError(
+                f"no function in {', '.join(modules)} has @step(pool={pool!r}); name the module"
+                f" that defines or imports the steps (pools there: {', '.join(known) or 'none'})"
+            )
+    return [spec for spec in found.values() if spec.pool in pools]
+
+
+def _token_in(path: Path | None) -> str:
+    if path is None:
+        return ""
+    try:
+        lines = [stripped(line) for line in decode_text(path.read_bytes()).splitlines()]
+    except UnicodeError:
+        lines = []
+    tokens = [line for line in lines if line and not line.startswith("#")]
+    if len(tokens) != 1:
+        raise ConfigError(f"--token-file {path} must have one line, with only the token")
+    return tokens[0]
+
+
+def _tls_of(ca_file: Path | None, cert_file: Path | None) -> ssl.SSLContext | None:
+    if ca_file is None and cert_file is None:
+        return None
+    try:
+        context = ssl.create_default_context(cafile=ca_file)
+        if cert_file is not None:
+            context.load_cert_chain(cert_file, password="")
+    except OSError as error:
+        raise ConfigError(
+            f"cannot load --ca-file or --cert-file ({error}); use PEM files, and put a key without"
+            " a password behind the certificate"
+        ) from None
+    return context

@@ -1,0 +1,97 @@
+"""Connect the broker of remote steps to the calls and the timers of the engine that leads."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from fusee.api.requests import OfferEventsRequest, OffersRequest, PollStepsRequest
+from fusee.engine.broker import TICKS_PER_LEASE, Broker
+from fusee.wire.calls import StepPollReply
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from fusee.api.requests import Request
+    from fusee.wire.calls import OfferEvent
+
+WAITS_PER_LEASE = 3
+"""A call waits for at most this part of a lease period, so the next one renews in time."""
+
+
+class BrokerService:
+    """Executes the requests of owners and step workers during one reign."""
+
+    def __init__(
+        self,
+        answer: Callable[[asyncio.Future[None], None], None],
+        wait_for: Callable[[asyncio.Future[None]], Awaitable[None]],
+        lease_s: float,
+    ) -> None:
+        """`answer` and `wait_for` are those of the `LocalDispatcher`, whose end fails a wait."""
+        self._broker = Broker()
+        self._answer = answer
+        self._wait_for = wait_for
+        self._loop = asyncio.get_running_loop()
+        self._lease_s = lease_s
+        self._timer: asyncio.TimerHandle | None = None
+
+    async def call(self, request: Request[Any]) -> Any:
+        """Execute one of the broker's requests."""
+        if self._timer is None:
+            self._arm()
+        if isinstance(request, OffersRequest):
+            return self._broker.offer(request.session, request.batch, request.offers)
+        if isinstance(request, OfferEventsRequest):
+            return await self._events(request.session, request.seen)
+        assert isinstance(request, PollStepsRequest), request
+        return await self._poll(request)
+
+    def usage(self) -> dict[str, tuple[int, int]]:
+        """See `Broker.usage`."""
+        return self._broker.usage()
+
+    def close(self) -> None:
+        """Stop the timer."""
+        if self._timer is not None:
+            self._timer.cancel()
+
+    async def _events(self, session: str, seen: int) -> list[OfferEvent] | None:
+        future: asyncio.Future[None] = self._loop.create_future()
+        events = self._broker.events(session, seen, partial(self._answer, future, None))
+        if events != []:
+            return events
+        try:
+            await self._wait(future)
+        except asyncio.CancelledError:  # The owner has closed, or lost its connection.
+            self._broker.end_session(session)
+            raise
+        return self._broker.events(session, seen)
+
+    async def _poll(self, request: PollStepsRequest) -> StepPollReply:
+        future: asyncio.Future[None] = self._loop.create_future()
+        poll = self._broker.poll(request.poll, partial(self._answer, future, None))
+        try:
+            if not future.done():
+                await self._wait(future)
+        finally:
+            self._broker.end_poll(poll)
+        return StepPollReply(self._lease_s, poll.calls, poll.stop, poll.status)
+
+    async def _wait(self, future: asyncio.Future[None]) -> None:
+        wait_s = self._lease_s / WAITS_PER_LEASE
+        timer = self._loop.call_later(wait_s, self._answer, future, None)
+        try:
+            await self._wait_for(future)
+        finally:
+            timer.cancel()
+
+    def _arm(self) -> None:
+        self._timer = self._loop.call_later(self._lease_s / TICKS_PER_LEASE, self._tick)
+
+    def _tick(self) -> None:
+        self._timer = None
+        self._broker.tick()
+        if not self._broker.is_idle:
+            self._arm()

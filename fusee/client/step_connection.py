@@ -1,0 +1,187 @@
+"""A step worker's requests to the HTTP API, over connections that stay open."""
+
+from __future__ import annotations
+
+import socket
+import threading
+from contextlib import suppress
+from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from typing import TYPE_CHECKING, Any, NamedTuple
+from urllib.parse import urlsplit
+
+import msgspec
+from msgspec import Raw
+
+from fusee.api.step_documents import ABSENT
+from fusee.base.errors import ConfigError, EncodeError
+from fusee.base.logging import logger
+
+if TYPE_CHECKING:
+    import ssl
+    from collections.abc import Sequence
+
+LOGGER = logger("fusee.work")
+PAUSE_S_MIN, PAUSE_S_MAX = 0.05, 1.0
+TIMEOUT_S_MIN, FIRST_TIMEOUT_S = 2.0, 60.0
+_PREFIX = "/api/v1"
+_BAD_BODY = (400, 413, 422)
+_TRANSIENT = (408, 409, 429)
+
+
+class GivenAttempt(msgspec.Struct):
+    """An attempt in an answer."""
+
+    token: str
+    call: Raw = ABSENT
+    encrypted: bytes = b""
+
+
+class Answer(msgspec.Struct):
+    """The answer to a poll, a heartbeat or a finish."""
+
+    attempts: list[GivenAttempt]
+    stop: list[str]
+    lease: float
+    status: str = ""
+
+
+class _Address(NamedTuple):
+    url: str
+    host: str
+    port: int | None
+    is_tls: bool
+    path: str
+
+
+_read_answer = msgspec.json.Decoder(Answer).decode
+
+
+class StepApi:
+    """The addresses and credentials that the connections of one step worker share.
+
+    Raises:
+        ConfigError: A URL is not that of an HTTP server.
+    """
+
+    def __init__(
+        self, urls: Sequence[str], token: str = "", tls: ssl.SSLContext | None = None
+    ) -> None:
+        self.addresses = [_address_of(url) for url in urls]
+        self.tls = tls
+        self.headers = {"Content-Type": "application/json"}
+        if token:
+            self.headers["Authorization"] = f"Bearer {token}".encode().decode("latin-1")
+        self.current = 0
+        """The index of the address that has answered last."""
+        self.timeout_s = FIRST_TIMEOUT_S
+        self.trouble = ""
+        """Why the last request has failed; empty if it has not."""
+
+
+class Connection:
+    """The connection of one thread. It tries the addresses in turn."""
+
+    def __init__(self, api: StepApi) -> None:
+        self._api = api
+        self._http: HTTPConnection | None = None
+        self._index = 0
+        self._is_ended = threading.Event()
+
+    def post(self, route: str, body: dict[str, Any]) -> Answer | None:
+        """Repeat a request until it is answered. Return None once `end` has been called.
+
+        Raises:
+            EncodeError: The API does not take this body.
+            ConfigError: The API does not take this step worker.
+        """
+        api, data, pause_s = self._api, msgspec.json.encode(body), PAUSE_S_MIN
+        while not self._is_ended.is_set():
+            was_open = self._http is not None
+            try:
+                return self._post_once(route, data)
+            except (OSError, HTTPException) as error:
+                self.close()
+                # A server closes idle connections.
+                if self._is_ended.is_set() or (was_open and isinstance(error, ConnectionError)):
+                    continue
+                if not api.trouble:
+                    url = api.addresses[self._index].url
+                    LOGGER.warning("%s does not answer (%s); trying again", url, error)
+                api.trouble = str(error) or repr(error)
+                api.current = (self._index + 1) % len(api.addresses)
+            self._is_ended.wait(pause_s)
+            pause_s = min(2 * pause_s, PAUSE_S_MAX)
+        return None
+
+    def end(self) -> None:
+        """End `post` in another thread."""
+        self._is_ended.set()
+        http = self._http
+        if http is not None and (connected := http.sock) is not None:
+            with suppress(OSError):
+                socket.socket.shutdown(connected, socket.SHUT_RDWR)  # Below TLS, if there is any.
+
+    def close(self) -> None:
+        """Close the socket; in the connection's own thread."""
+        http, self._http = self._http, None
+        if http is not None:
+            http.close()
+
+    def _post_once(self, route: str, data: bytes) -> Answer:
+        api = self._api
+        http = self._http or self._connect()
+        address = api.addresses[self._index]
+        if http.sock is not None:
+            http.sock.settimeout(api.timeout_s)
+        http.request("POST", f"{address.path}{_PREFIX}/steps/{route}", data, api.headers)
+        response = http.getresponse()
+        text, status = response.read(), response.status
+        if status >= 500 or status in _TRANSIENT:
+            raise HTTPException(f"status {status}: {_message_in(text)}")
+        if status in _BAD_BODY:
+            raise EncodeError(f"the HTTP API has refused it: {_message_in(text)}")
+        try:
+            answer = _read_answer(text)
+        except ValueError:
+            refusal = f"{address.url} answers with status {status}: {_message_in(text)}"
+            raise ConfigError(refusal) from None
+        if api.trouble:
+            LOGGER.info("%s answers", address.url)
+        # An answer takes up to a third of a lease period. That leaves time for another address.
+        api.trouble, api.timeout_s = "", max(answer.lease * 2 / 3, TIMEOUT_S_MIN)
+        return answer
+
+    def _connect(self) -> HTTPConnection:
+        api = self._api
+        self._index = api.current
+        _, host, port, is_tls, _ = api.addresses[self._index]
+        timeout_s = min(api.timeout_s, 2 * TIMEOUT_S_MIN)
+        if is_tls:
+            http: HTTPConnection = HTTPSConnection(host, port, timeout=timeout_s, context=api.tls)
+        else:
+            http = HTTPConnection(host, port, timeout=timeout_s)
+        self._http = http
+        http.connect()
+        if self._is_ended.is_set():
+            raise ConnectionAbortedError
+        return http
+
+
+def _address_of(url: str) -> _Address:
+    advice = "give the address of the HTTP API, as in http://127.0.0.1:7118"
+    try:
+        parts = urlsplit(url.strip() if "://" in url else f"http://{url.strip()}")
+        port = parts.port
+    except ValueError as error:
+        raise ConfigError(f"the URL {url!r} is not valid ({error}); {advice}") from None
+    if parts.scheme not in ("http", "https") or not parts.hostname or parts.username is not None:
+        raise ConfigError(f"a step worker needs an http or https URL without a user; {advice}")
+    path = parts.path.rstrip("/").removesuffix(_PREFIX)
+    return _Address(url, parts.hostname, port, parts.scheme == "https", path)
+
+
+def _message_in(text: bytes) -> str:
+    try:
+        return str(msgspec.json.decode(text)["error"]["message"])
+    except (ValueError, TypeError, KeyError):
+        return "this is not the HTTP API of Fusee; is the setting api on?"

@@ -1,0 +1,403 @@
+"""A step worker in Python, which `fusee work` runs. It needs only the HTTP API.
+
+    thread           what it sends
+    one              polls for the free slots
+    one              polls that name the running attempts, and so renew their leases
+    one              heartbeats
+    one for a slot   calls a function, and sends a finish, whose answer may bring the next attempt
+
+Async functions share one event loop, in a further thread. docs/step-protocol.md has the messages.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import os
+import socket
+import threading
+import time
+from contextlib import contextmanager, suppress
+from contextvars import Context
+from functools import partial
+from queue import SimpleQueue
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+from msgspec import Raw
+
+from fusee.api.step_documents import (
+    ABSENT,
+    StepCall,
+    StepFailure,
+    StepResult,
+    decrypted,
+    encrypted,
+)
+from fusee.base.errors import EncodeError, FuseeError, PayloadError, StepCancelled
+from fusee.base.exceptions import add_note
+from fusee.base.logging import logger
+from fusee.client.step_connection import PAUSE_S_MIN, Connection
+from fusee.executor.attempt import ObservedStep
+from fusee.executor.heartbeats import CHECKS_PER_TIMEOUT
+from fusee.record.failure.encode import describe_failure, encode_failure
+from fusee.sdk.current import CURRENT, decode_details, encode_details
+from fusee.telemetry import has_provider
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Generator, Iterable
+
+    from fusee.api.step_documents import Kind
+    from fusee.client.step_connection import Answer, GivenAttempt, StepApi
+    from fusee.record.encryption.cipher import Cipher
+    from fusee.sdk.step import StepSpec
+
+LOGGER = logger("fusee.work")
+BEAT_INTERVAL_S_MAX = 1.0
+UNWIND_S = 1.0
+"""How long a closing step worker waits for functions that it has cut off, and then for the API."""
+_read_call = msgspec.json.Decoder(StepCall).decode
+
+
+class _Job(ObservedStep):
+    """One attempt on this step worker, and what `current_step()` returns to its function."""
+
+    def __init__(
+        self, token: str, call: StepCall, cipher: Cipher | None, on_beat: Callable[[], None]
+    ) -> None:
+        self.token = token
+        self.call = call
+        self.cipher = cipher
+        """Set if the call was encrypted. The answers are then encrypted too."""
+        self.attempt = call.attempt
+        self.deadline = time.monotonic() + call.timeout if call.timeout else None
+        self.sent_details = b""
+        self.has_beaten = self.has_ended = False
+        self.beat_at_s = 0.0
+        """From when the next heartbeat may be sent."""
+        self.interrupt: Callable[[], object] | None = None
+        """Cancels the task of an async function, from any thread."""
+        self._on_beat = on_beat
+
+    @property
+    def key(self) -> str:
+        """See `StepContext.key`."""
+        return self.call.key
+
+    @property
+    def details(self) -> Any:
+        """See `StepContext.details`."""
+        return decode_details(bytes(self.call.details))
+
+    def heartbeat(self, details: object = None) -> None:
+        """See `StepContext.heartbeat`."""
+        self.sent_details = encode_details(details) or self.sent_details
+        if not self.has_beaten:
+            self.has_beaten = True
+            self._on_beat()
+
+    def request_stop(self) -> None:
+        """Ask the function to stop, once: a second cancellation would interrupt its cleanup."""
+        if not self.is_stop_requested:
+            self.is_stop_requested = True
+            if self.interrupt is not None:
+                self.interrupt()
+
+    def field(self, kind: Kind, document: bytes) -> dict[str, Any]:
+        """Return the part of a request that has a document."""
+        if self.cipher is None:
+            return {"token": self.token, kind: Raw(document or b"null")}
+        return {
+            "token": self.token,
+            "encrypted": encrypted(self.cipher, kind, self.token, document),
+        }
+
+
+class StepWorker:
+    """Runs steps of pools, at most `slots` at a time, from `start` until `close`.
+
+    `on_ready` is called on its event loop when the API has first accepted it. `on_failure` is
+    called in any thread if it cannot go on.
+    """
+
+    def __init__(
+        self,
+        steps: Iterable[StepSpec],
+        api: StepApi,
+        *,
+        slots: int,
+        cipher: Cipher | None = None,
+        on_failure: Callable[[Exception], None],
+        on_ready: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._steps = {(spec.pool, spec.name): spec for spec in steps}
+        self._api = api
+        self._cipher = cipher
+        self._on_failure = on_failure
+        self._on_ready = on_ready
+        self._slots = self._free = slots
+        self._name = f"{socket.gethostname()[:100]}-{os.getpid()}-{os.urandom(4).hex()}"
+        self._wants = {
+            "worker": self._name,
+            "pools": sorted({pool for pool, _ in self._steps}),
+            "steps": sorted({name for _, name in self._steps}),
+            "has_key": cipher is not None,
+        }
+        self._lock = threading.RLock()
+        self._has_room = threading.Condition(self._lock)
+        self._has_jobs = threading.Condition(self._lock)
+        self._has_beats = threading.Event()
+        self._jobs: dict[str, _Job] = {}
+        self._queue: SimpleQueue[_Job | None] = SimpleQueue()
+        self._threads: dict[threading.Thread, Connection] = {}
+        self._loop = asyncio.new_event_loop()
+        self._is_traced = has_provider()
+        self._is_closing = self._is_closed = False
+
+    def start(self) -> None:
+        """Begin to poll."""
+        threading.Thread(target=self._run_loop, name="fusee-work-loop", daemon=True).start()
+        for work in (self._poll, self._renew, self._send_beats, *[self._fill_slot] * self._slots):
+            connection = Connection(self._api)
+            run = partial(self._guarded, work, connection)
+            self._threads[threading.Thread(target=run, name="fusee-work", daemon=True)] = connection
+        for thread in self._threads:
+            thread.start()
+
+    def close(self, drain_s: float) -> None:
+        """Take no more attempts, and let the running ones end. Give back those that do not."""
+        with self._lock:
+            self._is_closing = True
+            self._has_room.notify_all()
+            for job in self._jobs.values():
+                job.announce_closing()
+        poller, ending = next(iter(self._threads)), {"worker": self._name, "closing": True}
+        with self._brief_connection() as connection:
+            while poller.is_alive() and connection.post("poll", ending):
+                poller.join(PAUSE_S_MIN)  # Its poll may not have arrived yet.
+        self._threads[poller].end()
+        if not self._wait_idle(drain_s):
+            for job in list(self._jobs.values()):
+                LOGGER.warning("step %s was cut off by closing; it runs again", job.key)
+                job.request_stop()
+            if not self._wait_idle(UNWIND_S):
+                self._give_back()
+        with self._lock:
+            self._is_closed = True
+            self._has_jobs.notify_all()
+        self._has_beats.set()
+        for connection in self._threads.values():
+            connection.end()
+            self._queue.put(None)
+        self._loop.call_soon_threadsafe(self._loop.stop)
+        until_s = time.monotonic() + UNWIND_S
+        for thread in self._threads:
+            thread.join(max(0.0, until_s - time.monotonic()))
+
+    def _wait_idle(self, timeout_s: float) -> bool:
+        with self._lock:
+            return self._has_room.wait_for(lambda: not self._jobs, timeout_s)
+
+    def _give_back(self) -> None:
+        """Have the remaining attempts offered again at once, and not after a lease period."""
+        with self._brief_connection() as connection:
+            for job in list(self._jobs.values()):
+                if not job.has_ended:
+                    job.saw_stop = True
+                    stopped = StepCancelled(f"step {job.key} was cut off: its step worker closed")
+                    outcome = job.field("outcome", _outcome_of(job, error=stopped))
+                    connection.post("finish", {"worker": self._name, **outcome})
+
+    @contextmanager
+    def _brief_connection(self) -> Generator[Connection]:
+        """Yield a connection that gives up soon, and ignore a refusal: the process is ending."""
+        connection = Connection(self._api)
+        timer = threading.Timer(UNWIND_S, connection.end)
+        timer.start()
+        try:
+            with suppress(FuseeError):
+                yield connection
+        finally:
+            timer.cancel()
+            connection.close()
+
+    # ------------------------------------------------------------ threads
+
+    def _guarded(self, work: Callable[[Connection], None], connection: Connection) -> None:
+        try:
+            work(connection)
+        except Exception as error:
+            self._on_failure(error)
+        finally:
+            connection.close()
+
+    def _run_loop(self) -> None:
+        with asyncio.Runner(loop_factory=lambda: self._loop) as runner:
+            runner.get_loop().run_forever()
+
+    def _poll(self, connection: Connection) -> None:
+        if connection.post("poll", {**self._wants, "slots": 1, "closing": True}):  # It never waits.
+            self._loop.call_soon_threadsafe(self._on_ready)
+        while True:
+            with self._lock:
+                self._has_room.wait_for(lambda: self._free or self._is_closing)
+                if self._is_closing:
+                    return
+                slots, self._free = self._free, 0
+            jobs = self._take(connection.post("poll", {**self._wants, "slots": slots}))
+            with self._lock:
+                self._free += slots - len(jobs)
+            for job in jobs:
+                self._queue.put(job)
+
+    def _renew(self, connection: Connection) -> None:
+        while True:
+            with self._lock:
+                self._has_jobs.wait_for(lambda: self._jobs or self._is_closed)
+                if self._is_closed:
+                    return
+                running = list(self._jobs)
+            self._take(connection.post("poll", {"worker": self._name, "running": running}))
+
+    def _send_beats(self, connection: Connection) -> None:
+        """Send each heartbeat at once, unless the attempt has just sent one."""
+        wait_s: float | None = None
+        while not self._is_closed:
+            self._has_beats.wait(wait_s)
+            self._has_beats.clear()
+            for job in list(self._jobs.values()):
+                if job.has_beaten and time.monotonic() >= job.beat_at_s:
+                    interval_s = (job.call.heartbeat or float("inf")) / CHECKS_PER_TIMEOUT
+                    job.has_beaten = False
+                    job.beat_at_s = time.monotonic() + min(interval_s, BEAT_INTERVAL_S_MAX)
+                    body = {"worker": self._name, **job.field("details", job.sent_details)}
+                    try:
+                        self._take(connection.post("heartbeat", body))
+                    except EncodeError as error:
+                        LOGGER.warning("a heartbeat of step %s is dropped: %s", job.key, error)
+            due_s = [job.beat_at_s for job in list(self._jobs.values()) if job.has_beaten]
+            wait_s = max(0.0, min(due_s) - time.monotonic()) if due_s else None
+
+    def _fill_slot(self, connection: Connection) -> None:
+        while (job := self._queue.get()) is not None:
+            while job is not None:
+                job = self._finish(connection, job, Context().run(self._run, job))
+            with self._lock:
+                self._free += 1
+                self._has_room.notify_all()
+
+    def _take(self, answer: Answer | None) -> list[_Job]:
+        """Stop the attempts that an answer names, and register its new ones."""
+        if answer is None:
+            return []
+        jobs = [self._job_of(given) for given in answer.attempts]
+        with self._lock:
+            self._jobs.update((job.token, job) for job in jobs)
+            if jobs:
+                self._has_jobs.notify()
+            for token in answer.stop:
+                if token in self._jobs:
+                    self._jobs[token].request_stop()
+        return jobs
+
+    def _job_of(self, given: GivenAttempt) -> _Job:
+        document = decrypted(
+            self._cipher, "call", given.token, given.encrypted or bytes(given.call)
+        )
+        cipher = self._cipher if given.encrypted else None
+        return _Job(given.token, _read_call(document), cipher, self._has_beats.set)
+
+    # ------------------------------------------------------------ one attempt
+
+    def _run(self, job: _Job) -> bytes:
+        """Call the function of an attempt, and return its outcome."""
+        call = job.call
+        CURRENT.set(job)
+        if self._is_traced and call.trace:
+            from opentelemetry import context, propagate
+
+            context.attach(propagate.extract(call.trace))
+        try:
+            if self._is_closing or job.is_stop_requested:
+                job.saw_stop = True
+                raise StepCancelled(f"step '{call.step}' was cancelled before it ran")
+            spec = self._steps.get((call.pool, call.step))
+            if spec is None:
+                raise LookupError(f"the step worker has no step '{call.step}' in '{call.pool}'")
+            args, kwargs = spec.signature.decode_step_call(_arguments_of(spec, call), {})
+            value = spec.fn(*args, **kwargs)
+            if inspect.isawaitable(value):
+                ending = asyncio.run_coroutine_threadsafe(self._await(job, value), self._loop)
+                value, error = ending.result()
+                if error is not None:
+                    return _outcome_of(job, error=error)
+        except BaseException as error:
+            return _outcome_of(job, error=error)
+        try:
+            return _outcome_of(job, spec.result.encode(value))
+        except PayloadError as error:
+            return _unrecorded(job, error)
+
+    async def _await(
+        self, job: _Job, awaitable: Awaitable[Any]
+    ) -> tuple[Any, BaseException | None]:
+        task = asyncio.current_task()
+        assert task is not None
+
+        def cancel() -> None:
+            job.saw_stop |= task.cancel()
+
+        with self._lock:
+            job.interrupt = partial(self._loop.call_soon_threadsafe, cancel)
+            if job.is_stop_requested:
+                cancel()
+        try:
+            return await awaitable, None
+        except asyncio.CancelledError:
+            how = "was cancelled while it ran" if job.saw_stop else "raised CancelledError itself"
+            return None, StepCancelled(f"step '{job.call.step}' {how}", not job.saw_stop)
+        except BaseException as error:
+            return None, error
+
+    def _finish(self, connection: Connection, job: _Job, outcome: bytes) -> _Job | None:
+        """Send an outcome until it is decided, and return the next attempt for this slot."""
+        job.has_ended = True
+        while True:
+            wants = {**self._wants, "slots": 0 if self._is_closing else 1}
+            try:
+                answer = connection.post("finish", {**wants, **job.field("outcome", outcome)})
+            except EncodeError as error:  # It is too large, or nested too deeply.
+                if outcome == (outcome := _unrecorded(job, error)):
+                    raise
+                continue
+            following = self._take(answer)
+            if answer is None or answer.status != "pending":
+                break
+        with self._lock:
+            del self._jobs[job.token]
+        return following[0] if following else None
+
+
+def _arguments_of(spec: StepSpec, call: StepCall) -> bytes:
+    """Return a call's arguments by name. The input of a `remote_step` is the first argument."""
+    if call.arguments:
+        return bytes(call.arguments)
+    first = next(iter(inspect.signature(spec.fn).parameters), None)
+    return msgspec.json.encode({first: call.input} if first else {})
+
+
+def _outcome_of(job: _Job, payload: bytes = b"", *, error: BaseException | None = None) -> bytes:
+    failure = None
+    if error is not None:
+        recorded = encode_failure(error)
+        kind, text = describe_failure(recorded)
+        failure = StepFailure(text, kind, exception=Raw(recorded))
+    details = Raw(job.sent_details) if job.sent_details else ABSENT
+    value = Raw(payload) if payload else ABSENT
+    return msgspec.json.encode(StepResult(value, failure, details, job.saw_stop))
+
+
+def _unrecorded(job: _Job, error: Exception) -> bytes:
+    note = f"step '{job.call.step}' ran and its effects happened; only its result could not be"
+    add_note(error, f"{note} recorded, so it is not run again")
+    return _outcome_of(job, error=error.with_traceback(None))

@@ -1,0 +1,466 @@
+"""The broker, which passes the attempts of remote steps from their owners to step workers.
+
+    owner ── offer ──────────> broker <── poll ──────── step worker
+          <── claim ──────────
+          ── begun, the call ─>       ── the call ────>
+          <── outcome ────────        <── finish ──────
+          ── closed ─────────>        ── recorded ────>
+
+An *owner* is an engine that executes runs. It decides when an attempt begins and what its outcome
+is. The broker only matches, and keeps nothing but memory: owners offer again, and step workers name
+what they run. Calls and outcomes may be encrypted, and the broker never reads them.
+
+Time is counted in ticks, so a broker whose process was suspended lets no lease lapse (RP-4).
+docs/internals/remote-steps.md has the rules.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, OrderedDict, deque
+from dataclasses import dataclass, field
+from itertools import count
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.errors import Overloaded
+from fusee.base.limits import MIB, PAYLOAD_BYTES_MAX
+from fusee.wire.calls import OfferEvent
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+
+    from fusee.wire.calls import FinishStatus, Offer, OfferEventKind, StepPoll
+
+TICKS_PER_LEASE = 6
+ORPHAN_TICKS = 3 * TICKS_PER_LEASE
+"""How long a running attempt, or its outcome, waits for its run's next owner."""
+ATTEMPTS_MAX = 1_000_000
+"""Beyond this many attempts, the broker takes none that only a step worker names."""
+OUTCOME_BYTES_MAX = 256 * MIB
+EVENTS_MAX = 10_000
+"""The most events in one answer. An owner that has more unread gets no heartbeats."""
+ENDED_MAX = 20_000
+POOLS_MAX = 200
+"""How many pools have metrics."""
+_UNWANTED = ("left", "closed")
+
+
+@dataclass(slots=True, eq=False)
+class Poll:
+    """One request of a step worker, and its answer so far."""
+
+    asked: StepPoll
+    on_end: Callable[[], object]
+    calls: list[tuple[str, bytes]] = field(default_factory=list[tuple[str, bytes]])
+    stop: list[str] = field(default_factory=list[str])
+    status: FinishStatus = "pending"
+    claims: int = 0
+    has_news: bool = False
+    """Whether the answer must not wait for attempts, because one should stop or all polls end."""
+
+
+@dataclass(slots=True, eq=False)
+class _Session:
+    """The offers of one owner, and the events that it has not acknowledged."""
+
+    batch: int = 0
+    offers: dict[int, _Offered] = field(default_factory=dict[int, "_Offered"])
+    events: deque[OfferEvent] = field(default_factory=deque[OfferEvent])
+    seen: int = 0
+    on_event: Callable[[], object] | None = None
+    silent_ticks: int = 0
+
+
+@dataclass(slots=True, eq=False)
+class _Offered:
+    """One owner's interest in an attempt. During a move, an attempt has two owners."""
+
+    session: _Session
+    attempt: _Attempt
+    offer: Offer
+    rank: int
+    told: OfferEventKind | None = None
+    """Whether the owner has heard "running" or "idle" about this version of its offer."""
+    claim: Poll | None = None
+
+
+@dataclass(slots=True)
+class _Lease:
+    worker: str
+    silent_ticks: int = 0
+    is_stopping: bool = False
+    is_told: bool = False
+    """Whether a request that names the token has been answered early with that."""
+
+
+@dataclass(slots=True, eq=False)
+class _Attempt:
+    id: str
+    pool: str = ""
+    offers: list[_Offered] = field(default_factory=list[_Offered])
+    leases: dict[str, _Lease] = field(default_factory=dict[str, _Lease])
+    """By token. There are two if a step worker comes back after its lease has lapsed."""
+    outcomes: dict[str, bytes] = field(default_factory=dict[str, bytes])
+    """By token, the outcomes about which no owner has decided."""
+    losses: int = 0
+    orphan_ticks: int = 0
+
+    def wanted_by(self) -> list[_Offered]:
+        return [one for one in self.offers if one.offer.state not in _UNWANTED]
+
+
+class Broker:
+    """The attempts of one reign. Call `tick` `TICKS_PER_LEASE` times in each lease period."""
+
+    def __init__(self) -> None:
+        self._sessions: dict[str, _Session] = {}
+        self._attempts: dict[str, _Attempt] = {}
+        self._active: dict[_Attempt, None] = {}
+        """The attempts that have a lease or an outcome."""
+        self._ready: dict[str, dict[str, OrderedDict[_Offered, None]]] = {}
+        """By pool and step, the offers that wait for a step worker, oldest first."""
+        self._has_new_ready = False
+        self._polls: dict[Poll, None] = {}
+        self._finishers: dict[str, list[Poll]] = {}
+        self._woken: dict[Poll, None] = {}
+        self._ended: OrderedDict[str, FinishStatus] = OrderedDict()
+        """The tokens that have finished recently, and the IDs of the attempts that have closed."""
+        self._pools: dict[str, None] = {}
+        self._ranks = count()
+        self._outcome_bytes = 0
+        self._quiet_ticks = TICKS_PER_LEASE
+
+    @property
+    def is_idle(self) -> bool:
+        """Whether a tick would change nothing."""
+        return not (self._sessions or self._active or self._quiet_ticks)
+
+    def usage(self) -> dict[str, tuple[int, int]]:
+        """Return for each pool how many attempts wait for a step worker, and how many run."""
+        running = Counter(attempt.pool for attempt in self._active if attempt.leases)
+        return {
+            pool: (sum(map(len, self._ready.get(pool, {}).values())), running[pool])
+            for pool in self._pools
+        }
+
+    # ------------------------------------------------------------ owners
+
+    def offer(self, name: str, batch: int, offers: Iterable[Offer]) -> bool:
+        """Take an owner's next batch, once. Return False if its session is not known."""
+        if batch == 1:
+            self._sessions.setdefault(name, _Session())
+        session = self._sessions.get(name)
+        if session is None:
+            return False
+        session.silent_ticks = 0
+        if batch > session.batch:
+            session.batch = batch
+            for offer in offers:
+                self._take_offer(session, offer)
+            self._advance()
+        return True
+
+    def events(
+        self, name: str, seen: int, on_event: Callable[[], object] | None = None
+    ) -> list[OfferEvent] | None:
+        """Return the events after the first `seen`, or None if the session is not known.
+
+        If there are none yet, `on_event` is called at the next one.
+        """
+        session = self._sessions.get(name)
+        if session is None:
+            return None
+        session.silent_ticks, session.on_event = 0, on_event
+        while session.seen < seen and session.events:
+            session.events.popleft()
+            session.seen += 1
+        found: list[OfferEvent] = []
+        size_bytes = 0
+        for event in session.events:
+            size_bytes += len(event.data)
+            if found and (size_bytes > PAYLOAD_BYTES_MAX or len(found) >= EVENTS_MAX):
+                break
+            found.append(event)
+        return found
+
+    def end_session(self, name: str) -> None:
+        """Drop the offers of an owner that is gone. Its running attempts wait for the next one."""
+        session = self._sessions.pop(name, None)
+        if session is not None:
+            for offered in list(session.offers.values()):
+                self._remove(offered)
+                self._update(offered.attempt)
+            self._advance()
+
+    def _take_offer(self, session: _Session, offer: Offer) -> None:
+        offered = session.offers.get(offer.number)
+        if offered is None:
+            attempt = self._attempt_of(offer.attempt_id)
+            offered = _Offered(session, attempt, offer, next(self._ranks))
+            session.offers[offer.number] = offered
+            attempt.offers.append(offered)
+            attempt.pool = offer.pool
+            self._note_pool(offer.pool)
+            if offer.state not in _UNWANTED:
+                self._ended.pop(attempt.id, None)  # A restore may have undone its end.
+                for token, outcome in attempt.outcomes.items():
+                    self._tell(offered, "outcome", token, outcome)
+        attempt, poll = offered.attempt, self._end_claim(offered)
+        offered.offer, offered.told = replace(offer, call=b"") if offer.call else offer, None
+        if offer.call:
+            if poll in self._polls:  # Otherwise the owner hears "idle", and offers again.
+                assert poll is not None
+                poll.calls.append((offer.token, offer.call))
+                attempt.leases[offer.token] = _Lease(poll.asked.worker)
+                offered.told = "running"
+        elif offer.token:
+            self._decide(attempt, offer.token, "recorded" if offer.state == "closed" else "refused")
+        if offer.state == "closed":
+            self._note_end(attempt.id, "refused")
+        self._update(attempt)
+
+    def _end_claim(self, offered: _Offered) -> Poll | None:
+        poll, offered.claim = offered.claim, None
+        if poll is not None:
+            poll.claims -= 1
+            self._woken[poll] = None
+        return poll
+
+    def _remove(self, offered: _Offered) -> None:
+        self._end_claim(offered)
+        self._set_ready(offered, False)
+        offered.attempt.offers.remove(offered)
+        del offered.session.offers[offered.offer.number]
+
+    def _tell(
+        self, offered: _Offered, kind: OfferEventKind, token: str = "", data: bytes = b""
+    ) -> None:
+        offer, session = offered.offer, offered.session
+        session.events.append(
+            OfferEvent(offer.number, offer.version, kind, offered.attempt.losses, token, data)
+        )
+        if (wake := session.on_event) is not None:
+            session.on_event = None
+            wake()
+
+    # ------------------------------------------------------------ step workers
+
+    def poll(self, asked: StepPoll, on_end: Callable[[], object]) -> Poll:
+        """Take a step worker's request. `on_end` is called when its answer is complete."""
+        poll, report = Poll(asked, on_end), asked.report
+        is_full = self._outcome_bytes >= OUTCOME_BYTES_MAX or len(self._attempts) >= ATTEMPTS_MAX
+        if is_full and report and _id_of(report.token) not in self._attempts:
+            raise Overloaded("too many attempts wait for their runs' owners; try again later")
+        self._polls[poll] = self._woken[poll] = None
+        for other in list(self._polls) if asked.is_closing else ():
+            if other.asked.worker == asked.worker:
+                other.has_news, self._woken[other] = True, None
+        for pool in asked.pools:
+            self._note_pool(pool)
+        for token in asked.running:
+            self._renew(poll, token)
+        if report is not None and report.is_outcome:
+            self._finish(poll, report.token, report.data)
+        elif report is not None and (attempt := self._renew(poll, report.token)) is not None:
+            for offered in attempt.wanted_by():
+                if len(offered.session.events) < EVENTS_MAX:
+                    self._tell(offered, "heartbeat", report.token, report.data)
+        self._advance()
+        return poll
+
+    def end_poll(self, poll: Poll) -> None:
+        """Complete the answer to a poll as it is now. Idempotent."""
+        if poll not in self._polls:
+            return
+        del self._polls[poll]
+        report = poll.asked.report
+        if report is not None and poll in (waiting := self._finishers.get(report.token, [])):
+            waiting.remove(poll)
+            if not waiting:
+                del self._finishers[report.token]
+        poll.on_end()
+
+    def _renew(self, poll: Poll, token: str) -> _Attempt | None:
+        """Extend a lease, or create it: this broker may be new, or the lease may have lapsed."""
+        if token in self._ended:
+            return None  # This request has been overtaken by the attempt's finish.
+        if len(self._attempts) >= ATTEMPTS_MAX and _id_of(token) not in self._attempts:
+            return None
+        attempt = self._attempt_of(_id_of(token))
+        if token in attempt.outcomes:
+            return None
+        if (lease := attempt.leases.get(token)) is None:
+            lease = attempt.leases[token] = _Lease(poll.asked.worker)
+            self._update(attempt)
+        lease.silent_ticks = 0
+        if lease.is_stopping and token not in poll.stop:
+            poll.stop.append(token)
+            poll.has_news |= not lease.is_told
+            lease.is_told = True
+        return attempt
+
+    def _finish(self, poll: Poll, token: str, outcome: bytes) -> None:
+        if token in self._ended:
+            poll.status = self._ended[token]
+            return
+        attempt = self._attempt_of(_id_of(token))
+        attempt.leases.pop(token, None)
+        self._finishers.setdefault(token, []).append(poll)
+        if token not in attempt.outcomes:
+            attempt.outcomes[token] = outcome
+            self._outcome_bytes += len(outcome)
+            for offered in attempt.wanted_by():
+                self._tell(offered, "outcome", token, outcome)
+        self._update(attempt)
+
+    def _decide(self, attempt: _Attempt, token: str, status: FinishStatus) -> None:
+        """Drop an outcome, and answer those who have sent it."""
+        self._outcome_bytes -= len(attempt.outcomes.pop(token, b""))
+        self._note_end(token, status)
+        for poll in self._finishers.pop(token, ()):
+            poll.status, self._woken[poll] = status, None
+
+    # ------------------------------------------------------------ time
+
+    def tick(self) -> None:
+        """Let leases lapse, give up on silent owners, and end the quiet period."""
+        changed = list(self._active)
+        for attempt in changed:
+            attempt.orphan_ticks += 1
+            for token, lease in list(attempt.leases.items()):
+                lease.silent_ticks += 1
+                if lease.silent_ticks > TICKS_PER_LEASE:
+                    del attempt.leases[token]
+                    attempt.losses += 1
+        if self._quiet_ticks:
+            self._quiet_ticks -= 1
+            changed = changed if self._quiet_ticks else list(self._attempts.values())
+        for attempt in changed:
+            self._update(attempt)
+        for name, session in list(self._sessions.items()):
+            session.silent_ticks += 1
+            if session.silent_ticks > TICKS_PER_LEASE:
+                self.end_session(name)
+        self._advance()
+
+    # ------------------------------------------------------------ consequences
+
+    def _update(self, attempt: _Attempt) -> None:
+        """Bring the owners, the step workers and the queues up to date with an attempt."""
+        wanted = attempt.wanted_by()
+        if wanted:
+            attempt.orphan_ticks = 0
+        is_over = attempt.id in self._ended or attempt.orphan_ticks > ORPHAN_TICKS
+        for token in list(attempt.outcomes) if is_over else ():
+            self._decide(attempt, token, "refused")
+        if is_over or any(one.offer.state == "cancelled" for one in wanted):
+            self._stop(attempt)
+        is_claimed = any(one.claim is not None for one in wanted)
+        for offered in list(attempt.offers):
+            self._update_offer(offered, is_claimed=is_claimed)
+        if attempt.leases or attempt.outcomes:
+            self._active[attempt] = None
+            return
+        self._active.pop(attempt, None)
+        if not attempt.offers:
+            del self._attempts[attempt.id]
+
+    def _update_offer(self, offered: _Offered, *, is_claimed: bool) -> None:
+        attempt, offer = offered.attempt, offered.offer
+        is_wanted = offer.state not in _UNWANTED
+        is_running = bool(attempt.leases or (is_wanted and attempt.outcomes))
+        # A step worker may still run it for an earlier broker, and not have said so yet (RP-3).
+        is_idle = not is_running and (offer.is_new or not self._quiet_ticks)
+        self._set_ready(offered, is_idle and offer.state == "ready" and not is_claimed)
+        if is_running and is_wanted and offered.told != "running":
+            offered.told = "running"
+            self._tell(offered, "running")
+        elif is_idle and offer.state != "ready" and offered.told != "idle":
+            offered.told = "idle"
+            if is_wanted or offer.has_permits:
+                self._tell(offered, "idle")
+        if not is_wanted and (is_idle or not offer.has_permits):
+            self._remove(offered)
+
+    def _stop(self, attempt: _Attempt) -> None:
+        for token, lease in attempt.leases.items():
+            if not lease.is_stopping:
+                lease.is_stopping = True
+                for poll in self._polls:
+                    if poll.asked.worker == lease.worker:
+                        poll.stop.append(token)
+                        poll.has_news, self._woken[poll] = True, None
+
+    def _set_ready(self, offered: _Offered, is_ready: bool) -> None:
+        pool, step = offered.offer.pool, offered.offer.step
+        if is_ready:
+            self._ready.setdefault(pool, {}).setdefault(step, OrderedDict())[offered] = None
+            self._has_new_ready = True
+        elif offered in (queue := self._ready.get(pool, {}).get(step, {})):
+            del queue[offered]
+            if not queue:
+                del self._ready[pool][step]
+                if not self._ready[pool]:
+                    del self._ready[pool]
+
+    def _advance(self) -> None:
+        """Serve the polls. A finish goes first, so that a chain needs one request for each step."""
+        while self._woken:
+            woken, self._woken = self._woken, {}
+            for poll in woken:
+                self._serve(poll)
+        if self._has_new_ready:
+            self._has_new_ready = False
+            for poll in list(self._polls) if self._ready else ():
+                self._serve(poll)
+
+    def _serve(self, poll: Poll) -> None:
+        report = poll.asked.report
+        is_undecided = report is not None and report.is_outcome and poll.status == "pending"
+        if poll not in self._polls or poll.claims or is_undecided:
+            return
+        if not (poll.calls or poll.has_news):
+            self._claim(poll)
+        if not poll.claims and (poll.calls or poll.has_news or report is not None):
+            self.end_poll(poll)
+
+    def _claim(self, poll: Poll) -> None:
+        """Ask for the oldest offers. They are of one owner, so that a lost one delays no other."""
+        asked, owner, size_bytes = poll.asked, None, 0
+        while poll.claims < asked.slots:
+            heads = [
+                next(iter(queue))
+                for pool in asked.pools
+                for step, queue in self._ready.get(pool, {}).items()
+                if not asked.steps or step in asked.steps
+            ]
+            if not heads:
+                return
+            offered = min(heads, key=lambda one: one.rank)
+            size_bytes += offered.offer.size_bytes
+            if owner and (offered.session is not owner or size_bytes > PAYLOAD_BYTES_MAX):
+                return
+            owner, offered.claim = offered.session, poll
+            poll.claims += 1
+            self._tell(offered, "claim")
+            for other in offered.attempt.offers:
+                self._set_ready(other, False)
+
+    def _attempt_of(self, attempt_id: str) -> _Attempt:
+        if attempt_id not in self._attempts:
+            self._attempts[attempt_id] = _Attempt(attempt_id)
+        return self._attempts[attempt_id]
+
+    def _note_end(self, name: str, status: FinishStatus) -> None:
+        self._ended[name] = status
+        if len(self._ended) > ENDED_MAX:
+            self._ended.popitem(last=False)
+
+    def _note_pool(self, pool: str) -> None:
+        if len(self._pools) < POOLS_MAX:
+            self._pools[pool] = None
+
+
+def _id_of(token: str) -> str:
+    return token.partition(".")[0]

@@ -1,0 +1,552 @@
+"""The owner's side of remote steps: offer attempts to the broker, and report how they end.
+
+An attempt begins when the broker claims it for a step worker, and this engine agrees. It gets the
+same checks at that moment as a local function, and the runner applies its permits, its timeouts and
+its heartbeats in the same way (RP-1).
+
+    waiting ── permits ──> ready ── claim ──> waiting, and running ── outcome ──> closed
+       ^                                            │
+       └────────── its step worker is lost ─────────┘
+
+An attempt whose run moves is *left*: it goes on, and the next owner's offer finds it (RP-3).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, OrderedDict, defaultdict, deque
+from contextvars import Context
+from dataclasses import dataclass
+from itertools import count
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+
+import msgspec
+from msgspec import Raw
+from msgspec.structs import replace
+
+from fusee.api.requests import OfferEventsRequest, OffersRequest
+from fusee.api.step_documents import (
+    ABSENT,
+    StepCall,
+    StepResult,
+    decrypted,
+    encrypted,
+    payload_in,
+)
+from fusee.base.checksum import hash128
+from fusee.base.errors import (
+    DecodeError,
+    EngineStopped,
+    FuseeError,
+    PayloadError,
+    RetryAfter,
+    StepCancelled,
+    StepWorkerLost,
+    UpgradeRequired,
+)
+from fusee.base.exceptions import add_note
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX
+from fusee.base.logging import logger
+from fusee.engine.inbox import record_now
+from fusee.engine.run_state import AttemptState
+from fusee.record.codec.exact import plain_payload
+from fusee.record.codec.plan import JsonSource
+from fusee.sdk.step import spec_of
+from fusee.wire.calls import Offer
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Collection, Coroutine, Iterator
+    from contextlib import AbstractContextManager
+
+    from fusee.api.requests import Caller, Request
+    from fusee.engine.core import Core
+    from fusee.engine.step_task import StepTask
+    from fusee.executor.attempt import Attempt
+    from fusee.wire.calls import OfferEvent, OfferState
+
+T = TypeVar("T")
+
+LOGGER = logger("fusee")
+LOSSES_MAX = 3
+"""An attempt fails when this many step workers were lost while they ran it."""
+OFFERS_MAX = 100_000
+"""The most offers of one owner for one pool. Further attempts wait in the owner."""
+BATCH_MAX = 5_000
+RETRY_S = 0.05
+"""The pause before an attempt is offered again that could not begin, and before a failed call."""
+_read_arguments = msgspec.json.Decoder(dict[str, Raw]).decode
+_read_result = msgspec.json.Decoder(StepResult).decode
+
+
+class RemoteHost(Protocol):
+    """What the attempts of pools use of the `StepRunner`."""
+
+    def may_begin(self) -> bool:
+        """See `StepRunner.may_begin`."""
+        ...
+
+    def request_permits(self, attempt: Attempt) -> None:
+        """See `StepRunner.request_permits`."""
+        ...
+
+    def begin_remote(self, attempt: Attempt, *, is_attached: bool) -> dict[str, str]:
+        """See `StepRunner.begin_remote`."""
+        ...
+
+    def end_remote(self, attempt: Attempt, *, keeps_permits: bool = False) -> None:
+        """See `StepRunner.end_remote`."""
+        ...
+
+    def renew(self, attempt: Attempt) -> Attempt:
+        """See `StepRunner.renew`."""
+        ...
+
+    def report_value(self, attempt: Attempt, value: Any) -> None:
+        """See `StepRunner.report_value`."""
+        ...
+
+    def report_error(self, attempt: Attempt, error: BaseException, *, is_final: bool) -> None:
+        """See `StepRunner.report_error`."""
+        ...
+
+    def stopping_on_error(self) -> AbstractContextManager[None]:
+        """See `StepRunner.stopping_on_error`."""
+        ...
+
+
+@dataclass(slots=True, eq=False)
+class _Remote:
+    """One attempt of a remote step."""
+
+    attempt: Attempt
+    offer: Offer
+    """Its newest state. The broker gets that once its cause is committed."""
+    input: bytes
+    is_running: bool = False
+    """Whether a step worker has it, as far as the owner knows."""
+
+
+class RemoteAttempts:
+    """The attempts of one engine that belong to pools. Use it on the application's loop."""
+
+    def __init__(
+        self,
+        host: RemoteHost,
+        core: Core,
+        caller: Caller,
+        loop: asyncio.AbstractEventLoop,
+        entropy: Callable[[int], bytes],
+    ) -> None:
+        self._host = host
+        self._core = core
+        self._loop = loop
+        self._entropy = entropy
+        self._link = _BrokerLink(caller, loop, entropy, self._on_event, self._offer_again)
+        self._numbers = count(1)
+        self._by_task: dict[StepTask, _Remote] = {}
+        """The attempts whose outcome is wanted."""
+        self._by_number: dict[int, _Remote] = {}
+        """The attempts that the broker is told of, also those that only wait to return permits."""
+        self._counts: Counter[str] = Counter()
+        self._backlog: defaultdict[str, OrderedDict[_Remote, None]] = defaultdict(OrderedDict)
+
+    def __iter__(self) -> Iterator[Attempt]:
+        return iter([remote.attempt for remote in self._by_number.values()])
+
+    def is_running(self, attempt: Attempt) -> bool:
+        """Return whether a step worker runs an attempt whose outcome is wanted."""
+        remote = self._by_task.get(attempt.task)
+        return remote is not None and remote.attempt is attempt and remote.is_running
+
+    # ------------------------------------------------------------ from the runner
+
+    def start(self, attempt: Attempt) -> None:
+        """Offer an attempt."""
+        task, spec = attempt.task, spec_of(attempt.spec.fn)  # Not the spec of an older level.
+        try:
+            if self._core.log.format_level < FormatLevel.REMOTE_STEPS:
+                feature = f"running step '{task.name}' in a pool"
+                raise UpgradeRequired(level_needed(feature, FormatLevel.REMOTE_STEPS))
+            data = spec.signature.encode_call(task.call.args, task.call.kwargs) or b"{}"
+        except (UpgradeRequired, PayloadError) as error:
+            self._host.report_error(attempt, error, is_final=True)
+            return
+        if spec.is_elsewhere:
+            data = plain_payload(bytes(_read_arguments(data)["input"]))
+        task.pool, task.awaits_pool = spec.pool, True
+        # After a restore, or in a new directory, a key may return with another input (RP-2).
+        started = task.started
+        names = task.run_key, task.position, task.attempt, spec.name, started.request_id
+        attempt_id = hash128(msgspec.msgpack.encode(names), data).hex()
+        size_bytes = len(data) + len(task.details)
+        offer = Offer(next(self._numbers), 0, attempt_id, spec.pool, spec.name, size_bytes)
+        remote = self._by_task[task] = _Remote(attempt, offer, data)
+        self._backlog[spec.pool][remote] = None
+        self._admit(spec.pool)
+
+    def on_permitted(self, attempt: Attempt) -> None:
+        """Take an attempt that has got the permits of its limits."""
+        remote = self._by_task[attempt.task]
+        if not remote.is_running:
+            self._make_ready(remote)
+
+    def cancel(self, task: StepTask) -> None:
+        """Ask the step worker to stop. Only the broker knows whether there is one."""
+        remote = self._by_task.get(task)
+        if remote is None:
+            return
+        remote.attempt.request_stop()
+        if not remote.is_running:
+            self._host.end_remote(remote.attempt)
+        if remote.offer.number in self._by_number:
+            self._change(remote, "cancelled", is_gated=True)
+        else:
+            self._on_idle(remote, losses=0)
+
+    def withdraw(self, tasks: Collection[StepTask], *, with_running: bool) -> list[StepTask]:
+        """Remove and return those of `tasks` that are here. Running ones go on without an owner."""
+        found = [self._by_task[task] for task in tasks if task in self._by_task]
+        left = [remote for remote in found if with_running or not remote.is_running]
+        for remote in left:
+            self._give_up(remote, "left")
+        return [remote.attempt.task for remote in left]
+
+    def on_expired(self, attempt: Attempt) -> None:
+        """Close an attempt that has failed at one of its timeouts."""
+        self._close(self._by_task[attempt.task])
+
+    def end_session(self) -> None:
+        """Leave all attempts, because this worker has lost its server. They keep their permits."""
+        self._link.reset()
+        self._backlog.clear()
+        self._by_task.clear()
+        for remote in list(self._by_number.values()):
+            self._give_up(remote, "left")
+
+    def cut_off(self) -> None:
+        """Forget all attempts, because this engine closes or is no longer the primary."""
+        for attempt in self:
+            self._host.end_remote(attempt)
+        for known in (self._by_task, self._by_number, self._counts, self._backlog):
+            known.clear()
+        self._link.reset()
+
+    # ------------------------------------------------------------ offers
+
+    def _admit(self, pool: str) -> None:
+        backlog = self._backlog[pool]
+        while backlog and self._counts[pool] < OFFERS_MAX:
+            remote, _ = backlog.popitem(last=False)
+            self._counts[pool] += 1
+            self._by_number[remote.offer.number] = remote
+            # It asks for permits when the broker has said whether it runs already (RP-6).
+            call = remote.attempt.task.call
+            self._change(remote, "waiting" if call.limits else "ready", is_gated=call.read_only)
+
+    def _make_ready(self, remote: _Remote) -> None:
+        if remote.attempt.task in self._by_task and remote.offer.state == "waiting":
+            self._change(remote, "waiting" if remote.is_running else "ready")
+
+    def _change(
+        self,
+        remote: _Remote,
+        state: OfferState,
+        token: str = "",
+        call: bytes = b"",
+        *,
+        is_gated: bool = False,
+    ) -> None:
+        """Tell the broker a new state. A gated one waits until all records so far are committed."""
+        core, attempt = self._core, remote.attempt
+        remote.offer = offer = replace(
+            remote.offer,
+            version=remote.offer.version + 1,
+            state=state,
+            is_new=state != "left" and attempt.task.started.at_us > core.reign_began_us,
+            has_permits=attempt.has_permits,
+            token=token,
+        )
+
+        def send(_: object) -> None:
+            if remote.offer is offer and offer.number in self._by_number:
+                self._link.send(replace(offer, call=call) if call else offer)
+                if state in ("left", "closed") and not attempt.has_permits:
+                    self._forget(remote)
+
+        if is_gated:
+            core.gate.when(core.log.appended, send, None)
+        else:
+            send(None)
+
+    def _offer_again(self) -> None:
+        """Tell everything again to a broker that has dropped this owner's session."""
+        for remote in list(self._by_number.values()):
+            state = remote.offer.state
+            token = remote.offer.token if state == "closed" else ""
+            self._change(remote, state, token, is_gated=state != "left")
+
+    def _close(self, remote: _Remote, token: str = "") -> None:
+        """Record how an attempt has ended, and tell the broker when that is committed (RP-5)."""
+        task = remote.attempt.task
+        assert isinstance(task, AttemptState)
+        record_now(self._core, task.run, task.position)
+        self._give_up(remote, "closed", token)
+
+    def _give_up(self, remote: _Remote, state: OfferState, token: str = "") -> None:
+        """Stop wanting an outcome. A function that still runs keeps its permits (LM-1)."""
+        attempt = remote.attempt
+        self._by_task.pop(attempt.task, None)
+        self._host.end_remote(attempt, keeps_permits=remote.is_running)
+        if remote.offer.number in self._by_number:
+            self._change(remote, state, token, is_gated=state == "closed")
+        else:
+            del self._backlog[remote.offer.pool][remote]
+
+    def _forget(self, remote: _Remote) -> None:
+        self._host.end_remote(remote.attempt)
+        del self._by_number[remote.offer.number]
+        self._counts[remote.offer.pool] -= 1
+        if self._backlog[remote.offer.pool]:  # Not at once: many attempts may be leaving.
+            self._loop.call_soon(self._admit, remote.offer.pool)
+        self._link.is_needed = bool(self._by_number)
+
+    # ------------------------------------------------------------ events
+
+    def _on_event(self, event: OfferEvent) -> None:
+        remote = self._by_number.get(event.number)
+        if remote is None:
+            return
+        is_current = event.version == remote.offer.version  # Else the broker will say it again.
+        with self._host.stopping_on_error():
+            if remote.offer.state in ("left", "closed"):
+                if is_current and event.kind == "idle":
+                    self._forget(remote)
+            elif event.kind == "outcome":
+                self._on_outcome(remote, event.token, event.data)
+            elif event.kind == "heartbeat":
+                self._on_heartbeat(remote, event.token, event.data)
+            elif is_current and event.kind == "claim":
+                self._on_claim(remote)
+            elif is_current and event.kind == "idle":
+                self._on_idle(remote, event.losses)
+            elif is_current and not remote.is_running:
+                self._attach(remote)
+
+    def _on_claim(self, remote: _Remote) -> None:
+        attempt, offer = remote.attempt, remote.offer
+        if not self._host.may_begin():
+            self._change(remote, "waiting")  # The broker answers "idle".
+            return
+        task, spec = attempt.task, attempt.spec
+        remote.is_running, task.awaits_pool = True, False
+        call = StepCall(
+            offer.pool,
+            offer.step,
+            task.key,
+            task.attempt,
+            ABSENT if spec.is_elsewhere else Raw(remote.input),
+            Raw(remote.input) if spec.is_elsewhere else ABSENT,
+            Raw(task.details) if task.details else ABSENT,
+            task.timeout_s,
+            task.call.heartbeat_s,
+            self._host.begin_remote(attempt, is_attached=False),
+        )
+        token = f"{offer.attempt_id}.{self._entropy(8).hex()}"
+        cipher = self._core.table.codec.cipher if self._core.encryption.encrypts else None
+        self._change(
+            remote, "waiting", token, encrypted(cipher, "call", token, msgspec.json.encode(call))
+        )
+
+    def _attach(self, remote: _Remote) -> None:
+        """Take over an attempt that an earlier owner has begun, or whose step worker is back."""
+        attempt = remote.attempt
+        remote.is_running, attempt.task.awaits_pool = True, False
+        self._host.begin_remote(attempt, is_attached=True)
+        if remote.offer.state == "ready":
+            self._change(remote, "waiting")
+        self._host.request_permits(attempt)
+
+    def _on_idle(self, remote: _Remote, losses: int) -> None:
+        """Go on with an attempt that no step worker has."""
+        task, was_running = remote.attempt.task, remote.is_running
+        task.awaits_pool = True
+        if was_running:
+            remote.is_running = False
+            remote.attempt = self._host.renew(remote.attempt)
+        if task.cancel_requested:
+            error = StepCancelled(f"step '{task.name}' was cancelled before it ran to its end")
+            self._fail(remote, error, is_final=True)
+        elif losses >= LOSSES_MAX:
+            text = (
+                f"{losses} step workers of pool '{task.pool}' were lost while they ran step"
+                f" '{task.name}'; look for a crash, a lack of memory or a blocked process"
+            )
+            self._fail(remote, StepWorkerLost(text), is_final=False)
+        elif task.call.limits and not remote.attempt.has_permits:
+            self._host.request_permits(remote.attempt)
+        elif was_running:
+            self._make_ready(remote)
+        else:  # It could not begin when it was claimed.
+            self._loop.call_later(RETRY_S, self._make_ready, remote)
+
+    def _on_heartbeat(self, remote: _Remote, token: str, data: bytes) -> None:
+        try:
+            details = decrypted(self._core.table.codec.cipher, "details", token, data)
+            msgspec.json.decode(details or b"null", type=Raw)
+        except (PayloadError, ValueError, RecursionError) as error:
+            LOGGER.warning("a heartbeat of step %s is dropped: %s", remote.attempt.key, error)
+        else:
+            _take_details(remote.attempt, details)
+
+    def _on_outcome(self, remote: _Remote, token: str, data: bytes) -> None:
+        attempt, task = remote.attempt, remote.attempt.task
+        assert isinstance(task, AttemptState)
+        if not remote.is_running:
+            self._host.begin_remote(attempt, is_attached=True)
+        remote.is_running = False
+        # An ended run records nothing, so the step worker must not hear that it has.
+        acknowledged = token if task.run.is_open and not attempt.is_lost else ""
+        try:
+            result = _result_in(decrypted(self._core.table.codec.cipher, "outcome", token, data))
+            _take_details(attempt, payload_in(result.details))
+            if result.partial and not task.cancel_requested:  # It is called again (DR-3).
+                remote.attempt = self._host.renew(attempt)
+                self._change(remote, "waiting", token)
+                return
+            task.is_partial = result.partial
+            if (failure := result.failure) is None:
+                value = _value_in(attempt, result)
+            elif failure.retry_after is None or failure.non_retryable:
+                self._fail(remote, failure.error(), acknowledged, is_final=failure.non_retryable)
+                return
+            else:
+                delayed = RetryAfter(failure.retry_after, failure.message)
+                delayed.__cause__ = failure.error()
+                self._fail(remote, delayed, acknowledged, is_final=False)
+                return
+        except PayloadError as error:
+            note = f"step '{task.name}' has run in pool '{task.pool}', so it is not run again"
+            add_note(error, note)
+            self._fail(remote, error, acknowledged, is_final=True)
+            return
+        self._host.report_value(attempt, value)
+        self._close(remote, acknowledged)
+
+    def _fail(self, remote: _Remote, error: Exception, token: str = "", *, is_final: bool) -> None:
+        self._host.report_error(remote.attempt, error, is_final=is_final)
+        self._close(remote, token)
+
+
+def _take_details(attempt: Attempt, details: bytes) -> None:
+    attempt.take_heartbeat(details if len(details) <= HEARTBEAT_DETAILS_BYTES_MAX else b"")
+
+
+def _result_in(document: bytes) -> StepResult:
+    try:
+        return _read_result(document)
+    except (ValueError, RecursionError) as error:
+        raise DecodeError(f"the step worker has sent an invalid outcome: {error}") from None
+
+
+def _value_in(attempt: Attempt, result: StepResult) -> Any:
+    """Return the value of an outcome. Raises `DecodeError`, which names the wrong field."""
+    spec, payload = spec_of(attempt.spec.fn), payload_in(result.value)
+    if spec.is_elsewhere:  # A misspelled field must not silently take its default.
+        spec.result.decode_from(JsonSource.OPERATOR, payload)
+    return spec.result.decode(payload)
+
+
+class _BrokerLink:
+    """A session with the broker: offers go there, and events come back, once and in order."""
+
+    def __init__(
+        self,
+        caller: Caller,
+        loop: asyncio.AbstractEventLoop,
+        entropy: Callable[[int], bytes],
+        on_event: Callable[[OfferEvent], None],
+        on_lost: Callable[[], None],
+    ) -> None:
+        self._caller = caller
+        self._loop = loop
+        self._entropy = entropy
+        self._on_event = on_event
+        self._on_lost = on_lost
+        self._unsent: deque[Offer] = deque()
+        self._tasks: list[asyncio.Task[None]] = []
+        self._has_unsent: asyncio.Future[None] | None = None
+        self._warned = ""
+        self.is_needed = False
+        """Whether the broker has any offer. If not, the session ends when it has been silent."""
+
+    def send(self, offer: Offer) -> None:
+        """Send an offer with the next batch. This begins a session if there is none."""
+        self.is_needed = True
+        self._unsent.append(offer)
+        if not self._tasks:
+            self._spawn(self._send_batches(self._entropy(16).hex()))
+        elif self._has_unsent is not None and not self._has_unsent.done():
+            self._has_unsent.set_result(None)
+
+    def reset(self) -> None:
+        """End the session, and drop what it has not sent."""
+        for task in self._tasks:
+            task.cancel()
+        self._tasks = []
+        self._unsent.clear()
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
+        self._tasks.append(self._loop.create_task(work, name="fusee-call", context=Context()))
+
+    async def _send_batches(self, session: str) -> None:
+        for batch in count(1):
+            if not self._unsent:
+                self._has_unsent = self._loop.create_future()
+                await self._has_unsent
+            if not await self._call(OffersRequest(session, batch, self._next_batch())):
+                break
+            if batch == 1:
+                self._spawn(self._receive(session))
+        self._begin_again()
+
+    def _next_batch(self) -> list[Offer]:
+        offers = [self._unsent.popleft()]
+        size_bytes = len(offers[0].call)
+        while self._unsent and len(offers) < BATCH_MAX:
+            size_bytes += len(self._unsent[0].call) + len(self._unsent[0].step) + 200
+            if size_bytes > PAYLOAD_BYTES_MAX:
+                break
+            offers.append(self._unsent.popleft())
+        return offers
+
+    async def _receive(self, session: str) -> None:
+        seen = 0
+        while (events := await self._call(OfferEventsRequest(session, seen))) is not None:
+            if not (events or self.is_needed or self._unsent or self._is_sending):
+                break
+            seen += len(events)
+            for event in events:
+                self._on_event(event)
+        self._begin_again()
+
+    @property
+    def _is_sending(self) -> bool:
+        return self._has_unsent is None or self._has_unsent.done()
+
+    def _begin_again(self) -> None:
+        self.reset()
+        self._on_lost()
+
+    async def _call(self, request: Request[T]) -> T:
+        """Repeat a request until it has an answer. The broker executes it only once."""
+        while True:
+            try:
+                return await self._caller.call(request)
+            except EngineStopped:
+                raise asyncio.CancelledError from None
+            except FuseeError as error:
+                if self._warned != str(error):
+                    self._warned = str(error)
+                    LOGGER.warning("remote steps wait, because their broker has failed: %s", error)
+                await asyncio.sleep(RETRY_S)

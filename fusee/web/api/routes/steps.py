@@ -1,0 +1,128 @@
+"""The routes of step workers. docs/step-protocol.md specifies them."""
+
+from typing import Annotated, Any
+
+import msgspec
+from msgspec import Meta, Raw
+
+from fusee.api.requests import PollStepsRequest
+from fusee.api.step_documents import StepResult, is_encrypted
+from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, KIB, NAME_BYTES_MAX, STEP_SLOTS_MAX
+from fusee.record.codec.payload import too_large
+from fusee.web.api.route import ApiCall, ApiRoute
+from fusee.web.api.schemas import NoParameters
+from fusee.web.identity import Role
+from fusee.wire.calls import FinishStatus, StepPoll, StepReport
+
+_Name = Annotated[str, Meta(min_length=1, max_length=NAME_BYTES_MAX)]
+_Names = Annotated[list[_Name], Meta(max_length=1_000)]
+_Token = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\.[0-9a-f]{16}$")]
+_Slots = Annotated[int, Meta(ge=0, le=STEP_SLOTS_MAX)]
+
+
+class PollBody(msgspec.Struct, forbid_unknown_fields=True):
+    """What a step worker can take, and what it runs."""
+
+    worker: _Name
+    pools: _Names = []
+    steps: _Names = []
+    slots: _Slots = 0
+    has_key: bool = False
+    running: Annotated[list[_Token], Meta(max_length=10_000)] = []
+    closing: bool = False
+
+    def __post_init__(self) -> None:
+        if self.slots and not self.pools:
+            raise ValueError('a request with "slots" needs "pools"')
+
+
+class FinishBody(PollBody, kw_only=True):
+    """An attempt's outcome, as `outcome` or `encrypted`. The fields of a poll ask for the next."""
+
+    token: _Token
+    outcome: dict[str, Any] | None = None
+    encrypted: bytes = b""
+
+
+class StepHeartbeatBody(msgspec.Struct, forbid_unknown_fields=True):
+    """An attempt's heartbeat, with its progress as `details` or `encrypted`."""
+
+    worker: _Name
+    token: _Token
+    details: Any = None
+    encrypted: Annotated[bytes, Meta(max_length=HEARTBEAT_DETAILS_BYTES_MAX + KIB)] = b""
+
+
+class NewAttempt(msgspec.Struct, omit_defaults=True):
+    """An attempt for the step worker to run, as `call` or `encrypted`."""
+
+    token: str
+    call: Any = None
+    encrypted: bytes = b""
+
+
+class StepsResponse(msgspec.Struct, omit_defaults=True):
+    """The new attempts, the tokens of those that should stop, and the lease period in seconds."""
+
+    attempts: list[NewAttempt]
+    stop: list[str]
+    lease: float
+    status: FinishStatus | None = None
+
+
+async def poll_steps(call: ApiCall[NoParameters, PollBody]) -> StepsResponse:
+    """Wait for attempts of remote steps, and renew the leases of those that are running."""
+    return await _ask(call, call.body, None)
+
+
+async def send_step_heartbeat(call: ApiCall[NoParameters, StepHeartbeatBody]) -> StepsResponse:
+    """Report that an attempt of a remote step is making progress."""
+    body = call.body
+    details = b"" if body.details is None else msgspec.json.encode(body.details)
+    if len(details) > HEARTBEAT_DETAILS_BYTES_MAX:
+        raise too_large(len(details), HEARTBEAT_DETAILS_BYTES_MAX, "the details of a heartbeat")
+    report = StepReport(body.token, False, _ciphertext(body.encrypted) or details)
+    return await _ask(call, PollBody(body.worker), report)
+
+
+async def finish_step(call: ApiCall[NoParameters, FinishBody]) -> StepsResponse:
+    """Send the outcome of a remote step's attempt. Repeat it while the status is "pending"."""
+    body = call.body
+    if (body.outcome is None) == (not body.encrypted):
+        raise ValueError('give "outcome", as {"value": ...} or {"failure": {"message": ...}}')
+    outcome = _ciphertext(body.encrypted) or msgspec.json.encode(body.outcome)
+    try:
+        if body.outcome is not None:
+            msgspec.json.decode(outcome, type=StepResult)
+    except msgspec.ValidationError as error:
+        raise ValueError(f"invalid outcome: {error}") from None
+    return await _ask(call, body, StepReport(body.token, True, outcome))
+
+
+def _ciphertext(given: bytes) -> bytes:
+    if given and not is_encrypted(given):
+        raise ValueError('"encrypted" is not a ciphertext of Fusee')
+    return given
+
+
+async def _ask(call: ApiCall[Any, Any], body: PollBody, report: StepReport | None) -> StepsResponse:
+    poll = StepPoll(
+        body.worker, body.pools, body.steps, body.slots, body.running, report, body.closing
+    )
+    reply = await call.target.call(PollStepsRequest(poll, body.has_key))
+    attempts = [
+        NewAttempt(token, encrypted=data) if is_encrypted(data) else NewAttempt(token, Raw(data))
+        for token, data in reply.calls
+    ]
+    status = reply.status if report is not None and report.is_outcome else None
+    return StepsResponse(attempts, reply.stop, reply.lease_s, status)
+
+
+ROUTES = tuple(
+    ApiRoute("POST", path, Role.WORK, handler, StepsResponse, body=body, ends_with_client=True)
+    for path, handler, body in (
+        ("/steps/poll", poll_steps, PollBody),
+        ("/steps/heartbeat", send_step_heartbeat, StepHeartbeatBody),
+        ("/steps/finish", finish_step, FinishBody),
+    )
+)

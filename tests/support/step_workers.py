@@ -1,0 +1,63 @@
+"""A step worker that a test drives by hand, through the requests behind the HTTP API."""
+
+import asyncio
+import json
+
+from fusee.api.requests import PollStepsRequest
+from fusee.wire.calls import StepPoll, StepReport
+from tests.support.aio import let_pass, spin
+
+
+class ScriptedWorker:
+    def __init__(self, engine, name="w", pool="gpu"):
+        self.engine, self._name, self._pool = engine, name, pool
+
+    async def _ask(self, **fields):
+        poll = StepPoll(self._name, [self._pool], **fields)
+        return await self.engine.runtime.client.call(PollStepsRequest(poll))
+
+    async def poll(self, slots=1, running=(), steps=()):
+        return await self._ask(slots=slots, running=list(running), steps=list(steps))
+
+    async def take(self):
+        """Wait for an attempt, and return its token and its call."""
+        while not (calls := (await self.poll()).calls):
+            pass
+        ((token, call),) = calls
+        return token, json.loads(call)
+
+    async def heartbeat(self, token, details=None):
+        data = b"" if details is None else json.dumps(details).encode()
+        return await self._ask(report=StepReport(token, False, data))
+
+    async def send(self, token, slots=0, **outcome):
+        return await self._ask(
+            slots=slots, report=StepReport(token, True, json.dumps(outcome).encode())
+        )
+
+    async def finish(self, token, **outcome):
+        """Send an outcome until it is decided, and return its status."""
+        while (status := (await self.send(token, **outcome)).status) == "pending":
+            pass
+        return status
+
+    async def keep(self, *tokens):
+        """Renew leases until one of the attempts is asked to stop, and return those tokens."""
+        while not (stop := (await self.poll(0, tokens)).stop):
+            pass
+        return stop
+
+
+async def pass_time(seconds):
+    """Move the loop's clock in small steps, between which calls are answered and repeated."""
+    for _ in range(round(seconds * 2)):
+        let_pass(0.5)
+        await spin(25)
+
+
+async def in_time(work):
+    """Await something that needs the clock to move."""
+    task = asyncio.ensure_future(work)
+    while not (await asyncio.wait([task], timeout=0.002))[0]:
+        await pass_time(0.5)
+    return task.result()

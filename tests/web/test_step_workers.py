@@ -1,0 +1,395 @@
+"""Step workers over HTTP: the routes, and the step worker of `fusee work`."""
+
+import asyncio
+import json
+import os
+import queue
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from contextlib import contextmanager
+from dataclasses import dataclass
+from decimal import Decimal
+
+import pytest
+from click.testing import CliRunner
+
+import fusee
+from cluster.local.ports import free_ports
+from fusee import Context, Engine, Retry, workflow
+from fusee.cli.main import cli
+from fusee.client.step_connection import StepApi
+from fusee.client.step_worker import StepWorker
+from fusee.io.encryption.keys import cipher_of
+from fusee.runtime.config import EngineConfig, WebConfig
+from fusee.sdk.step import pool_steps_in
+from fusee.server import Server
+from tests.support.aio import in_loop
+from tests.support.children import environment
+from tests.support.web import Client
+
+KEY = bytes(range(32))
+SECRET = "canary-4711"
+begun = queue.Queue()
+
+
+@dataclass
+class Price:
+    amount: Decimal
+    label: str = ""
+
+
+class Declined(Exception):
+    pass
+
+
+@fusee.step(pool="shop", retry=Retry(3, initial=0.001, on=Declined))
+def tax(price: Price, rate: int = 1, *, failures: int = 0) -> Price:
+    step = fusee.current_step()
+    if step.attempt <= failures:
+        step.heartbeat(price.label)
+        raise Declined(price.label)
+    return Price(price.amount * rate, f"{step.key} {step.details}")
+
+
+@fusee.step(pool="shop")
+async def wait_for_stop() -> str:
+    begun.put(fusee.current_step().key)
+    try:
+        await asyncio.Event().wait()
+    except asyncio.CancelledError:
+        return "stopped"
+
+
+@fusee.step(pool="shop")
+def resume() -> str:
+    step = fusee.current_step()
+    if step.details is not None:
+        return f"attempt {step.attempt} resumed at {step.details}"
+    step.heartbeat(5)
+    while not step.closing:
+        time.sleep(0.001)
+    return "half of it"
+
+
+@fusee.step(pool="shop")
+def nest(depth: int) -> list:
+    return [nest(depth - 1)] if depth else []
+
+
+@fusee.step(pool="shop", name="double")
+def double_here(number: int) -> int:
+    return 2 * number
+
+
+@fusee.step(pool="shop", heartbeat="10m")
+def beat() -> None:
+    step = fusee.current_step()
+    while not step.cancelled:
+        step.heartbeat(SECRET)
+        time.sleep(0.001)
+
+
+@fusee.step(pool="shop")
+def current_span() -> str:
+    from opentelemetry import trace
+
+    context = trace.get_current_span().get_span_context()
+    return f"{context.trace_id} {context.span_id}"
+
+
+double = fusee.remote_step[int, int]("double", pool="shop")
+
+
+@workflow
+async def taxing(ctx: Context, label: str, failures: int) -> Price:
+    try:
+        return await ctx.step(tax, Price(Decimal("9.90"), label), failures=failures)
+    except fusee.RetriesExhausted as error:
+        return Price(Decimal(0), f"{type(error.last) is Declined} {error.last}")
+
+
+@workflow
+async def stopping(ctx: Context) -> str:
+    op = ctx.step(wait_for_stop)
+    await ctx.wait_for("stop")
+    op.cancel()
+    return await op.outcome()
+
+
+@workflow
+async def resuming(ctx: Context) -> str:
+    return await ctx.step(resume)
+
+
+@workflow
+async def nesting(ctx: Context) -> list:
+    return await ctx.step(nest, 80)
+
+
+@workflow
+async def doubling(ctx: Context, count: int) -> list[int]:
+    return list(await asyncio.gather(*(ctx.step(double, n) for n in range(count))))
+
+
+@workflow
+async def tracing(ctx: Context) -> str:
+    return await ctx.step(current_span)
+
+
+@workflow
+async def beating(ctx: Context) -> None:
+    await ctx.step(beat)
+
+
+WORKFLOWS = [tracing, beating, taxing, stopping, resuming, nesting, doubling]
+PATIENT = {"step_lease": "10m"}
+
+
+@contextmanager
+def served(web=None, **settings):
+    (port,) = free_ports(1)
+    web = WebConfig(**PATIENT, **web or {})
+    with Engine.open(
+        ":memory:", workflows=WORKFLOWS, api=f"127.0.0.1:{port}", web=web, **settings
+    ) as engine:
+        yield engine.sync, Client(port)
+
+
+@contextmanager
+def working(*ports, slots=2, keys=(), token=""):
+    """Run a step worker in this process, and yield the queue of its failures."""
+    failures = queue.Queue()
+    api = StepApi([f"127.0.0.1:{port}/api/v1/" for port in ports], token)
+    steps = pool_steps_in(sys.modules[__name__])
+    cipher = cipher_of(keys) if keys else None
+    worker = StepWorker(steps, api, slots=slots, cipher=cipher, on_failure=failures.put)
+    worker.start()
+    try:
+        yield failures
+    finally:
+        worker.close(drain_s=60)
+
+
+def wait_until(claim):
+    while not claim():
+        time.sleep(0.005)
+
+
+# ---------------------------------------------------------------- the step worker
+
+
+def test_values_errors_and_details_arrive_as_they_do_from_a_local_step():
+    with served() as (engine, client), working(client.port):
+        retried = engine.start(taxing, "a", "tea", 1).result()
+        failed = engine.start(taxing, "b", "no tea", 3).result()
+
+    assert retried == Price(Decimal("9.90"), "a/1/1 tea")
+    assert failed.label == "True no tea"
+
+
+def test_a_step_worker_skips_a_dead_address_and_runs_the_function_of_a_remote_step():
+    with served() as (engine, client), working(*free_ports(1), client.port, slots=3):
+        assert engine.start(doubling, "a", 40).result() == [2 * n for n in range(40)]
+
+
+def test_a_cancellation_reaches_an_async_function_without_waiting_for_a_poll():
+    with served() as (engine, client), working(client.port, slots=1):
+        run = engine.start(stopping, "a")
+        assert begun.get() == "a/1/1"
+
+        run.signal("stop", None)
+
+        assert run.result() == "stopped"
+
+
+def test_a_closing_step_worker_gives_its_attempt_back_and_the_next_resumes_it():
+    with served() as (engine, client):
+        run = engine.start(resuming, "a")
+        wait_until(lambda: [op.waits_for_pool for op in run.describe().pending] == [True])
+        with working(client.port):
+            wait_until(lambda: not run.describe().pending[0].waits_for_pool)
+            assert run.describe().pending[0].pool == "shop"
+        with working(client.port):
+            assert run.result() == "attempt 1 resumed at 5"
+
+
+@pytest.mark.parametrize("keys", [(), [KEY]], ids=["clear", "encrypted"])
+def test_heartbeats_reach_the_owner_while_the_function_runs(keys):
+    with served(key=keys or None) as (engine, client), working(client.port, keys=keys):
+        run, runner = engine.start(beating, "a"), engine._engine.runtime.runner
+
+        wait_until(
+            lambda: (
+                [one.sent_details for one in runner._remote or ()] == [b'"%b"' % SECRET.encode()]
+            )
+        )
+
+        run.cancel()
+        with pytest.raises(fusee.WorkflowCancelled):
+            run.result()
+
+
+def test_a_value_that_the_api_refuses_fails_the_step():
+    refusal = pytest.raises(fusee.WorkflowFailed, match="nested more than")
+    with served() as (engine, client), working(client.port), refusal:
+        engine.start(nesting, "a").result()
+
+
+# ---------------------------------------------------------------- the routes
+
+
+def test_only_the_role_work_may_poll_and_it_may_do_nothing_else(tmp_path):
+    tokens = tmp_path / "tokens"
+    tokens.write_text(
+        f"name=app roles=read,call token={'c' * 20}\nname=gpu roles=work token={'w' * 20}"
+    )
+    with served({"token_file": tokens}) as (engine, client):
+        with working(client.port, token="c" * 20) as failures:
+            assert "needs the role 'work'" in str(failures.get())
+        with working(client.port, token="w" * 20):
+            assert engine.start(doubling, "a", 1).result() == [0]
+        assert client.get("/runs/a", Authorization=f"Bearer {'w' * 20}").status == 403
+
+
+@pytest.mark.parametrize(
+    ("route", "body", "text"),
+    [
+        ("poll", {"slots": 1}, "pools"),
+        ("poll", {"pool": "shop"}, "pool"),
+        ("poll", {"running": ["made-up"]}, "running"),
+        ("finish", {}, "outcome"),
+        ("finish", {"outcome": {"valeu": 1}}, "valeu"),
+        ("finish", {"outcome": {"value": 1, "failure": {"message": "x"}}}, "not both"),
+        ("finish", {"outcome": {"failure": {"message": "x", "retry_after": -1}}}, "retry_after"),
+        ("finish", {"encrypted": "e30="}, "ciphertext"),
+        ("heartbeat", {"details": "x" * 20_000}, "over the limit"),
+    ],
+)
+def test_a_bad_request_is_refused_and_the_attempt_stays_open(route, body, text):
+    with served() as (engine, client):
+        run = engine.start(doubling, "a", 1)
+        (given,) = client.post("/steps/poll", {"worker": "w", "pools": ["shop"], "slots": 1}).json[
+            "attempts"
+        ]
+        named = {"worker": "w"} | ({} if route == "poll" else {"token": given["token"]})
+
+        refusal = client.post(f"/steps/{route}", named | body)
+        finish = {"worker": "w", "token": given["token"], "outcome": {"value": 7}}
+
+        assert (refusal.status in (400, 413), text in refusal.json["error"]["message"]) == (
+            True,
+            True,
+        )
+        assert client.post("/steps/finish", finish).json["status"] == "recorded"
+        assert run.result() == [7]
+
+
+def test_the_page_and_the_command_name_the_pool_for_which_a_step_waits(tmp_path):
+    (port,) = free_ports(1)
+    with Engine.open(tmp_path, workflows=WORKFLOWS, ui=f"127.0.0.1:{port}") as engine:
+        run = engine.sync.start(resuming, "a")
+        wait_until(lambda: [op.waits_for_pool for op in run.describe().pending] == [True])
+
+        page = Client(port, prefix="").get("/run?id=a").data.decode()
+        shown = CliRunner().invoke(cli, ["runs", "show", "a", "--dir", str(tmp_path)]).output
+
+    assert "Waits for a step worker of the pool <code>shop</code>" in page
+    assert "1 waits for a step worker of pool shop" in shown
+
+
+def test_the_poll_of_a_step_worker_that_has_gone_takes_no_attempt():
+    body = json.dumps({"worker": "gone", "pools": ["shop"], "slots": 1})
+    head = f"POST /api/v1/steps/poll HTTP/1.1\r\nHost: localhost\r\nContent-Length: {len(body)}"
+    with served() as (engine, client):
+        local = engine._engine.runtime.local
+        with socket.create_connection(("127.0.0.1", client.port)) as gone:
+            gone.sendall(f"{head}\r\n\r\n{body}".encode())
+            wait_until(lambda: local._waiters)
+        wait_until(lambda: not local._waiters)
+
+        with working(client.port):
+            assert engine.start(doubling, "a", 1).result() == [0]
+
+
+# ---------------------------------------------------------------- encryption
+
+
+def test_a_step_worker_without_the_key_needs_a_process_that_may_decrypt():
+    with served(key=KEY) as (_, client), working(client.port) as failures:
+        assert "web.decrypt" in str(failures.get())
+    with served({"decrypt": True}, key=KEY) as (engine, client), working(client.port):
+        assert engine.start(taxing, "a", SECRET, 1).result().label == f"a/1/1 {SECRET}"
+
+
+@in_loop
+async def test_a_server_sees_only_ciphertext_and_serves_only_step_workers_with_the_key(tmp_path):
+    (port,), seen = free_ports(1), []
+    config = EngineConfig(api=f"127.0.0.1:{port}", web=WebConfig(**PATIENT))
+
+    async def observe(handler, request):
+        seen.append(repr(request))
+        seen.append(repr(result := await handler(request)))
+        return result
+
+    async with Server.open(tmp_path / "data", config=config, lease=600) as server:
+        server.runtime.local.wrap(observe)
+        async with Engine.open(server.url, workflows=WORKFLOWS, key=KEY) as engine:
+            run = await engine.start(taxing, "a", SECRET, 1)
+
+            def work():
+                with working(port) as failures:
+                    assert "--key-file" in str(failures.get())
+                with working(port, keys=[KEY]):
+                    done.wait()
+
+            done = threading.Event()
+            working_thread = asyncio.ensure_future(asyncio.to_thread(work))
+            try:
+                assert (await run.result()).label == f"a/1/1 {SECRET}"
+            finally:
+                done.set()
+                await working_thread
+
+    assert any("StepReport" in text for text in seen)
+    assert not [text for text in seen if SECRET in text]
+
+
+# ---------------------------------------------------------------- the command
+
+
+@pytest.mark.parametrize(
+    ("arguments", "text"),
+    [
+        ([__name__, "--pool", "shpo"], "pools there: shop"),
+        (["no_such_module", "--pool", "shop"], "there is no module"),
+        ([__name__, "--pool", "shop", "--url", "fusee://a"], "http or https URL"),
+        ([__name__, "--pool", "shop", "--drain", "soon"], "--drain"),
+        ([__name__, "--pool", "shop", "--token-file", __file__], "only the token"),
+    ],
+)
+def test_the_command_says_what_is_wrong(arguments, text):
+    result = CliRunner().invoke(cli, ["work", *arguments])
+
+    assert (result.exit_code != 0, text in result.output) == (True, True), result.output
+
+
+@pytest.mark.real
+def test_the_command_runs_steps_and_gives_them_back_at_sigterm():
+    with served() as (engine, client):
+        command = ["work", __name__, "--pool", "shop", "--url", f"http://127.0.0.1:{client.port}"]
+        with subprocess.Popen(
+            [sys.executable, "-m", "fusee.cli", *command], env=environment()
+        ) as child:
+            try:
+                assert engine.start(doubling, "a", 2).result() == [0, 2]
+                run = engine.start(resuming, "b")
+                wait_until(lambda: [op.waits_for_pool for op in run.describe().pending] == [False])
+            finally:
+                os.kill(child.pid, signal.SIGTERM)
+
+        assert child.returncode == 0
+        wait_until(lambda: run.describe().pending[0].waits_for_pool)
