@@ -14,7 +14,7 @@ import yaml
 ROOT = Path(__file__).resolve().parents[2]
 KUBERNETES = [
     document
-    for path in sorted((ROOT / "cluster/kubernetes").glob("*.yml"))
+    for path in sorted((ROOT / "cluster/kubernetes").rglob("*.yml"))
     for document in yaml.safe_load_all(path.read_text())
 ]
 COMPOSE_DIR = ROOT / "cluster/compose"
@@ -63,6 +63,17 @@ def test_fusee_accepts_the_configuration_of_a_pod(tmp_path):
         FUSEE_CLUSTER_ME=pods[-1],
         FUSEE_CLUSTER_CERTIFICATES=str(tmp_path / "tls"),
     )
+
+
+def test_the_autoscaler_names_the_step_workers_their_pool_and_metrics_that_exist():
+    deployment, scaler = only("Deployment"), only("HorizontalPodAutoscaler")["spec"]
+    (container,) = deployment["spec"]["template"]["spec"]["containers"]
+
+    fusee(*container["command"][1:], *container["args"], "--help")  # An unknown option fails.
+    assert scaler["scaleTargetRef"]["name"] == deployment["metadata"]["name"]
+    for metric in (one["external"]["metric"] for one in scaler["metrics"]):
+        assert f"| `{metric['name']}` | pool |" in (ROOT / "docs/metrics.md").read_text()
+        assert f"--pool={metric['selector']['matchLabels']['pool']}" in container["args"]
 
 
 def test_fusee_accepts_the_environment_of_a_compose_service():

@@ -1,0 +1,52 @@
+"""The unit of the step workers, and the checks before it is installed."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import subprocess
+import sys
+
+import yaml
+
+VARIABLES = {
+    "fusee_step_worker_module": "app.steps",
+    "fusee_step_worker_pools": ["gpu", "big 50%"],
+    "fusee_step_worker_urls": ["https://a:7118", "https://b:7118"],
+    "fusee_step_worker_token": "a-secret-token",
+    "fusee_step_worker_slots": 2,
+}
+
+
+def test_the_unit_runs_fusee_work_with_every_pool_and_address_and_no_secret(tmp_path):
+    roles = f"{os.environ['ANSIBLE_COLLECTIONS_PATH']}/ansible_collections/fusee/cluster/roles"
+    role, unit = f"{roles}/fusee_step_worker", tmp_path / "unit"
+    template = {
+        "src": f"{role}/templates/fusee-work@.service.j2",
+        "dest": str(unit),
+        "mode": "0644",
+    }
+    tasks = [{"include_vars": f"{role}/defaults/main.yml"}, {"template": template}]
+    play = {"hosts": "localhost", "gather_facts": False, "tasks": tasks}
+    variables = VARIABLES | {"ansible_python_interpreter": sys.executable}
+    (tmp_path / "play.yml").write_text(yaml.safe_dump([play]))
+    (tmp_path / "variables.yml").write_text(yaml.safe_dump(variables))
+
+    command = ["ansible-playbook", "-e", "@variables.yml", "play.yml"]
+    subprocess.run(command, cwd=tmp_path, stdin=subprocess.DEVNULL, capture_output=True, check=True)
+
+    (line,) = [one for one in unit.read_text().splitlines() if one.startswith("ExecStart=")]
+    assert shlex.split(line.removeprefix("ExecStart=")) == [
+        *("/opt/fusee-work/current/bin/fusee", "work", "app.steps", "--slots", "2"),
+        *("--drain", "30s", "--pool=gpu", "--pool=big 50%%"),
+        *("--url=https://a:7118", "--url=https://b:7118", "--token-file=/etc/fusee-work/token"),
+    ]
+    assert "a-secret-token" not in unit.read_text()
+
+
+def test_a_missing_variable_stops_the_playbook_before_it_connects(play):
+    hosts = {"g1": {"ansible_ssh_executable": "false"}}
+
+    code, output = play("step_workers", inventory={"fusee_step_workers": {"hosts": hosts}})
+
+    assert (code, "missing required arguments: fusee_step_worker_module" in output) == (2, True)
