@@ -18,7 +18,16 @@ from typing import Any
 from bench.__main__ import new_parser, run
 from bench.rows import Row, checked, failed_row, progress
 
-FEATURES = ("children", "bulk", "schedules", "encryption", "web_ui", "backup", "history")
+FEATURES = (
+    "children",
+    "bulk",
+    "schedules",
+    "encryption",
+    "web_ui",
+    "backup",
+    "history",
+    "remote_steps",
+)
 """Modules with `measure(place, quick=...) -> list[Row]`."""
 
 
