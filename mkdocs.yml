@@ -72,6 +72,7 @@ nav:
           - examples/flask_expenses/README.md
           - examples/django_signup/README.md
           - examples/agent/README.md
+          - examples/node_step/README.md
       - docs/from-temporal.md
       - docs/from-dbos.md
       - docs/from-restate.md
@@ -83,6 +84,8 @@ nav:
       - docs/step-functions.md
       - docs/heartbeats.md
       - docs/limits.md
+      - docs/remote-steps.md
+      - docs/step-protocol.md
       - docs/schedules.md
       - docs/completions.md
       - docs/signals.md
@@ -137,6 +140,7 @@ nav:
       - docs/internals/encryption.md
       - docs/internals/journal.md
       - docs/internals/steps.md
+      - docs/internals/remote-steps.md
       - docs/internals/updates.md
       - docs/internals/control.md
       - docs/internals/resets.md
