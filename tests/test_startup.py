@@ -31,10 +31,11 @@ async def main():
             await asyncio.sleep(0)
         before = set(sys.modules)
         if sys.argv[3:]:
-            from fusee.api.requests import JournalPageRequest
+            from fusee.api.requests import JournalPageRequest, ShowRequest
 
             assert [row.id async for row in engine.runs("id = 'first'")] == ["first"]
             await engine.runtime.client.call(JournalPageRequest("first", 1, 0, 10))
+            await engine.runtime.client.call(ShowRequest("first", 1, signal_id="s"))
             reader, writer = await asyncio.open_unix_connection(f"{sys.argv[1]}/owner.sock")
             writer.write(b"This is not a frame.")
             assert b"not a frame" in await reader.read()

@@ -599,6 +599,9 @@ class ShowRequest(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag=
     """False abbreviates the inputs that are stored as deltas."""
     hides_data: bool = False
     """Leave out the encrypted data, because the caller has no key."""
+    signal_id: Id | None = None
+    """The caller only wants a `signal_warning` about this signal, so the engine may leave out
+    everything else. An earlier release ignores this, and its whole description serves as well."""
 
     traits = Traits(
         changes=False,

@@ -743,10 +743,26 @@ class LocalDispatcher:
                 return info, []
             return info, describe.journal(found, full_inputs=request.full_inputs)
 
+        if request.signal_id is not None and (brief := await self._signal_state(request)):
+            return brief, []
         info, entries = await self._read_run(request.workflow_id, request.ordinal, read)
         if info.later_runs:
             await self.committed(self.core.log.appended)
         return info, entries
+
+    async def _signal_state(self, request: requests.ShowRequest) -> describe.RunInfo | None:
+        """Describe what has become of a signal, once the run's code has had its turn."""
+        from fusee.engine.reports import unread_signal  # A late import (LI-1).
+
+        workflow_id, signal_id = request.workflow_id, request.signal_id or ""
+        for _ in range(REPLAY_POLLS_MAX):
+            if not unread_signal.is_undecided(self.core.table.remembered(workflow_id), signal_id):
+                break
+            await asyncio.sleep(REPLAY_POLL_S)
+        read = partial(
+            unread_signal.describe_signal, signal_id=signal_id, hides_data=request.hides_data
+        )
+        return await self._read_run(workflow_id, request.ordinal, read)
 
     async def _journal_page(self, request: requests.JournalPageRequest) -> JournalPage:
         from fusee.engine.reports.journal_reader import JournalReader  # A late import (LI-1).

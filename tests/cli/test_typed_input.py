@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import logging
+import re
 from concurrent.futures import ThreadPoolExecutor
 
 import click
@@ -103,9 +104,8 @@ def test_a_signal_that_stays_unread_is_buffered_with_a_warning(runs, owner):
     assert (
         misspelt.stderr == f"fusee: warning: order-1/1 is not waiting for signal 'reveiw', {waits}"
     )
-    assert wrong_type.stderr.endswith(
-        f"value of signal 'review' (the engine's log says why), {waits}"
-    )
+    assert re.search(r"value of signal 'review' \(.*Expected `bool`, got `str`", wrong_type.stderr)
+    assert wrong_type.stderr.endswith(waits)
     assert (to_many.exit_code, to_many.stderr) == (0, misspelt.stderr)
     assert buffered == {"reveiw": 2, "review": 1}
     assert (right.exit_code, right.stderr) == (0, "")

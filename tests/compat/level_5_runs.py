@@ -72,6 +72,15 @@ async def cart(ctx: Context) -> list[int]:
 
 
 @workflow
+async def undecided(ctx: Context) -> str:
+    """Is parked while it waits for a condition."""
+    words: list[str] = []
+    ctx.on_signal(app.go)(words.append)
+    await ctx.condition(lambda: words)
+    return words[0]
+
+
+@workflow
 async def chain(ctx: Context, words: list[str]) -> list[str]:
     word = await ctx.wait_for(app.go)
     return words if word == "end" else ctx.continue_as_new([*words, word])
@@ -123,7 +132,18 @@ async def report(ctx: Context) -> str:
     return ctx.schedule.local_time.isoformat()
 
 
-WORKFLOWS = [obeys, tolerant, late_parent, lingers, cart, chain, background, rationed, report]
+WORKFLOWS = [
+    obeys,
+    tolerant,
+    late_parent,
+    lingers,
+    cart,
+    undecided,
+    chain,
+    background,
+    rationed,
+    report,
+]
 WORKFLOWS += [impatient]
 CALENDAR = Cron("0 * 29 2 *", "Europe/Berlin", fold="first")
 FIRST, SECOND = (datetime(2024, 2, 29, hour, tzinfo=UTC) for hour in (9, 10))
@@ -160,11 +180,14 @@ async def record_runs(engine):
     await (await engine.start(chain, "chain", [])).signal(app.go, "one", signal_id="used")
     cancelled = await engine.start(background, "background")
     await engine.start(obeys, "hung")
+    await engine.start(undecided, "undecided")
     dropping = await engine.start(impatient, "dropped")
     await asyncio.sleep(1)
 
     core = engine.runtime.core  # Only a worker appends these records by itself.
     core.append(core.table.open_run("hung", 1), [Hung(at_us, "step 'call'") for at_us in (1, 2)])
+    if not (waiting := core.table.open_run("undecided", 1)).is_parked:
+        engine.runtime.scheduler.parking.park(waiting)
     await filled.signal(add, 2)
     await dropping.signal(add, 1)
     await cancelled.cancel()
@@ -183,7 +206,13 @@ async def record_runs(engine):
     with fusee.acting_as("anna", reason="INC-1"):
         await acted.signal("note", 1)
         await (await acted.reset(to=1)).pause()
-    return {"triggered": triggered, "dropped": ["dropped"], "hung": ["hung"], "acted": ["acted"]}
+    return {
+        "triggered": triggered,
+        "dropped": ["dropped"],
+        "hung": ["hung"],
+        "conditions": ["undecided"],
+        "acted": ["acted"],
+    }
 
 
 async def check_schedule_goes_on(engine, name, triggered):
@@ -244,6 +273,11 @@ async def check_runs_finish(engine, said):
     for name in said.get("dropped", ()):
         assert await engine.count(f"id = '{name}' AND state = 'waiting'") == 1
         assert await finish(impatient, name) == "go"
+
+    for name in said.get("conditions", ()):
+        (place,) = (await engine.get(undecided, name).describe()).conditions
+        assert place.endswith(" in undecided")
+        assert await finish(undecided, name) == "go"
 
     for name in said["hung"]:
         with pytest.raises(fusee.RunHeld, match="step 'call'"):

@@ -1,8 +1,4 @@
-"""`fusee runs signal`, which also warns if the run leaves the signal unread.
-
-Such a signal stays buffered, because the run may wait for it later. But on a command line the usual
-cause is a misspelt name or a value of the wrong type.
-"""
+"""`fusee runs signal`, which also warns if the run leaves the signal unread."""
 
 from __future__ import annotations
 
@@ -31,7 +27,7 @@ from fusee.cli.output import (
 from fusee.cli.runs.bulk import BulkOptions, bulk_options, for_each
 from fusee.cli.target.caller import Target, target_options
 from fusee.cli.values import payload_of
-from fusee.engine.reports.describe import RunInfo
+from fusee.engine.reports.unread_signal import signal_warning
 
 
 @click.command("signal")
@@ -129,38 +125,17 @@ def _send(target: Target, request: SignalRequest, *, warns: bool) -> bool:
         " will receive it only once"
     )
     value_differs = target.call(request, advice=advice)
-    if warns and (info := _describe_newest_run(target, request.workflow_id)):
-        _warn_if_unread(info, request)
+    if warns and (warning := _warning_about(target, request)):
+        print_warning(warning)
     return value_differs
 
 
-def _describe_newest_run(target: Target, workflow_id: str) -> RunInfo | None:
-    """Describe a run. Return None if that fails: the signal is durable anyway."""
+def _warning_about(target: Target, sent: SignalRequest) -> str | None:
+    """Ask what has become of a signal. Return None if that fails: the signal is durable anyway."""
     try:
-        return target.call(ShowRequest(workflow_id, None))[0]
+        info, _ = target.call(ShowRequest(sent.workflow_id, None, signal_id=sent.identity))
     except Exception as error:
         if not isinstance(error, CommandFailed) and failure_of(error) is None:
             raise
         return None
-
-
-def _warn_if_unread(info: RunInfo, sent: SignalRequest) -> None:
-    """Print a warning if the run has left this signal unread, with what it waits for instead."""
-    newest = info.newest_unread_signal  # Another sender's signal may have arrived meanwhile.
-    if newest is None or sent.name not in info.unread_signals or info.closed_at is not None:
-        return
-    waits = [op for op in info.pending if op.kind == "wait"]
-    if newest.signal_id == sent.identity and newest.has_wrong_type:
-        problem = f"cannot read the value of signal {sent.name!r} (the engine's log says why)"
-    elif all(wait.name != sent.name for wait in waits):
-        problem = f"is not waiting for signal {sent.name!r}"
-    else:
-        return  # It will be read when the run's code next gets a turn.
-    awaited = dict.fromkeys(
-        f"{wait.name!r} ({wait.value_type})" if wait.value_type else repr(wait.name)
-        for wait in waits
-    )
-    print_warning(
-        f"{info.id}/{info.ordinal} {problem}, which stays buffered; the run waits for"
-        f" {', '.join(awaited) or 'no signal now'}"
-    )
+    return signal_warning(info, sent.identity, sent.name)

@@ -19,6 +19,7 @@ from fusee.cli.runs.list import next_retained_run
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
 from fusee.engine.reports.describe import PendingOperation, RunInfo, RunStatus
+from fusee.record.failure.report import plain_error
 
 PENDING_SHOWN_MAX = 10
 """How many pending operations one line names. A parent may wait for thousands."""
@@ -119,7 +120,11 @@ def state_of(info: RunInfo) -> tuple[str, ...]:
         what.append(f"and {len(info.pending) - PENDING_SHOWN_MAX:,} more")
     waits = f"waits for {', '.join(what)}" if what else ""
     held = f"held ({info.held})" if info.held else ""
-    return f"{info.id}/{info.ordinal}", str(info.status), held or info.error or waits
+    return (
+        f"{info.id}/{info.ordinal}",
+        str(info.status),
+        held or plain_error(info.error or "") or waits,
+    )
 
 
 def _pending_text(op: PendingOperation) -> str:

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import astuple, replace
 
 from fusee.admin.messages import RunReply, TreeReply
 from fusee.api import requests
+from fusee.base.errors import FuseeError
 from fusee.engine.lookup import not_found
 from fusee.engine.reports.describe import RunStatus, describe, journal
 from fusee.engine.reports.list_types import ListRequest
@@ -48,19 +50,32 @@ class OfflineCaller:
         self._files = OfflineDirectory(directory, cipher)
         self._version: tuple[bytes, int] | None = None
         self._journals: JournalReader | None = None
+        self._signalled: tuple[requests.ShowRequest, object] | None = None
+        """The question that follows a signal, and its answer, which spares a second read."""
         self.reports: tuple[str, ...] = ()
         """Warnings for the operator about the files that were last read."""
 
     def call(self, request: requests.Request[R]) -> R:
         """Execute a request that needs no workflow code. Raises the errors of an engine."""
+        signalled, self._signalled = self._signalled, None
+        if signalled is not None and signalled[0] == request:
+            return cast("R", signalled[1])
         read = self._reader_of(request)
         return self.call_engine(request) if read is None else cast("R", self._read(read))
 
     def call_engine(self, request: requests.Request[R]) -> R:
         """Execute a request that the files cannot answer."""
-        from fusee.cli.target.temporary_engine import call_once  # It imports the whole engine.
+        from fusee.cli.target.temporary_engine import with_engine  # It imports the whole engine.
 
-        return call_once(self.directory, self._cipher, request)
+        async def send(engine: requests.Caller) -> R:
+            result = await engine.call(request)
+            if isinstance(request, requests.SignalRequest):
+                show = requests.ShowRequest(request.workflow_id, None, signal_id=request.identity)
+                with suppress(FuseeError):  # The signal is durable anyway.
+                    self._signalled = show, await engine.call(show)
+            return result
+
+        return with_engine(self.directory, self._cipher, send)
 
     def show(self, message: AskRun) -> RunReply:
         """Describe a run and its operations. Raises `RunNotFound`."""

@@ -14,16 +14,17 @@ from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
     from pathlib import Path
 
-    from fusee.api.requests import Request
+    from fusee.api.requests import Caller
     from fusee.record.encryption.cipher import Cipher
 
 R = TypeVar("R")
 
 
-def call_once(directory: Path, cipher: Cipher | None, request: Request[R]) -> R:
-    """Open the directory without any code, execute a request that needs none, and close it."""
+def with_engine(directory: Path, cipher: Cipher | None, use: Callable[[Caller], Awaitable[R]]) -> R:
+    """Open the directory without any code, let `use` send requests that need none, and close it."""
     if read_superblock(directory).is_of_group:
         raise CommandFailed(
             ExitCode.REFUSED,
@@ -41,6 +42,6 @@ def call_once(directory: Path, cipher: Cipher | None, request: Request[R]) -> R:
 
     async def carry() -> R:
         async with engine:
-            return await engine.runtime.client.call(request)
+            return await use(engine.runtime.client)
 
     return asyncio.run(carry())

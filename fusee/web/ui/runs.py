@@ -9,9 +9,12 @@ from fusee.api.requests import (
     EVERY_POSITION,
     JournalPageRequest,
     ListRunsRequest,
+    ShowRequest,
     StatusCountsRequest,
 )
 from fusee.base.limits import PAGE_RUNS_MAX
+from fusee.base.names import check_id
+from fusee.engine.reports.unread_signal import signal_warning
 from fusee.record.schedules import SCHEDULE, SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.web.ui.actions import ACTIONS, actions_for
 from fusee.web.ui.formats import equals
@@ -71,6 +74,7 @@ async def run_page(call: PageCall) -> Page:
         "is_schedule": info.workflow == SCHEDULE_WORKFLOW,
         "children": await _children(call, page),
         "actions": [action for action in actions_for(info) if call.may(action.role)],
+        "signal_warning": await _signal_warning(call, info),
         "done": done and done.done,
     }
     return Page("run.html", values)
@@ -124,6 +128,15 @@ async def _children(call: PageCall, page: JournalPage) -> Children | None:
     counts = await call.target.call(StatusCountsRequest(equals("parent", info.id)))
     policies = {(child.id, child.ordinal): child.close_policy for child in info.children}
     return Children(rows, policies, counts)
+
+
+async def _signal_warning(call: PageCall, info: RunInfo) -> str | None:
+    """Return the warning about the signal that the user has just sent, while it is unread."""
+    if not (sent := call.parameters.get("signal")) or info.closed_at is not None:
+        return None
+    signal_id = check_id(sent, what="signal's ID")
+    state, _ = await call.target.call(ShowRequest(info.id, info.ordinal, signal_id=signal_id))
+    return signal_warning(state, signal_id)
 
 
 def mismatch_of(info: RunInfo) -> Mismatch | None:

@@ -12,6 +12,7 @@ import fusee
 from fusee import Context, Engine, workflow
 from fusee.api.requests import DeleteRequest, JournalPageRequest, ShowRequest
 from fusee.engine.reports.describe import LISTED_ATTEMPTS_MAX, LaterRun
+from fusee.engine.reports.unread_signal import signal_warning
 from fusee.record.kinds import Parked
 from tests.support import incident
 from tests.support.aio import in_loop
@@ -177,3 +178,30 @@ async def test_a_condition_is_known_after_a_failover(is_parked, tmp_path):
 
         for other in group.engines.values():
             assert await conditions(other) == before
+
+
+@pytest.mark.parametrize("flow", [incident.order, incident.approval])
+@pytest.mark.parametrize("is_parked", [False, pytest.param(True, marks=pytest.mark.stays("parks"))])
+@in_loop
+async def test_a_wait_and_a_handler_give_the_same_warnings_about_signals(flow, is_parked):
+    async with opened(flow) as world:
+        run = await world.engine.start(flow, "w")
+
+        async def warning(signal_id):
+            request = ShowRequest("w", None, signal_id=signal_id)
+            return signal_warning((await world.engine.runtime.client.call(request))[0], signal_id)
+
+        for name, value in [("paid", "yes"), ("payed", True)]:
+            await world.settle()
+            if is_parked:
+                world.scheduler.parking.park(world.run_of("w"))
+            await run.signal(name, value, signal_id=name)
+        wrong_type, wrong_name = await warning("paid"), await warning("payed")
+        await run.signal("paid", True, signal_id="right")
+
+        assert await warning("right") is None
+    waits = ", which stays buffered; the run waits for 'paid' (bool)"
+    assert wrong_name == f"w/1 is not waiting for signal 'payed'{waits}"
+    assert wrong_type.startswith("w/1 cannot read the value of signal 'paid' (")
+    assert "str" in wrong_type
+    assert wrong_type.endswith(waits)
