@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import sys
+from contextlib import suppress
 from types import CodeType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -37,14 +38,13 @@ def code_types(registry: Registry) -> CodeTypes:
         definitions=builder.definitions,
     )
     for message in sorted(_messages_of(registry), key=lambda one: one.name):
-        try:
-            codecs = (message.codec,) if isinstance(message, Signal) else message.codecs
-        except EncodeError:
-            continue  # Nobody can send it.
-        given, *result = (builder.schema_of(codec.plan) for codec in codecs)
-        kinds = {Signal: found.signals, Query: found.queries, Update: found.updates}
-        table = next(table for kind, table in kinds.items() if isinstance(message, kind))
-        _add(table, message.name, CallTypes(given, *result[:1] or [{}]))
+        with suppress(EncodeError):  # Nobody can send a message whose type cannot be stored.
+            if isinstance(message, Signal):
+                _add(found.signals, message.name, CallTypes(builder.schema_of(message.codec.plan)))
+            else:
+                given, result = (builder.schema_of(codec.plan) for codec in message.codecs)
+                table = found.queries if isinstance(message, Query) else found.updates
+                _add(table, message.name, CallTypes(given, result))
     return found
 
 
@@ -125,7 +125,7 @@ def _used_by(value: Any) -> Iterator[Any]:
     """Yield the messages, functions and classes that a function or a class names."""
     found: list[Any] = []
     if issubclass(type(value), type):
-        found = [one for cls in value.__mro__[:-1] for one in vars(cls).values()]
+        found = [one for cls in inspect.getmro(value)[:-1] for one in cls.__dict__.values()]
     elif type(value) is FunctionType:
         names = dict.fromkeys(_names_in(value.__code__))
         scopes = [value.__globals__]

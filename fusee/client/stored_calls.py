@@ -5,6 +5,8 @@ from __future__ import annotations
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from msgspec.structs import replace
+
 from fusee.api.encryption import encrypt_call
 from fusee.api.envelopes import Unread
 from fusee.api.requests import (
@@ -25,9 +27,12 @@ from fusee.base.limits import STORED_CALL_BYTES_MAX
 from fusee.client.encryption import decrypt_request, encode_message
 from fusee.engine.encryption import NO_KEY, has_marker, is_confidential
 from fusee.wire.body import body_decoder
+from fusee.wire.calls import StartReply
 from fusee.wire.frame import BadFrame
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
     from fusee.api.requests import Caller, ExecuteStoredRequest, Request
     from fusee.engine.core import Core
 
@@ -66,6 +71,20 @@ def _can_store(request: Request[Any]) -> bool:
     if isinstance(request, StartRequest):
         return request.is_acknowledged and not (request.message and request.message.is_update)
     return isinstance(request, SignalRequest)
+
+
+async def store_call(
+    send: Callable[[StoreCallRequest], Awaitable[None]],
+    core: Core,
+    entropy: Callable[[int], bytes],
+    request: Any,
+) -> Any:
+    """Have the server store a start or a signal. A start's reply then has the ordinal 0."""
+    first = request.for_first_attempt(entropy)
+    if not isinstance(request, StartRequest):
+        first = replace(first, call_id=entropy(8).hex())
+    await send(pack_call(core, first))
+    return StartReply(0, False, False) if isinstance(request, StartRequest) else False
 
 
 def pack_call(core: Core, request: StartRequest | SignalRequest) -> StoreCallRequest:

@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from fusee.runtime.config import WebConfig
     from fusee.web.identity import Role
 
-__all__ = ["AUTHENTICATION_SETTINGS", "AccessDenied", "AccessPolicy", "is_loopback", "parse_ip"]
-
 _PROXY_HEADERS = ("forwarded", "x-forwarded-for", "x-real-ip")
 _SAFE_METHODS = ("GET", "HEAD")
 LOCAL_NAME = "localhost"

@@ -107,7 +107,7 @@ def _adapt_protocol(settings: uvicorn.Config) -> None:
         app: ASGIApp = protocol.app
 
         async def serve(scope: Scope, receive: Receive, send: Send) -> None:
-            certificate = protocol.transport.get_extra_info("peercert") or {}
+            certificate: Any = protocol.transport.get_extra_info("peercert") or {}
             await app({**scope, CERTIFICATE_KEY: _name_in(certificate)}, receive, send)
 
         if settings.ssl is not None:

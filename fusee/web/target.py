@@ -17,6 +17,7 @@ from fusee.api.step_documents import decrypted, encrypted, is_encrypted
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import EngineStopped, KeyMissing
 from fusee.client.actor import ACTOR, attributed
+from fusee.client.stored_calls import STORES, store_call
 from fusee.runtime.admin_target import OwnerTarget
 
 if TYPE_CHECKING:
@@ -122,6 +123,8 @@ class EngineTarget:
                     "this call needs the encryption key, which a server never has; use the HTTP API"
                     " or the web UI of a worker or a client"
                 )
+            if owner.is_server and STORES.get():  # On a client, the router does this.
+                return store_call(runtime.client.call, runtime.core, os.urandom, request)
             hides_data = not self._decrypts and owner.is_confidential
             return owner.call(without_decryption(request) if hides_data else request)
 

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from fusee.api.encryption import REASON_DROPPED
 from fusee.api.envelopes import Unread
-from fusee.api.requests import OutcomesRequest, StartRequest
+from fusee.api.requests import OutcomesRequest
 from fusee.base.errors import KeyMissing, NoQuorum, OutcomeUnknown, PayloadTooLarge
 from fusee.base.limits import (
     FORWARDED_CALL_BYTES_MAX,
@@ -31,10 +31,10 @@ from fusee.base.logging import logger
 from fusee.client.encryption import encode_message, forward
 from fusee.client.forwarding import RequestLost, TooManyRequests, value_of
 from fusee.client.retries import CALL_S, REPEAT, RetryingCaller
-from fusee.client.stored_calls import STORES, pack_call
+from fusee.client.stored_calls import STORES, store_call
 from fusee.client.waiters import fail_in_batches
 from fusee.wire.body import body_decoder
-from fusee.wire.calls import CallReply, StartReply
+from fusee.wire.calls import CallReply
 from fusee.wire.frame import BadFrame
 from fusee.wire.worker_messages import Call, Forget
 
@@ -203,14 +203,9 @@ class ClientRouter(WorkerRouter):
 
     def call(self, request: Request[T]) -> Coroutine[Any, Any, T]:
         """See `Caller.call`."""
-        return self._store(request) if STORES.get() else super().call(request)
-
-    async def _store(self, request: Any) -> Any:
-        first = request.for_first_attempt(self._local.entropy)
-        if not isinstance(request, StartRequest):
-            first = replace(first, call_id=self._local.entropy(8).hex())
-        await super().call(pack_call(self._local.core, first))
-        return StartReply(0, False, False) if isinstance(request, StartRequest) else False
+        if STORES.get():
+            return store_call(super().call, self._local.core, self._local.entropy, request)
+        return super().call(request)
 
 
 async def _send_without_key(request: Request[Any], send: Send) -> Any:

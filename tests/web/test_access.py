@@ -10,7 +10,8 @@ import pytest
 
 from fusee import ConfigError, Engine, WebConfig
 from fusee.io.net.dev_certificates import Authority
-from fusee.web.access import AccessDenied, AccessPolicy
+from fusee.web.access import AccessPolicy
+from fusee.web.identity import AccessDenied
 from tests.support.web import Client, served_api
 
 TOKEN = "0123456789abcdef0123"

@@ -14,8 +14,11 @@ import fusee
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, Limit, RateLimit, Retry, workflow
 from tests.across_workers.cluster import cluster_of
+from tests.server.scripted import with_manual_time
 from tests.support.web import TEA, WORKFLOWS, Client
 from tests.web.test_api import mounted
+from tests.web.test_mounts import client_of
+from tests.worker.deployment import deployed, in_time
 
 calls = []
 
@@ -214,6 +217,25 @@ def test_a_server_without_code_offers_the_same(tmp_path):
     asyncio.run(main())
 
 
+@pytest.mark.parametrize("is_client", [False, True])
+@with_manual_time
+async def test_a_start_and_a_signal_are_stored_while_no_worker_is_there(tmp_path, is_client):
+    async with deployed(tmp_path) as site:
+        serving_engine = await site.join() if is_client else site.server.engine
+        client, later = client_of(serving_engine.api), {"wait_for_worker": "false"}
+
+        started = await client.post("/api/v1/runs", json=cart_body("a"), params=later)
+        signalled = await client.post("/api/v1/runs/a/signals/paid", json=True, params=later)
+        await site.workers(1, *WORKFLOWS)
+
+        assert (started.json()["ordinal"], signalled.status_code) == (0, 200)
+        assert (await in_time(client.get("/api/v1/runs/a/result"))).json()["result"] == "9.90"
+
+
+def test_a_wrong_method_gets_all_methods_of_its_path(api):
+    assert api.send("PATCH", "/schedules/a").headers["Allow"] == "DELETE, GET, HEAD, PUT"
+
+
 LATER = (datetime.now(UTC) + timedelta(days=400)).isoformat()
 
 
@@ -225,6 +247,7 @@ LATER = (datetime.now(UTC) + timedelta(days=400)).isoformat()
         ("POST", "/runs", cart_body("bad", search={"T": {"time": "2030-01-01T00:00:00"}}), "zone"),
         ("POST", "/runs", cart_body("bad", signal={"name": "a"}, update={"name": "b"}), "not both"),
         ("POST", "/runs/bad/pause", {"reason": "x" * 1001}, "1000"),
+        ("DELETE", "/runs/bad?run=1&run=2", None, "given twice"),
         ("POST", "/runs/bad/reset", {}, "`to`"),
         ("PUT", "/schedules/bad", {"when": {}, "workflow": "approval"}, "a calendar is"),
         ("PUT", "/schedules/bad", {"when": {**NEVER, "at": [LATER]}, "workflow": "a"}, "a list"),

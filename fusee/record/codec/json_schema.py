@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
+from enum import Flag
 from typing import TYPE_CHECKING, Any, cast
 from uuid import UUID
 
@@ -58,10 +59,10 @@ class SchemaBuilder:
                 schema = dict(_SCALARS.get(plan.base, {"type": "string"}))
             case Choice():
                 schema = {"enum": list(plan.written)}
+            case EnumScalar() if issubclass(plan.base, Flag):  # Its members can be combined.
+                schema = {"type": "integer"}
             case EnumScalar():
                 schema = {"enum": [member.value for member in plan.base]}
-                if hasattr(plan.base, "_flag_mask_"):  # Members of a `Flag` can be combined.
-                    schema = {"type": "integer"}
             case ListPlan() | SetPlan():
                 schema = {"type": "array", "items": self.schema_of(plan.item)}
             case TuplePlan() if plan.base is tuple:

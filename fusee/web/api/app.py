@@ -166,7 +166,10 @@ def _idempotency_key(request: Request) -> str:
 
 
 def _parameters(route: ApiRoute, request: Request) -> msgspec.Struct:
-    given = {name: value for name, value in request.query_params.items() if value}
+    pairs = {(name, value) for name, value in request.query_params.multi_items() if value}
+    given = dict(pairs)
+    if len(given) < len(pairs):
+        raise ValueError("a query parameter is given twice, with different values; give it once")
     try:
         return msgspec.convert(given, route.parameters, strict=False)
     except msgspec.ValidationError as error:
@@ -211,7 +214,11 @@ async def _routing_error(request: Request, error: Exception) -> Response:
         f"{_base_path(request)}/openapi.json lists the routes, and a slash in an ID is written %2F"
     )
     message = f"there is no route {request.method} {request.scope['path'][:200]}; {advice}"
-    return _error(error.status_code, "UnknownRoute", message, dict(error.headers or {}))
+    path = _path_below_root(request.scope)
+    routes = (one for one in request.app.routes if one.path_regex.match(path))
+    # Starlette names the methods of only one of the routes of a path.
+    allowed = ", ".join(sorted({method for one in routes for method in one.methods}))
+    return _error(error.status_code, "UnknownRoute", message, {"Allow": allowed} if allowed else {})
 
 
 def _refusal(denied: AccessDenied) -> Response:

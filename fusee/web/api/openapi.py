@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 Schema = dict[str, Any]
 
+_NULL = {"type": "null"}
 _VARIABLES = {
     "id": "The workflow ID, percent-encoded.",
     "name": "The name, percent-encoded.",
@@ -95,7 +96,10 @@ def _operation(route: ApiRoute, schema_of: dict[Any, Schema]) -> Schema:
     if route.body is not None:
         is_struct = route.body is not Any
         is_required = is_struct and any(one.required for one in msgspec.structs.fields(route.body))
-        operation["requestBody"] = {"required": is_required, "content": content(route.body)}
+        body = content(route.body)
+        if is_struct and not is_required:  # A body of null counts as none.
+            body["application/json"] = {"schema": {"anyOf": [schema_of[route.body], _NULL]}}
+        operation["requestBody"] = {"required": is_required, "content": body}
     if route.role is None:
         operation["security"] = []
     else:
@@ -118,5 +122,5 @@ def _parameters(route: ApiRoute) -> list[Schema]:
     for name, schema in definition["properties"].items():
         # A query parameter is never null: a client leaves it out instead.
         (given, *_) = schema.get("anyOf", [schema])
-        parameters.append({"name": name, "in": "query", "schema": given})
+        parameters.append({"name": name, "in": "query", "allowEmptyValue": True, "schema": given})
     return [*parameters, _KEY_PARAMETER] if route.takes_key else parameters

@@ -11,7 +11,7 @@ import re
 import secrets
 from typing import TYPE_CHECKING
 
-from fusee.web.access import AccessDenied
+from fusee.web.identity import AccessDenied
 
 if TYPE_CHECKING:
     from collections.abc import Mapping

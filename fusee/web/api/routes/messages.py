@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable
-from typing import Any
+from typing import Annotated, Any
 
 import msgspec
+from msgspec import Meta
 
 from fusee.api import requests
 from fusee.base.errors import OutcomeUnknown
 from fusee.base.names import check_id
+from fusee.client.stored_calls import StoringCaller
 from fusee.client.updates import result_of, send_update
 from fusee.engine.update_index import UpdateReply, UpdateStage
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
@@ -23,6 +25,16 @@ from fusee.web.api.schemas import (
 )
 from fusee.web.identity import Role
 
+WaitForWorker = Annotated[
+    bool, Meta(description="With false, a server stores the call, and a worker checks it later.")
+]
+
+
+class SignalParameters(RunParameters, frozen=True):
+    """Selects a run, and says whether the signal must reach a worker first."""
+
+    wait_for_worker: WaitForWorker = True
+
 
 class AcceptedResponse(msgspec.Struct, frozen=True):
     """The run with this ordinal has accepted an update, and that is durable."""
@@ -31,11 +43,13 @@ class AcceptedResponse(msgspec.Struct, frozen=True):
     ordinal: int
 
 
-async def signal_run(call: ApiCall[RunParameters, Any]) -> SignalResponse:
+async def signal_run(call: ApiCall[SignalParameters, Any]) -> SignalResponse:
     """Send a signal to a run. The body is its value."""
     request = requests.SignalRequest(
         call.workflow_id, call.parameters.run, call.name, call.payload, call.key
     )
+    if not call.parameters.wait_for_worker:
+        return SignalResponse(await StoringCaller(call.target).call(request))
     return SignalResponse(await call.target.call(request))
 
 
@@ -112,7 +126,7 @@ ROUTES = (
         Role.CALL,
         signal_run,
         SignalResponse,
-        RunParameters,
+        SignalParameters,
         Any,
         takes_key=True,
     ),

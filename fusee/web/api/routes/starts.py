@@ -13,13 +13,14 @@ from fusee.api.run_options import RunOptions
 from fusee.base.checksum import hash128
 from fusee.base.errors import RunNotFound
 from fusee.base.names import check_id, check_name
+from fusee.client.stored_calls import StoringCaller
 from fusee.client.updates import with_message
 from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.record.attributes import changed
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.sdk.ops.search import check_count, collect
 from fusee.web.api.route import RUN, ApiCall, ApiRoute, wait_s_of
-from fusee.web.api.routes.messages import wait_for_update
+from fusee.web.api.routes.messages import WaitForWorker, wait_for_update
 from fusee.web.api.routes.runs import get_result
 from fusee.web.api.schemas import (
     Duration,
@@ -66,16 +67,17 @@ class StartBody(RunBody, frozen=True, kw_only=True):
 
 
 class StartParameters(Input, frozen=True):
-    """Limits how long the server waits for the update of a start."""
+    """How long the server waits for the update of a start, and whether it waits for a worker."""
 
     wait: Wait = "30s"
+    wait_for_worker: WaitForWorker = True
 
 
 class StartResponse(msgspec.Struct, frozen=True):
     """The run that a start has created or found."""
 
     id: str
-    ordinal: int
+    ordinal: Annotated[int, Meta(description="0 if the server has only stored the start.")]
     started: Annotated[bool, Meta(description="False if another request started the run.")]
     input_differs: Annotated[bool, Meta(description="The run exists with another input.")]
     result: Annotated[Any, Meta(description="The result of the start's update.")] = UNSET
@@ -123,7 +125,8 @@ async def _start(
         )
         message = StartMessage(given is body.update, name, payload, call.key, is_id_given=True)
         request = with_message(request, message)
-    began = await call.target.call(request)
+    caller = call.target if call.parameters.wait_for_worker else StoringCaller(call.target)
+    began = await caller.call(request)
     result: msgspec.Raw | UnsetType = UNSET
     if (sent := request.message) is not None and sent.is_update:
         update = requests.UpdateRequest(body.id, began.ordinal, sent.name, sent.payload, call.key)
