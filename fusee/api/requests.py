@@ -29,7 +29,7 @@ from typing import (
 
 import msgspec
 from msgspec import Meta
-from msgspec.structs import replace
+from msgspec.structs import astuple, replace
 
 from fusee.api.archive_report import ArchiveReport
 from fusee.api.code_types import CodeTypes
@@ -59,7 +59,7 @@ from fusee.engine.permits import LimitInfo
 from fusee.engine.reports.describe import JournalEntry, RunInfo, text_of
 from fusee.engine.reports.list_types import PAGE_RUNS, RunCount, RunPage
 from fusee.engine.reports.page_types import JournalPage, Overview, PeriodName, StatusCounts
-from fusee.engine.reset_types import Reapply, ResetResult
+from fusee.engine.reset_types import Reapply, ResetResult, StoredTurns
 from fusee.engine.stored_calls import StoredCallInfo
 from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
@@ -1056,6 +1056,52 @@ class ResetRequest(Request[ResetResult], frozen=True, tag="reset"):
     @property
     def changes(self) -> bool:
         return not self.is_dry_run
+
+    def into(self, new_id: str) -> "ForkRequest":
+        """Return the same reset to a new ID."""
+        return ForkRequest(new_id, *astuple(self))
+
+
+class ForkRequest(Request[ResetResult], frozen=True, tag="fork"):
+    """Reset a run to the new ID `workflow_id`. The other fields are those of `ResetRequest`."""
+
+    workflow_id: Id
+    source_id: Id
+    source_ordinal: Ordinal
+    request_id: Annotated[bytes, Meta(min_length=16, max_length=16)] | None
+    to: Annotated[int, Meta(ge=1, le=EVERY_POSITION)] | Name
+    reapply: Reapply = "all"
+    version: Name | None = None
+    confirmed_to: Annotated[int, Meta(ge=0, le=EVERY_POSITION)] = 0
+    is_dry_run: bool = False
+    by: By = ""
+    reason: Reason = ""
+
+    traits = replace(ResetRequest.traits, level=FormatLevel.FORKS, feature="a reset to a new ID")
+
+    @property
+    def changes(self) -> bool:
+        return not self.is_dry_run
+
+
+class StoredTurnsRequest(Request[StoredTurns], frozen=True, tag="stored-turns"):
+    """Return the turns of a run from an index on. The engine that makes a fork sends this."""
+
+    workflow_id: Id
+    ordinal: Ordinal
+    first: Annotated[int, Meta(ge=0)] = 0
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.FORKS,
+        user_data="returned",
+        executor="owner",
+        is_unlimited=False,
+        is_follow_up=True,
+        is_internal=True,
+    )
 
 
 class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):

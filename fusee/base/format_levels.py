@@ -99,6 +99,8 @@ class FormatLevel(IntEnum):
     """A run can wait in a queue, and a start can be debounced."""
     DROPPED_STEPS = 5
     """A run records that its code has cancelled a read-only step that was being retried."""
+    FORKS = 5
+    """A run can be reset to a new ID."""
     TOKEN_CHECKS = 5
     """The primary answers a request that only checks a completion token."""
     PARKED_CONDITIONS = 5

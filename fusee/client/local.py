@@ -51,7 +51,7 @@ from fusee.engine.lifecycle import is_loading
 from fusee.engine.lookup import CommandRefusal, not_found
 from fusee.engine.reports import describe
 from fusee.engine.reports.list_types import ListRequest
-from fusee.engine.reset_types import ResetResult
+from fusee.engine.reset_types import ResetResult, StoredTurns
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
@@ -129,6 +129,8 @@ class LocalDispatcher:
         self.step_lease_s = STEP_LEASE_S
         self.broker: BrokerService | None = None
         """Made for the first request about a remote step, and dropped when the reign ends."""
+        self.router: requests.Caller | None = None
+        """Reaches the IDs of other workers; None if this engine has all IDs."""
         self._waiters: set[asyncio.Future[Any]] = set()
         self._bound_answer = self.answer
         self._unobserved = UnobservedFailures(core, loop)
@@ -155,6 +157,8 @@ class LocalDispatcher:
             requests.DeleteRequest: self._delete,
             requests.ControlRequest: self._control,
             requests.ResetRequest: self._reset,
+            requests.ForkRequest: self._fork,
+            requests.StoredTurnsRequest: self._stored_turns,
             requests.RetryRequest: self._retry,
             requests.ResultRequest: self._result,
             requests.ShowRequest: self._show,
@@ -515,6 +519,53 @@ class LocalDispatcher:
             await self.confirmed()
             return result
         return await self._with_state(request.workflow_id, result)
+
+    async def _fork(self, request: requests.ForkRequest) -> ResetResult:
+        from fusee.engine.commands import fork  # A late import (LI-1).
+
+        core, workflow_id, unique = self.core, request.workflow_id, request.id_or_new(self.entropy)
+        await self.admit()
+        found = await self.call_or_refuse(fork.find_fork, core, workflow_id, unique)
+        if found is None:
+            address = request.source_id, request.source_ordinal
+            source = fork.source_of(core, *address, await self._all_turns(*address))
+            await self.admit()
+            found = await self.call_or_refuse(
+                fork.fork,
+                core,
+                workflow_id,
+                source,
+                unique,
+                to=request.to,
+                reapply=request.reapply,
+                version=request.version,
+                versions_of=self.versions_of,
+                confirmed_to=request.confirmed_to,
+                is_dry_run=request.is_dry_run,
+                actor=self.actor_of(request.by, request.reason),
+            )
+        result, ticket = found
+        await self.committed(ticket)
+        if request.is_dry_run:
+            await self.confirmed()
+            return result
+        return await self._with_state(workflow_id, result)
+
+    async def _all_turns(self, workflow_id: str, ordinal: int) -> StoredTurns:
+        """Fetch the committed turns of a run, which may belong to another worker."""
+        caller = self.router or self
+        turns: list[bytes] = []
+        while True:
+            page = await caller.call(requests.StoredTurnsRequest(workflow_id, ordinal, len(turns)))
+            turns += page.turns
+            if len(turns) >= page.count:
+                return replace(page, turns=turns)
+
+    async def _stored_turns(self, request: requests.StoredTurnsRequest) -> StoredTurns:
+        from fusee.engine.commands.fork import turns_of  # A late import (LI-1).
+
+        read = partial(turns_of, first=request.first)
+        return await self._read_run(request.workflow_id, request.ordinal, read)
 
     async def _retry(self, request: requests.RetryRequest) -> ResetResult:
         workflow_id, ordinal, member = request.workflow_id, request.ordinal, request.member

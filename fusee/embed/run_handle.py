@@ -249,6 +249,7 @@ class Run(Generic[R]):
         self,
         *,
         to: int | str,
+        new_id: str | None = None,
         reapply: Reapply = "all",
         version: str | None = None,
         repeat_effects: bool = False,
@@ -262,6 +263,8 @@ class Run(Generic[R]):
 
         Args:
             to: The first operation to run again: its position, or its name if that is unique.
+            new_id: Start the new run under this unused ID instead, and leave this run as it is.
+                Any run can then be the source, and every step that runs gets a key of the new ID.
             reapply: Which of the messages that the code had not read at the position go to the new
                 run: signals and updates ("all"), "signals" or "none".
             version: Another version of the workflow for the new run.
@@ -273,12 +276,14 @@ class Run(Generic[R]):
 
         Raises:
             ResetNotConfirmed: Operations with effects would run again; the message names them.
-            ResetRefused: The journal has no such position, the version is not registered, or the
-                run is not the newest of its ID.
+            ResetRefused: The journal has no such position, the version is not registered, the
+                run is not the newest of its ID, or `new_id` is in use.
             RunNotFound: There is no such run.
             UpgradeRequired: The group has not committed format level 4, or level 5 for a run past
-                its time limit.
+                its time limit and for `new_id`.
         """
+        if new_id is not None:
+            check_id(new_id, what="new ID")
         if isinstance(to, str):
             check_name(to, what="name of an operation")
         elif type(to) is not int:
@@ -297,9 +302,10 @@ class Run(Generic[R]):
             newest: int = await self._client.call(NewestRequest(self.id))
             ordinal = newest
         confirmed_to = EVERY_POSITION if repeat_effects else 0
-        request = ResetRequest(self.id, ordinal, None, to, reapply, version, confirmed_to)
-        ordinal = (await self._client.call(attributed(request, reason))).ordinal
-        return Run(self._client, self.id, ordinal, self._codec)
+        reset = ResetRequest(self.id, ordinal, None, to, reapply, version, confirmed_to)
+        request = attributed(reset if new_id is None else reset.into(new_id), reason)
+        ordinal = (await self._client.call(request)).ordinal
+        return Run(self._client, new_id or self.id, ordinal, self._codec)
 
     async def _control(self, verb: ControlVerb, reason: str) -> None:
         await self._client.call(attributed(ControlRequest(self.id, self.ordinal, verb), reason))

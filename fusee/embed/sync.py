@@ -411,6 +411,7 @@ class SyncRun(Generic[R]):
         self,
         *,
         to: int | str,
+        new_id: str | None = None,
         reapply: Reapply = "all",
         version: str | None = None,
         repeat_effects: bool = False,
@@ -420,6 +421,7 @@ class SyncRun(Generic[R]):
         run = self._bridge.call(
             lambda: self._run.reset(
                 to=to,
+                new_id=new_id,
                 reapply=reapply,
                 version=version,
                 repeat_effects=repeat_effects,

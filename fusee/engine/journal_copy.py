@@ -70,8 +70,7 @@ def append_copy(core: Core, run: RunState, records: Sequence[AnyRecord]) -> None
 def finish_copies(core: Core, *, also_when_recalled: bool) -> None:
     """Complete the copies of the runs in memory, and of those that are read later if asked."""
     for run in core.table.open_runs():
-        if run.ordinal > 1:  # The first run of an ID inherits nothing.
-            finish_copy(core, run)
+        finish_copy(core, run)
     previous_hook = core.table.on_recalled
 
     def on_recalled(run: RunState) -> None:
@@ -87,8 +86,9 @@ def finish_copy(core: Core, run: RunState) -> None:
     if not run.is_copy_pending:
         return
     assert run.reset is not None
-    source = core.table.find(run.workflow_id, run.ordinal - 1)
-    if source is None:  # Its deletion was on the way when the request came.
+    # The repeated request makes a fork again (RE-8).
+    source = None if run.reset.source_id else core.table.find(run.workflow_id, run.ordinal - 1)
+    if source is None:  # Its deletion may have been on the way when the request came.
         terminate(core, run, NOT_COPIED)
         return
     try:

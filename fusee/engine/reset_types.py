@@ -47,3 +47,12 @@ class ResetResult(msgspec.Struct, frozen=True):
     held: str | None = None
     has_failed: bool = False
     """Whether the run was held, or had failed, as soon as its code had been replayed."""
+
+
+class StoredTurns(msgspec.Struct, frozen=True):
+    """Consecutive turns of a run as they are stored, for a reset to a new ID."""
+
+    turns: list[bytes]
+    count: int
+    """How many turns the run has in all."""
+    status: int

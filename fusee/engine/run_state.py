@@ -13,6 +13,7 @@ from fusee.engine.step_task import StepTask
 from fusee.engine.timers import TimerKey
 from fusee.record.encryption.turns import NO_KEYS, TurnCodec
 from fusee.record.group import (
+    ONE_RECORD,
     decode_records,
     encode_journal,
     first_and_last,
@@ -102,7 +103,7 @@ def _start_records(
     assert isinstance(started, Started), f"a run begins with {started!r}"
     continues = more[0] if more else None
     if not isinstance(continues, Continues):
-        return started, None, None
+        return started, None, continues if type(continues) is Reset else None  # As in a fork.
     return started, continues, next((record for record in more if type(record) is Reset), None)
 
 
@@ -449,7 +450,9 @@ class RunState:
     @property
     def is_copy_pending(self) -> bool:
         """Whether the run is open, and lacks a part of the journal that a reset gives it."""
-        reset = self.reset if self.ordinal > 1 and self.is_open else None
+        # Most first runs show without any decoding that they are no fork.
+        may_be_fork = not self.parked_turns and self.groups[0][0] != ONE_RECORD
+        reset = self.reset if (self.ordinal > 1 or may_be_fork) and self.is_open else None
         return reset is not None and len(self.groups) <= len(reset.groups)
 
     @property

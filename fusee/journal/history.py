@@ -70,6 +70,7 @@ if TYPE_CHECKING:
 
 _OUTBOX_CALLS = (ChildScheduled, MessageScheduled)
 _LATER_CALLS = frozenset((OpKind.CHILD, OpKind.CANCEL, OpKind.COMPLETION))
+_ADDRESSED = frozenset((OpKind.CHILD, OpKind.SEND, OpKind.CANCEL, OpKind.MESSAGE))
 _UPDATE, _SIGNAL = OpKind.UPDATE, Outcome.SIGNAL
 """Looking up an enum member takes 0.1 µs on Python 3.11."""
 
@@ -133,6 +134,18 @@ class History(msgspec.Struct):
         """Raise `DamagedJournal` if the run lacks an operation that a reset should have copied."""
         if self.reset is not None and self.position_last < self.reset.position - 1:
             raise DamagedJournal("the run has only a part of the journal that it was reset from")
+
+    def has_other_target(self, recorded: Scheduled | Immediate, name: str) -> bool:
+        """Return whether a fork's copied call differs from the code's only in its target's ID.
+
+        Code often derives that ID from its own, which the fork has changed (RE-9).
+        """
+        if self.reset is None or recorded.position >= self.reset.forked_at:
+            return False
+        if not isinstance(recorded, Scheduled) or recorded.op not in _ADDRESSED:
+            return False
+        target = recorded.target or recorded.name.partition(" to ")[2]  # Below format level 3.
+        return name.startswith(recorded.name.removesuffix(target))
 
     def has_patch(self, position: int, patch_id: str) -> bool:
         """Return whether the turn that is being replayed, or an earlier one, recorded a marker."""

@@ -292,7 +292,9 @@ class Machine:
         if recorded is None:
             if not self.history.deliveries:
                 return True  # The last recorded turn continues, and this call is new.
-        elif recorded.op == op and recorded.name == name:
+        elif recorded.op == op and (
+            recorded.name == name or self.history.has_other_target(recorded, name)
+        ):
             return True
         if self.mismatch is None:
             self.mismatch = mismatch_at_call(

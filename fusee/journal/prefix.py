@@ -31,6 +31,7 @@ from fusee.record.kinds import (
     Delivered,
     Heartbeat,
     Immediate,
+    LinkRecord,
     MessageScheduled,
     OpKind,
     Outcome,
@@ -122,6 +123,24 @@ def _delivered_position(record: AnyRecord) -> int:
     if isinstance(record, Delivered) or (isinstance(record, Completed) and record.delivered):
         return record.position
     return 0
+
+
+def detached(copy: Sequence[AnyRecord], ordinal: int) -> Iterator[AnyRecord]:
+    """Yield a copy for run `ordinal` of another ID, which owns nothing of its source (RE-9).
+
+    It waits for the source's children like any other run that has attached itself to them. Their
+    calls get the origin 0, so that it looks at them when it is loaded (CH-5).
+    """
+    started = {record.position for record in copy if isinstance(record, ChildStarted)}
+    for record in copy:
+        if isinstance(record, ChildScheduled | MessageScheduled):
+            yield replace(record, origin=0 if record.position in started else ordinal)
+        elif isinstance(record, ChildStarted):
+            yield replace(record, is_new=False)
+        elif not isinstance(
+            record, LinkRecord | Heartbeat
+        ):  # A step begins again with its new key.
+            yield record
 
 
 class Prefix:

@@ -439,6 +439,12 @@ class Reset(Record, frozen=True, tag=35):
     by: str = ""
     reason: str = ""
     """Who asked for the reset or the retry, and why. From format level 5 on (K-4)."""
+    forked_at: int = 0
+    """The operations before this position were called under another workflow ID."""
+    source_id: str = ""
+    source_ordinal: int = 0
+    """For a fork, the run that takes the previous run's place. The record then follows `Started`.
+    These three fields need format level 5 (K-4)."""
 
 
 class Configured(Record, frozen=True, tag=12):

@@ -63,6 +63,7 @@ class WorkerController:
         with_runs = handlers.with_runs
         router_class = WorkerRouter if hello.takes_shards else ClientRouter
         self.router = router = router_class(local, link, parts.loop, self._check_usable)
+        local.router = router
         self._detached = DetachedSteps(core, parts.runner, router.forward_outcomes, parts.loop)
         self._messages = MessageSender(
             parts.scheduler, parts.loop, router.call, with_runs, parts.node.stop

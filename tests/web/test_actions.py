@@ -78,6 +78,20 @@ def test_each_action_on_a_run_records_its_actor_and_its_reason(served):
     ]
 
 
+def test_a_fork_shows_what_runs_again_and_leaves_its_source_alone(served):
+    engine, browser = served
+    run = shop.start_waiting(engine, "a")
+    send = browser.form(id="a", do="fork", to="score_risk", new_id=" b/1 ")
+
+    pages = [followed(browser, send(reason="a trial")) for _ in range(2)]
+
+    assert "runs again with a new key" in send.page
+    assert all("Fork of" in page for page in pages)
+    assert events_of(engine.sync.get(shop.checkout, "b/1")) == [("reset", True, "a trial")]
+    assert (run.describe().status, engine.sync.count()) == ("running", 2)
+    assert "is in use" in browser.text("action", 409, id="a", do="fork", to="1", new_id="a")
+
+
 # ---------------------------------------------------------------- many runs
 
 
@@ -318,7 +332,7 @@ FORMS = {
     "start?workflow=counting": "call",
     "action?id=a&do=signal": "call",
     "bulk?do=signal": "call",
-    **{f"action?id=a&do={name}": "operate" for name in ("pause", "resume")},
+    **{f"action?id=a&do={name}": "operate" for name in ("pause", "resume", "fork")},
     **{f"bulk?do={name}": "operate" for name in ("retry", "pause", "terminate", "delete")},
     "schedule-action?name=n&do=trigger": "operate",
     "limit?name=payment-gateway": "operate",

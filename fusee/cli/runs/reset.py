@@ -11,7 +11,13 @@ import click
 import msgspec
 from msgspec.structs import replace
 
-from fusee.api.requests import EVERY_POSITION, NewestRequest, ResetRequest, RetryRequest
+from fusee.api.requests import (
+    EVERY_POSITION,
+    ForkRequest,
+    NewestRequest,
+    ResetRequest,
+    RetryRequest,
+)
 from fusee.base.checksum import hash128
 from fusee.cli.options import NAME, RUN_ID, SIGNAL_ID, output_option, reason_option, run_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visible
@@ -44,6 +50,12 @@ def _position(ctx: click.Context, param: click.Parameter, value: str) -> int | s
     help="The first operation to run again: its position, or its name if that is unique.",
 )
 @click.option(
+    "--new-id",
+    type=RUN_ID,
+    metavar="ID",
+    help="Start the new run under this unused ID, and leave the original run as it is.",
+)
+@click.option(
     "--reapply",
     type=click.Choice(get_args(Reapply)),
     default="all",
@@ -67,6 +79,7 @@ def reset(
     ctx: click.Context,
     name: str | None,
     to: int | str,
+    new_id: str | None,
     reapply: Reapply,
     version: str | None,
     repeat_effects: bool,
@@ -81,15 +94,18 @@ def reset(
     """Start the next run of an ID from an earlier position of its newest run.
 
     The results before the position are kept. Operations from there on get new idempotency keys, so
-    the command lists those with effects and asks for confirmation. An open run is terminated.
+    the command lists those with effects and asks for confirmation. An open run is terminated,
+    unless the new run has a --new-id.
     """
     _check_selection(ctx, name, query, ordinal)
+    if query is not None and new_id is not None:
+        ctx.fail("--new-id names one new run; give the ID of its source instead of --query")
     confirmed_to = EVERY_POSITION if repeat_effects else 0
     done: Done = []
 
     template = ResetRequest("", 1, os.urandom(16), to, reapply, version, confirmed_to, dry_run)
 
-    def send(request: ResetRequest) -> ResetResult:
+    def send(request: ResetRequest | ForkRequest) -> ResetResult:
         if query is None and not (repeat_effects or dry_run) and sys.stdin.isatty():
             request = _confirmed(target, request)
         done.append((request.workflow_id, target.call(request, advice=_ADVICE)))
@@ -98,7 +114,8 @@ def reset(
     try:
         if query is None:
             workflow_id, number = _named_run(target, name, ordinal)
-            send(replace(template, workflow_id=workflow_id, ordinal=number))
+            request = replace(template, workflow_id=workflow_id, ordinal=number)
+            send(request if new_id is None else request.into(new_id))
         else:
             options = BulkOptions(query, pause_s, is_agreed or dry_run)
             for_each(target, options, "reset them", template, send)
@@ -185,14 +202,17 @@ def _named_run(target: Target, name: str | None, ordinal: int | None) -> tuple[s
     return resolve_and_ask(target, name, ordinal, with_ordinal)
 
 
-def _confirmed(target: Target, request: ResetRequest) -> ResetRequest:
+def _confirmed(target: Target, request: ResetRequest | ForkRequest) -> ResetRequest | ForkRequest:
     """Ask the user about the effects that a reset repeats; the answer covers no later ones."""
     plan = target.call(replace(request, is_dry_run=True))
     if not plan.repeated:
         return request
     for line in _repeated_lines(plan):
         click.echo(line, err=True)
-    run = f"{visible(request.workflow_id)}/{request.ordinal}"
+    if isinstance(request, ForkRequest):
+        run = visible(f"{request.source_id}/{request.source_ordinal} as {request.workflow_id}")
+    else:
+        run = f"{visible(request.workflow_id)}/{request.ordinal}"
     with redirect_stdout(sys.stderr):  # Older versions of click write a space to stdout.
         click.confirm(f"reset {run} to position {plan.position}?", abort=True, err=True)
     return replace(request, to=plan.position, confirmed_to=plan.last_position)

@@ -220,6 +220,9 @@ def _print_head(info: RunInfo) -> None:
     _print_control(info)
     if info.is_retry:
         click.echo(f"retry of run {info.continues}")
+    elif info.forked_from is not None:
+        source = f"{visible(info.forked_from)}/{info.forked_from_ordinal}"
+        click.echo(f"reset of {source} to position {info.reset_position}, under this new ID")
     elif info.reset_position is not None:
         click.echo(f"reset of run {info.continues} to position {info.reset_position}")
     if info.patches:

@@ -93,24 +93,18 @@ def reset(
 
     The caller has agreed to repeat the operations up to the position `confirmed_to`.
     """
-    _check_level(core, "reset()")
+    check_level(core, "reset()")
     if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
         return repeated
     source = _newest_run(core, workflow_id, ordinal)
-    if source.facts().workflow == SCHEDULE_WORKFLOW:  # It would forget its started times (SC-8).
-        raise _refusal(core, source, "is a schedule; change it with engine.schedules")
-    if version is not None:
-        _check_version(core, source, version, versions_of(source.facts().workflow))
-    records, history = _read(core, source)
-    timeout_us = _renewed_timeout_us(core, source, history)
-    position = _position_of(core, source, history, to)
-    plan = _plan(core, source, records, request_id, cut_at(records, position), reapply)
-    prefix = Prefix(records, plan)
-    operations = _repeated(records, prefix, plan)
+    check_source(core, source, version, versions_of)
+    records, history = read_source(core, source)
+    timeout_us = renewed_timeout_us(core, source, history)
+    position = position_of(core, source, history, to)
+    plan = plan_of(core, source, records, request_id, cut_at(records, position), reapply)
     if is_dry_run:
-        return _result(source.ordinal + 1, records, plan), ticket_of(core, source)
-    if any(operation.position > confirmed_to for operation in operations):
-        raise CommandRefusal(_not_confirmed(source, operations), ticket_of(core, source))
+        return result_of(source.ordinal + 1, records, plan), ticket_of(core, source)
+    check_confirmed(core, source, records, plan, confirmed_to)
     return _start_successor(core, source, request_id, position, reapply, version, timeout_us, actor)
 
 
@@ -126,7 +120,7 @@ def retry(
 
     Raises `CommandRefusal`, and then changes nothing.
     """
-    _check_level(core, "retry()")
+    check_level(core, "retry()")
     if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
         return repeated
     earlier = core.table.find(workflow_id, ordinal)
@@ -142,38 +136,48 @@ def retry(
         may_cut = (
             run.held.reason.startswith("hold_on:") and run.facts().workflow != SCHEDULE_WORKFLOW
         )
-        history = _read(core, run)[1] if may_cut else None
+        history = read_source(core, run)[1] if may_cut else None
         if history is None or not _has_new_failure(history):
             return ResetResult(ordinal), _release(core, run, request_id, actor)
     elif run.closed_status in (Status.FAILED, Status.TIMED_OUT):
-        history = _read(core, run)[1]
+        history = read_source(core, run)[1]
     else:
         status = run.closed_status.name.lower()
         text = f"has ended as {status}; only a failed, timed-out or held run is retried"
-        raise _refusal(core, run, f"{text}. Use a reset")
-    timeout_us = _renewed_timeout_us(core, run, history)
+        raise refusal(core, run, f"{text}. Use a reset")
+    timeout_us = renewed_timeout_us(core, run, history)
     return _start_successor(core, run, request_id, None, "all", None, timeout_us, actor)
 
 
 # ---------------------------------------------------------------- checks
 
 
-def _check_level(core: Core, feature: str, level: FormatLevel = FormatLevel.RESETS) -> None:
+def check_level(core: Core, feature: str, level: FormatLevel = FormatLevel.RESETS) -> None:
+    """Raise `CommandRefusal` unless the group has committed a level."""
     if core.log.format_level < level:
         error = UpgradeRequired(level_needed(feature, level))
         raise CommandRefusal(error, core.gate.committed)
 
 
-def _check_version(
-    core: Core, run: RunState | FinishedRun, version: str, registered: Sequence[str]
+def check_source(
+    core: Core,
+    run: RunState | FinishedRun,
+    version: str | None,
+    versions_of: Callable[[str], Sequence[str]],
 ) -> None:
-    """Refuse a version that the workflow does not have. Without its code, accept any version."""
+    """Refuse a schedule, and a version that the workflow does not have, if its code is known."""
+    _check_complete(core, run)
+    workflow = run.facts().workflow
+    if workflow == SCHEDULE_WORKFLOW:  # It would forget its started times (SC-8).
+        raise refusal(core, run, "is a schedule; change it with engine.schedules")
+    registered = () if version is None else versions_of(workflow)
     if registered and version not in registered:
         text = f"cannot be reset to version {version!r}, which is not registered"
-        raise _refusal(core, run, f"{text} (registered versions: {', '.join(registered)})")
+        raise refusal(core, run, f"{text} (registered versions: {', '.join(registered)})")
 
 
-def _refusal(core: Core, run: RunState | FinishedRun, text: str) -> CommandRefusal:
+def refusal(core: Core, run: RunState | FinishedRun, text: str) -> CommandRefusal:
+    """Return a refusal whose text continues "run ID/N"."""
     error = ResetRefused(f"run {run.workflow_id}/{run.ordinal} {text}")
     return CommandRefusal(error, ticket_of(core, run))
 
@@ -193,18 +197,24 @@ def _newest_run(core: Core, workflow_id: str, ordinal: int) -> RunState | Finish
         raise CommandRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
     if ordinal != core.table.last_ordinal(workflow_id):
         raise _not_newest(core, workflow_id, ordinal)
-    if run.reset is not None and _open_turn_count(run) <= len(run.reset.groups):
-        raise _refusal(core, run, "has only a part of the journal that it was reset from")
+    _check_complete(core, run)
     return run
 
 
-def _open_turn_count(run: RunState | FinishedRun) -> int:
-    """Return how many groups a run has, without the one that closed it."""
+def is_partial(run: RunState | FinishedRun) -> bool:
+    """Return whether a run has only a part of the journal that a reset should have given it."""
+    if (reset := run.reset) is None:
+        return False
     turns = run.groups if isinstance(run, RunState) else split_journal(run.journal)
-    return len(turns) - (run.closed_status is not None)
+    return len(turns) - (run.closed_status is not None) <= len(reset.groups)
 
 
-def _read(core: Core, run: RunState | FinishedRun) -> tuple[list[AnyRecord], History]:
+def _check_complete(core: Core, run: RunState | FinishedRun) -> None:
+    if is_partial(run):
+        raise refusal(core, run, "has only a part of the journal that it was reset from")
+
+
+def read_source(core: Core, run: RunState | FinishedRun) -> tuple[list[AnyRecord], History]:
     """Return the records and the history of a run, if a new run can continue from them."""
     try:
         records = all_records(run)
@@ -213,59 +223,68 @@ def _read(core: Core, run: RunState | FinishedRun) -> tuple[list[AnyRecord], His
         unreadable = unreadable_error(run, error.unreadable)
         raise CommandRefusal(unreadable, ticket_of(core, run)) from None
     except DamagedJournal as error:
-        raise _refusal(core, run, f"has a damaged journal: {error}") from None
+        raise refusal(core, run, f"has a damaged journal: {error}") from None
     if core.storage_full:
         full = StorageFull("the disk is nearly full, so no new run can start; free some space")
         raise CommandRefusal(full, core.gate.committed)
     return records, history
 
 
-def _renewed_timeout_us(core: Core, run: RunState | FinishedRun, history: History) -> int:
+def renewed_timeout_us(core: Core, run: RunState | FinishedRun, history: History) -> int:
     """Return the length of the next run's fresh time limit, or 0 if it keeps the old one (RE-6)."""
     state = history.control
     if state is None or not state.options.deadline_us:
         return 0
     if not state.grace_start_us and core.log.now_us() < state.options.deadline_us:
         return 0
-    _check_level(core, "continuing a run past its time limit", FormatLevel.RENEWED_DEADLINES)
+    check_level(core, "continuing a run past its time limit", FormatLevel.RENEWED_DEADLINES)
     options = state.options
     if options.timeout_us:
         return options.timeout_us
     # An earlier release has recorded only the deadline. The chain's start gives the length.
-    if (first := core.table.find(run.workflow_id, run.first_ordinal)) is not None:
+    is_here = core.owns(run.workflow_id)  # The source of a fork may be on another worker.
+    if is_here and (first := core.table.find(run.workflow_id, run.first_ordinal)) is not None:
         options = read_control(records_of(first)).options
     timeout_us = options.deadline_us - max(options.start_us, options.at_us)
     if timeout_us <= 0:
         text = "is past its time limit, whose length an earlier release has not recorded"
-        raise _refusal(core, run, f"{text}; start a new run instead")
+        raise refusal(core, run, f"{text}; start a new run instead")
     return timeout_us
 
 
-def _position_of(core: Core, run: RunState | FinishedRun, history: History, to: int | str) -> int:
+def position_of(core: Core, run: RunState | FinishedRun, history: History, to: int | str) -> int:
     """Return the position that a number or the name of an operation stands for."""
     last = history.position_last
     if isinstance(to, int):
         if 1 <= to <= last + 1:
             return to
-        raise _refusal(core, run, f"has no position {to}; choose one from 1 to {last + 1}")
+        raise refusal(core, run, f"has no position {to}; choose one from 1 to {last + 1}")
     found = [position for position, record in history.scheduled.items() if record.name == to]
     if len(found) == 1:
         return found[0]
     if found:
         where = f"from position {found[0]} to {found[-1]}"
-        raise _refusal(core, run, f"has called {to!r} {len(found)} times, {where}; give a position")
-    raise _refusal(core, run, f"has no operation named {to!r}")
+        raise refusal(core, run, f"has called {to!r} {len(found)} times, {where}; give a position")
+    raise refusal(core, run, f"has no operation named {to!r}")
 
 
-def _not_confirmed(
-    source: RunState | FinishedRun, operations: Sequence[RepeatedOperation]
-) -> ResetNotConfirmed:
+def check_confirmed(
+    core: Core,
+    source: RunState | FinishedRun,
+    records: Sequence[AnyRecord],
+    plan: Reset,
+    confirmed_to: int,
+) -> None:
+    """Refuse a reset that may repeat an effect after the position that its caller has confirmed."""
+    operations = _repeated(records, Prefix(records, plan), plan)
+    if all(operation.position <= confirmed_to for operation in operations):
+        return
     lines = [f"the reset of run {source.workflow_id}/{source.ordinal} may repeat effects:"]
     lines += (f"  {operation}" for operation in operations[:_NAMED_MAX])
     if len(operations) > _NAMED_MAX:
         lines.append(f"  and {len(operations) - _NAMED_MAX} more")
     lines.append("check them, then confirm with repeat_effects=True or --repeat-effects")
-    return ResetNotConfirmed("\n".join(lines))
+    raise CommandRefusal(ResetNotConfirmed("\n".join(lines)), ticket_of(core, source))
 
 
 # ---------------------------------------------------------------- repeated requests
@@ -282,7 +301,7 @@ def _find_successor(
     source = core.table.find(workflow_id, ordinal)
     if source is not None:
         try:
-            result = _result(run.ordinal, all_records(source), run.reset)
+            result = result_of(run.ordinal, all_records(source), run.reset)
         except UnreadableTurn as error:
             unreadable = unreadable_error(source, error.unreadable)
             raise CommandRefusal(unreadable, ticket_of(core, run)) from None
@@ -322,7 +341,7 @@ def _release(core: Core, run: RunState, request_id: bytes, actor: Actor) -> Tick
 # ---------------------------------------------------------------- the next run
 
 
-def _plan(
+def plan_of(
     core: Core,
     source: RunState | FinishedRun,
     records: Sequence[AnyRecord],
@@ -340,8 +359,18 @@ def _plan(
     replayed = build_history([records[:cut]])
     has_past = replayed.position_last or replayed.deliveries
     started_us = replayed.first_turn_us if has_past else now_us
+    forked_at = 0 if source.reset is None else min(source.reset.forked_at, position)
     return Reset(
-        now_us, request_id, is_retry, position, cut, len(records), reapply, started_us, keys
+        now_us,
+        request_id,
+        is_retry,
+        position,
+        cut,
+        len(records),
+        reapply,
+        started_us,
+        keys,
+        forked_at=forked_at,
     )
 
 
@@ -369,7 +398,7 @@ def _start_successor(
         parts.append(begin_termination(core, open_source, f"{verb} as run {source.ordinal + 1}"))
     records = all_records(source)  # With the outcomes that were waiting for a turn.
     cut = cut_of_retry(records) if position is None else cut_at(records, position)
-    plan = _plan(core, source, records, request_id, cut, reapply, is_retry=position is None)
+    plan = plan_of(core, source, records, request_id, cut, reapply, is_retry=position is None)
     copy = Prefix(records, plan).records
     old = source.facts()
     notifies = old.parent is not None and core.log.format_level >= FormatLevel.RETRIED_LINKS
@@ -380,7 +409,7 @@ def _start_successor(
     started = replace(old, at_us=plan.at_us, version=version or old.version)
     known = b"" if source.continues is None else source.continues.known
     continues = Continues(plan.at_us, source.first_ordinal, known=known)
-    options = _options(records, plan, timeout_us, is_open=bool(parts))
+    options = options_of(records, plan, timeout_us, is_open=bool(parts))
     first = [started, continues, plan, *options]
     run = core.table.add(source.workflow_id, started)
     run.continues, run.reset = continues, plan
@@ -394,10 +423,10 @@ def _start_successor(
             with suppress(RunStoreDamaged):  # The outbox tries again, and holds the run (OB-8).
                 notify_parent(core, run)
     core.queue(run)
-    return _result(run.ordinal, records, plan), run.last_ticket
+    return result_of(run.ordinal, records, plan), run.last_ticket
 
 
-def _options(
+def options_of(
     records: Sequence[AnyRecord], plan: Reset, timeout_us: int, *, is_open: bool
 ) -> list[AnyRecord]:
     """Return the records that pass on the start's options, known update IDs, and a pause.
@@ -432,6 +461,7 @@ def _repeated(records: Sequence[AnyRecord], prefix: Prefix, plan: Reset) -> list
     # A retry drops only cancellations of children, and the code need not send those again.
     later = () if plan.is_retry else records[plan.cut :]
     dropped = (record for record in later if isinstance(record, Scheduled))
+    kept_below = 0 if plan.source_id else plan.position
     operations: list[RepeatedOperation] = []
     for call in (*prefix.unfinished, *dropped):
         has_effects = OP_TRAITS[call.op].has_effects and not call.flags & SCHEDULED_READ_ONLY
@@ -443,13 +473,14 @@ def _repeated(records: Sequence[AnyRecord], prefix: Prefix, plan: Reset) -> list
                     call.position,
                     operation_text(call.op, call.name),
                     "unfinished" if outcome is None else ended,
-                    keeps_key=call.position < plan.position and call.op == OpKind.STEP,
+                    keeps_key=call.position < kept_below and call.op == OpKind.STEP,
                 )
             )
     return operations
 
 
-def _result(ordinal: int, records: Sequence[AnyRecord], plan: Reset) -> ResetResult:
+def result_of(ordinal: int, records: Sequence[AnyRecord], plan: Reset) -> ResetResult:
+    """Return what a plan reports, with the ordinal of its new run."""
     prefix = Prefix(records, plan)
     operations = _repeated(records, prefix, plan)
     return ResetResult(

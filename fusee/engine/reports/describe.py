@@ -208,6 +208,9 @@ class RunInfo(msgspec.Struct, frozen=True):
     """The next and the newest run of this ID. Only a run without any can be retried or reset."""
     state: OpenState | None = None
     """What the run is doing; None once it has ended."""
+    forked_from: str | None = None
+    forked_from_ordinal: int | None = None
+    """If a reset to a new ID started this run, the ID and the ordinal of its source."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -352,6 +355,8 @@ def describe_history(
         patches=list(dict.fromkeys(patch_id for _, patch_id in history.patches)),
         reset_position=None if history.reset is None else history.reset.position,
         is_retry=history.reset is not None and history.reset.is_retry,
+        forked_from=(history.reset and history.reset.source_id) or None,
+        forked_from_ordinal=(history.reset and history.reset.source_ordinal) or None,
         key_ordinals=[] if history.reset is None else list(history.reset.keys),
         signalled=_signalled(history),
         journal_operations=history.position_last,

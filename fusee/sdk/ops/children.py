@@ -308,7 +308,8 @@ def record_child(
         )
     codec = None if code is None else code.signature.result_codec
     child = handle_type(activation, OpKind.CHILD, position, name, codec)
-    child.id, child.on_cancel = workflow_id, options.on_cancel
+    child.id = workflow_id if recorded is None else recorded.target  # A fork has another ID.
+    child.on_cancel = options.on_cancel
     activation.pending[position] = child
     return child
 

@@ -63,6 +63,12 @@ ACTIONS = {
             is_destructive=True,
         ),
         RunAction(
+            "fork",
+            "This is a reset to a new ID. The new run has the results before a position, and calls"
+            " the operations from there again. This run stays as it is.",
+            "The fork has started this run.",
+        ),
+        RunAction(
             "cancel",
             "The run's code receives a cancellation, and may clean up before it ends.",
             "The cancellation is recorded.",

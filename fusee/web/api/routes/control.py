@@ -11,7 +11,7 @@ from msgspec import Meta
 from fusee.api import requests
 from fusee.base.checksum import hash128
 from fusee.base.errors import ResetRefused, RunNotFound
-from fusee.base.names import check_name
+from fusee.base.names import check_id, check_name
 from fusee.engine.reset_types import Reapply, ResetResult
 from fusee.web.api.route import RUN, ApiCall, ApiRoute
 from fusee.web.api.schemas import EmptyResponse, Reason, ReasonBody, RunParameters
@@ -28,6 +28,7 @@ class ResetBody(ReasonBody, frozen=True, kw_only=True):
     """Where the next run takes over. `to` is a position, or the name of an operation."""
 
     to: Annotated[int, Meta(ge=1, le=requests.EVERY_POSITION)] | str
+    new_id: Annotated[str, Meta(description="An unused ID. The run is left alone.")] | None = None
     reapply: Annotated[Reapply, Meta(description="The messages that it gets again.")] = "all"
     version: Annotated[str, Meta(description="Another version of the workflow.")] | None = None
     repeat_effects: Annotated[bool, Meta(description="Effects may happen again.")] = False
@@ -87,6 +88,7 @@ async def retry_run(call: ApiCall[RunParameters, ReasonBody]) -> ResetResult:
 async def reset_run(call: ApiCall[RunParameters, ResetBody]) -> ResetResult:
     """Start the next run of an ID from an earlier position. An open run is terminated.
 
+    With `new_id`, the new run has that ID instead, and this run is left as it is.
     If operations with effects would run again, the status is 409 unless `repeat_effects` is set.
     """
     body = call.body
@@ -100,7 +102,13 @@ async def reset_run(call: ApiCall[RunParameters, ResetBody]) -> ResetResult:
         requests.EVERY_POSITION if body.repeat_effects else 0,
         body.dry_run,
     )
-    return await _continue(call, lambda ordinal: msgspec.structs.replace(request, ordinal=ordinal))
+    if body.new_id is None:
+        return await _continue(call, lambda n: msgspec.structs.replace(request, ordinal=n))
+    ordinal = call.parameters.run or await call.target.call(
+        requests.NewestRequest(call.workflow_id)
+    )
+    request = msgspec.structs.replace(request, ordinal=ordinal)
+    return await call.target.call(request.into(check_id(body.new_id, what="new ID")))
 
 
 async def _continue(
