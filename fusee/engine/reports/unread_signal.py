@@ -33,8 +33,8 @@ def signal_warning(info: RunInfo, signal_id: str, name: str = "") -> str | None:
         return None
     waits = [one for one in info.pending if one.kind == "wait"]
     if signal.has_wrong_type:
-        reason = f" ({signal.reason})" if signal.reason else ""
-        problem = f"cannot read the value of signal {signal.name!r}{reason}"
+        reason = signal.reason.removeprefix(f"signal {signal.name!r}: ")
+        problem = f"cannot read the value of signal {signal.name!r}{reason and f' ({reason})'}"
     elif all(wait.name != signal.name for wait in waits):
         problem = f"is not waiting for signal {signal.name!r}"
     else:

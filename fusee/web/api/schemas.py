@@ -12,6 +12,7 @@ from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX, REASON_CHARS_MAX
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.list_types import PAGE_RUNS
+from fusee.record.failure.recorded import FailureInfo
 
 Duration = Annotated[str | float, Meta(description='Seconds, or a text such as "10m".')]
 Ordinal = Annotated[
@@ -76,12 +77,13 @@ class ErrorResponse(msgspec.Struct, frozen=True):
     error: ErrorDetail
 
 
-class ResultResponse(msgspec.Struct, frozen=True):
+class ResultResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """The status of a run, and its result or error once it has ended."""
 
     status: RunStatus
     result: Any
     error: ErrorDetail | None
+    failure: FailureInfo | None = None
 
 
 class RunSummary(msgspec.Struct, frozen=True):
@@ -115,10 +117,11 @@ class ListResponse(msgspec.Struct, frozen=True):
     cursor: str | None
 
 
-class SignalResponse(msgspec.Struct, frozen=True):
+class SignalResponse(msgspec.Struct, frozen=True, omit_defaults=True):
     """A signal is durable. With `input_differs` it is another one, which used the key first."""
 
     input_differs: bool
+    warning: Annotated[str, Meta(description="Why the run has left it unread.")] | None = None
 
 
 class ValueResponse(msgspec.Struct, frozen=True):

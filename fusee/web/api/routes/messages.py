@@ -4,16 +4,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable
+from contextlib import suppress
 from typing import Annotated, Any
 
 import msgspec
 from msgspec import Meta
 
 from fusee.api import requests
-from fusee.base.errors import OutcomeUnknown
+from fusee.base.errors import FuseeError, OutcomeUnknown
 from fusee.base.names import check_id
 from fusee.client.stored_calls import StoringCaller
 from fusee.client.updates import result_of, send_update
+from fusee.engine.reports.unread_signal import signal_warning
 from fusee.engine.update_index import UpdateReply, UpdateStage
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.web.api.route import IDEMPOTENCY_HEADER, RUN, ApiCall, ApiRoute, json_of, wait_s_of
@@ -44,13 +46,21 @@ class AcceptedResponse(msgspec.Struct, frozen=True):
 
 
 async def signal_run(call: ApiCall[SignalParameters, Any]) -> SignalResponse:
-    """Send a signal to a run. The body is its value."""
+    """Send a signal to a run. The body is its value.
+
+    A signal that the run does not wait for, or whose value it cannot read, is accepted all the
+    same. The answer then has a warning.
+    """
     request = requests.SignalRequest(
         call.workflow_id, call.parameters.run, call.name, call.payload, call.key
     )
     if not call.parameters.wait_for_worker:
         return SignalResponse(await StoringCaller(call.target).call(request))
-    return SignalResponse(await call.target.call(request))
+    input_differs, warning = await call.target.call(request), None
+    with suppress(FuseeError):  # The signal is durable anyway.
+        state = requests.ShowRequest(call.workflow_id, None, signal_id=call.key)
+        warning = signal_warning((await call.target.call(state))[0], call.key, call.name)
+    return SignalResponse(input_differs, warning)
 
 
 async def query_run(call: ApiCall[RunParameters, Any]) -> ValueResponse:
