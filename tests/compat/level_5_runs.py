@@ -202,6 +202,7 @@ async def record_runs(engine):
         await engine.get(report, run_id).reset(to=1)
     await asyncio.sleep(1)
     await timed.retry()
+    await engine.get(tolerant, "tolerant").reset(to=2, new_id="forked", repeat_effects=True)
     acted = await engine.start(obeys, "acted")
     with fusee.acting_as("anna", reason="INC-1"):
         await acted.signal("note", 1)
@@ -212,6 +213,7 @@ async def record_runs(engine):
         "hung": ["hung"],
         "conditions": ["undecided"],
         "acted": ["acted"],
+        "forked": ["forked"],
     }
 
 
@@ -278,6 +280,10 @@ async def check_runs_finish(engine, said):
         (place,) = (await engine.get(undecided, name).describe()).conditions
         assert place.endswith(" in undecided")
         assert await finish(undecided, name) == "go"
+
+    for name in said.get("forked", ()):
+        assert (await engine.get(tolerant, name).describe()).forked_from == "tolerant"
+        assert await finish(tolerant, name) == await engine.get(tolerant, "tolerant").result()
 
     for name in said["hung"]:
         with pytest.raises(fusee.RunHeld, match="step 'call'"):

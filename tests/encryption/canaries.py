@@ -211,6 +211,8 @@ async def exercise(engine) -> None:
     result = await first.result()
     await engine.limits.set("one", 2)
     assert await (await first.reset(to=2, repeat_effects=True, reason=why)).result() == result
+    fork = await first.reset(to=2, new_id="fork", repeat_effects=True, reason=why)
+    assert await fork.result() == result
 
     await engine.schedules.put("daily", fusee.Every("1d"), repeated, canary("schedule-input"))
     run_id = await engine.schedules.trigger("daily")

@@ -49,3 +49,21 @@ async def test_a_reset_needs_the_key_of_the_signals_that_the_run_has_yet_to_inhe
             await run.reset(to=1)
 
         assert (await run.describe()).ordinal == 2
+
+
+@in_loop
+async def test_a_fork_needs_the_key_of_its_source_and_is_encrypted_with_the_newest():
+    async with opened(chain) as world:
+        use_keys(world, KEY)
+        run = await world.engine.start(chain, "c")
+        await run.signal(note, "unread")
+        use_keys(world, OTHER_KEY)
+        with pytest.raises(KeyMissing, match="run c/1 has data"):
+            await run.reset(to=1, new_id="f")
+        use_keys(world, OTHER_KEY, KEY)
+
+        fork = await run.reset(to=1, new_id="f")
+
+        use_keys(world, OTHER_KEY)
+        assert (await fork.describe()).unread_signals == {"note": 1}
+        assert not any(b"unread" in group for ticket in world.log for group in ticket)

@@ -141,3 +141,15 @@ async def test_the_oldest_idle_jobs_make_room_and_running_ones_do_not():
             jobs.find(key).stop()
             await jobs.find(key).wait(300)
         assert jobs.find(0).is_interrupted
+
+
+def test_a_reset_to_a_new_id_is_made_once_for_its_key():
+    with served_api() as api:
+        api.start_cart("a")
+        body = {"to": 1, "new_id": "b"}
+
+        replies = [api.post("/runs/a/reset", body, Idempotency_Key=key) for key in "kkl"]
+
+        assert [reply.status for reply in replies] == [200, 200, 409]
+        assert api.get("/runs/b").json["forked_from"] == "a"
+        assert api.get("/runs/a").json["status"] == "running"

@@ -159,3 +159,20 @@ def test_a_bulk_retry_that_is_repeated_with_its_id_retries_no_run_twice(fusee, t
             assert fusee(*asked).exit_code == 0
 
         assert owner.call(owner.engine.count) == 2
+
+
+def test_a_reset_to_a_new_id_leaves_the_original_alone(fusee, shop_dir):
+    asked = ("runs", "reset", "order-2", "--to", 1, "--new-id", "copy", "--dir", shop_dir)
+    with live(shop_dir):
+        planned, unconfirmed = fusee(*asked, "--dry-run"), fusee(*asked)
+        done, again = (fusee(*asked, "--repeat-effects") for _ in range(2))
+        shown = fusee("runs", "show", "copy", "--dir", shop_dir)
+        many = fusee(*asked[:2], "--query", "run > 0", *asked[3:])
+        counted = fusee("runs", "count", "--query", "id = 'order-2'", "--dir", shop_dir)
+
+    assert planned.stdout.startswith("copy/1 would start from position 1")
+    assert done.stdout.startswith("copy/1 started from position 1")
+    assert [one.exit_code for one in (unconfirmed, again, many)] == [5, 5, 2]
+    assert "the ID 'copy' is in use" in again.stderr
+    assert "reset of order-2/1 to position 1" in shown.stdout
+    assert counted.stdout == "1\n"

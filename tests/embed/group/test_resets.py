@@ -95,3 +95,46 @@ async def test_a_run_of_an_earlier_level_is_patched_and_reset_once_the_group_is_
         await run.signal(review, True)
 
         assert await run.result() == [False, True]
+
+
+@pytest.mark.parametrize(("surviving", "ordinal"), [(0, 1), (1, 2), (3, 2), (9, 1)])
+@in_loop
+async def test_a_failover_in_the_middle_of_a_fork_leaves_one_complete_run(surviving, ordinal):
+    calls: list[int] = []
+    bulky = bulky_of(calls)
+    async with three(bulky) as (group, (first, second, third)):
+        run = await third.engine.start(bulky, "o")
+        await run.signal(note, "before")
+        await group.settle()
+        first.slow(True)
+        asking = asyncio.ensure_future(run.reset(to=8, new_id="f"))
+        await until(lambda: first.engine.runtime.core.table.last_ordinal("f") == 1)
+
+        group.elect(second, surviving)
+        first.slow(False)
+
+        fork = await asking
+        await fork.signal(note, "after")
+        assert await fork.result() == ["0123456", "before", "after"]
+        assert (fork.ordinal, calls) == (ordinal, list(range(7)))
+        assert (await run.describe()).status == "running"
+
+
+@in_loop
+async def test_a_run_of_an_earlier_level_is_forked_once_the_group_is_at_level_5():
+    checkout = checkout_of(Bank())
+    async with three(checkout) as (group, replicas):
+        for replica in replicas:
+            replica.format_level = 4
+        run = await replicas[2].engine.start(checkout, "o")
+        await group.settle()
+        for replica in (replicas[0], replicas[2]):
+            with pytest.raises(UpgradeRequired, match="a reset to a new ID needs format level 5"):
+                await replica.engine.get(checkout, "o").reset(to=3, new_id="f")
+
+        for replica in replicas:
+            replica.format_level = NEWEST_LEVEL
+        fork = await run.reset(to=3, new_id="f")
+
+        await fork.signal(review, True)
+        assert (await fork.result())[:3] == ["reserve 1", "charge 10", True]
