@@ -2,5 +2,5 @@ DESCRIPTION = "A run counts as active if its last turn calls a step, whatever ca
 MODULE = "fusee.engine.projection.summary"
 FRAGMENT = "    return _NOTABLE_TAGS.isdisjoint(map(_tag_of, chain.from_iterable(tagged)))"
 INSTEAD = "    return True"
-LEVEL = "full"
+LEVEL = "model"
 SCENARIO = "lists_show_a_retry_beside_other_steps"
