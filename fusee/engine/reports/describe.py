@@ -394,6 +394,10 @@ def _state(
         for one in pending
         if one.kind in ("step", "completion") and one.position not in history.completions
     ]
+    if run.is_parked:  # The others were cancelled without a record, as read-only steps are.
+        due_us = run.parked().due_us
+        retried = (one for one in steps if one.attempt > 1)
+        steps = [one for one in retried if 0 < due_us <= history.attempts[one.position].due_us]
     if any(one.attempt > 1 for one in steps):
         return OpenState.RETRYING
     if is_finishing:
