@@ -64,7 +64,7 @@ async def times_s(directory: str, count: int) -> dict[str, float]:
 
 def least_times_s(place: Path, count: int, trials: int) -> dict[str, float]:
     """Return the least time of each call in some trials."""
-    results = []
+    results: list[dict[str, float]] = []
     for _ in range(trials):
         with tempfile.TemporaryDirectory(dir=place) as directory:
             results.append(asyncio.run(times_s(directory, count)))

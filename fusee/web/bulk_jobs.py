@@ -7,13 +7,16 @@ ID, here or on another replica, and no run gets it twice (BK-2).
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from fusee.admin.error_mapping import refusal_of
 from fusee.admin.messages import Refusal, RefusalKind
+from fusee.api.requests import ShowRequest, SignalRequest
 from fusee.base.errors import FuseeError, Overloaded
 from fusee.client import bulk
 from fusee.engine.reports.list_types import BulkResult
+from fusee.engine.reports.unread_signal import signal_warning
 
 if TYPE_CHECKING:
     from collections.abc import Hashable
@@ -34,6 +37,8 @@ class BulkJob:
         """The outcomes so far."""
         self.error: Exception | None = None
         """What has interrupted the call."""
+        self.warning: str | None = None
+        """For a signal, why the first run has left it unread. That shows a typo early."""
         self._task: asyncio.Task[None] | None = None
 
     @property
@@ -59,10 +64,17 @@ class BulkJob:
     def begin(self, caller: Caller, template: Request[Any]) -> None:
         """Begin the call, for the actor of the present context."""
         call = bulk.BulkCall(caller, template, self.selection, refusal_of=_refusal_of)
-        self._task = asyncio.create_task(self._run(call), name="fusee-bulk")
+        self._task = asyncio.create_task(self._run(call, caller, template), name="fusee-bulk")
 
-    async def _run(self, call: bulk.BulkCall) -> None:
+    async def _run(self, call: bulk.BulkCall, caller: Caller, template: Request[Any]) -> None:
         try:
+            if isinstance(template, SignalRequest) and (first := call.next_run) is not None:
+                await call.step()
+                self.result = call.result
+                with suppress(FuseeError):  # The signal is durable anyway.
+                    asked = ShowRequest(first.id, None, signal_id=template.identity)
+                    info, _ = await caller.call(asked)
+                    self.warning = signal_warning(info, template.identity, template.name)
             await call.run(self._note)
         except Exception as error:
             self.error = error

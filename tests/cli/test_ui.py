@@ -12,6 +12,7 @@ from fusee import Engine
 from tests.support import ui_shop as shop
 from tests.support.clusters import replicas
 from tests.support.trimmed_directories import trim
+from tests.web.test_actions import followed, outcomes_in
 from tests.web.test_ui import Browser
 
 pytestmark = pytest.mark.real
@@ -58,6 +59,19 @@ def test_it_follows_a_directory_that_is_closed_opened_and_closed(start_fusee, tm
 
     process.terminate()
     assert (*process.communicate(timeout=300), process.returncode) == ("", "", 0)
+
+
+def test_a_bulk_call_tells_skipped_runs_from_refusals(start_fusee, tmp_path):
+    with Engine.open(tmp_path, workflows=shop.WORKFLOWS) as engine:
+        shop.start_waiting(engine, "ended").terminate()
+        shop.start_waiting(engine, "open")
+        _, browser = start_ui(start_fusee, "--dir", tmp_path, "--actions")
+
+        for action, outcomes in (("pause", [1, 0, 1, 0]), ("delete", [1, 0, 0, 1])):
+            send = browser.form("bulk", do=action, run=["ended/1", "open/1"])
+
+            assert outcomes_in(followed(browser, send(reason="why"))) == outcomes
+        assert engine.sync.get(shop.checkout, "open").describe().control_events[0].reason == "why"
 
 
 def test_a_page_that_needs_an_engine_does_not_call_a_trimmed_directory_damaged(

@@ -131,7 +131,7 @@ def test_a_bulk_signal_is_checked_first_and_its_repetition_reaches_no_run_twice(
 
     assert "is not JSON" in problem_in(send(name="coupon", value="{"))
     done = send(name="coupon", value="1")
-    followed(browser, done)
+    assert "is not waiting for signal" in followed(browser, done)
     request = re.search(r"request=(\w+)", done.headers["location"])[1]
     again = browser.form("bulk", do="signal", query="run > 0", request=request)
 

@@ -54,8 +54,10 @@ def test_a_request_that_is_repeated_in_another_process_signals_no_run_twice(tmp_
         with served_api(tmp_path) as api:
             api.start_cart("a")
 
-            assert finished(api, "signals/note", CARTS | {"value": 1})["done"] == 1
+            answer = finished(api, "signals/note", CARTS | {"value": 1})
 
+            assert answer["done"] == 1
+            assert "a/1 is not waiting for signal 'note'" in answer["warning"]
             assert api.get("/runs/a").json["unread_signals"] == {"note": 1}
 
 

@@ -61,6 +61,7 @@ class BulkResponse(msgspec.Struct, frozen=True):
     skipped: Annotated[int, Meta(description="How many had ended, or no longer matched.")]
     failed: Annotated[int, Meta(description="How many have refused it.")]
     failures: Annotated[list[BulkFailure], Meta(description="The first 1,000 of those.")]
+    warning: Annotated[str, Meta(description="Why the first run has not read a signal.")] | None
 
 
 BulkApiCall = ApiCall[BulkParameters, BulkBody]
@@ -125,7 +126,7 @@ async def _run(call: ApiCall[BulkParameters, Any], template: Request[Any]) -> Bu
         call.bulk_jobs.forget(key)  # A repetition tries the remaining runs again.
     if job.is_interrupted:
         raise job.error or EngineStopped("the bulk call was interrupted; repeat the request")
-    return BulkResponse(job.is_finished, **asdict(job.result))
+    return BulkResponse(job.is_finished, **asdict(job.result), warning=job.warning)
 
 
 def _runs_of(body: BulkBody) -> str | bulk.Selection:
