@@ -207,10 +207,11 @@ class RemoteAttempts:
     def withdraw(self, tasks: Collection[StepTask], *, with_running: bool) -> list[StepTask]:
         """Remove and return those of `tasks` that are here. Running ones go on without an owner."""
         found = [self._by_task[task] for task in tasks if task in self._by_task]
-        left = [remote for remote in found if with_running or not remote.is_running]
-        for remote in left:
+        if not with_running:  # A cancelled one may be running, and will soon be reported if not.
+            found = [one for one in found if not (one.is_running or one.offer.state == "cancelled")]
+        for remote in found:
             self._give_up(remote, "left")
-        return [remote.attempt.task for remote in left]
+        return [remote.attempt.task for remote in found]
 
     def on_expired(self, attempt: Attempt) -> None:
         """Close an attempt that has failed at one of its timeouts."""

@@ -335,6 +335,21 @@ async def test_a_reopened_engine_attaches_to_the_running_attempt_and_keeps_its_l
 
 
 @with_manual_time
+async def test_a_pause_does_not_lose_a_cancelled_step_that_waits_for_a_new_broker(tmp_path):
+    async with opened(tmp_path) as engine:
+        await engine.start(withdrawing, "a")
+
+    async with opened(tmp_path) as engine:
+        run = engine.get(withdrawing, "a")
+        await run.signal("stop", None)
+        await pass_time(1)
+        await run.pause()
+        await run.resume()
+
+        assert await in_time(run.result()) == "cancelled"
+
+
+@with_manual_time
 async def test_the_outcome_of_another_directorys_run_with_the_same_key_is_refused():
     async with opened() as engine:
         await started(engine)
