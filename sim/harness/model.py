@@ -28,6 +28,7 @@ if TYPE_CHECKING:
     from sim.model.programs import Instruction, Program
     from sim.model.schedules import ScheduleClient
     from sim.model.semantics.events import Result
+    from sim.model.step_workers import StepWorkers
 
 STEP_PLAN: Final = {
     "kind": "async", "time_us": 0, "attempts": 1, "failures": 0, "is_stubborn": False,
@@ -91,6 +92,10 @@ class ModelHarness:
     def add_schedule(self) -> ScheduleClient:
         """Return the client of a schedule, whose runs the model then checks too."""
         return self._seed.workload.add_schedule()
+
+    def add_step_workers(self) -> StepWorkers:
+        """Return the step workers that run the steps of the kind "remote"."""
+        return self._seed.workload.add_step_workers(pause_s_max=0.1)
 
     # ------------------------------------------------------------ programs
 

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
     from sim.full.service import LoggingService
 
+POOL = "pool"
+
 
 class Declined(Exception):
     """The error of a step that is planned to fail."""
@@ -43,6 +45,10 @@ class Application:
         def work_sync(label: int, plan: dict[str, Any], digest: int) -> str:
             return self._end(plan, self._begin(label, plan, digest))
 
+        @fusee.step(pool=POOL)
+        def work_remote(label: int, plan: dict[str, Any], digest: int) -> str:
+            raise AssertionError("`StepWorkers` runs this step")
+
         async def hand_out(completion: Completion[str]) -> None:
             key = operation_of(fusee.current_step())
             service.call(is_read_only=True)  # The ledger cannot compare this function's input.
@@ -59,6 +65,7 @@ class Application:
             return await interpreter.main(program)
 
         self.work, self.work_sync, self.hand_out = work, work_sync, hand_out
+        self.work_remote = work_remote
         self.workflow: Workflow[Any, Any] = perform
 
     def _begin(self, label: int, plan: dict[str, Any], digest: int) -> str:
@@ -89,11 +96,14 @@ class Application:
         return value
 
     def _end(self, plan: dict[str, Any], value: str) -> str:
-        """Fail as planned. The second release fixes the steps that would fail every time."""
-        is_fixed = self.is_deployed and plan["failures"] >= plan["attempts"]
-        if fusee.current_step().attempt <= plan["failures"] and not is_fixed:
+        if self.must_fail(plan, fusee.current_step().attempt):
             raise Declined(value)
         return value
+
+    def must_fail(self, plan: dict[str, Any], attempt: int) -> bool:
+        """Return whether an attempt fails. The second release fixes steps that always would."""
+        is_fixed = self.is_deployed and plan["failures"] >= plan["attempts"]
+        return attempt <= plan["failures"] and not is_fixed
 
 
 async def _take_time(plan: dict[str, Any], value: str) -> None:
@@ -135,7 +145,8 @@ class EngineHost:
             on_cancel=plan["on_cancel"],
             limit=_limit(plan["limit"], label),
         )
-        function = application.work_sync if plan["kind"] == "sync" else application.work
+        others = {"sync": application.work_sync, "remote": application.work_remote}
+        function: Any = others.get(plan["kind"], application.work)
         return ctx.step(function, label, plan, digest)
 
     def sleep(self, time_us: int) -> Any:

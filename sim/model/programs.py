@@ -58,6 +58,8 @@ class ProgramGenerator:
         self._random = random
         self.ids = ids
         self.without = without
+        self.has_pool = False
+        """Whether every second async step is remote."""
         self._long_ms = long_ms
         self._label = self._generation = 0
         share = random.choice([0.5, 0.75, 1.0])
@@ -144,6 +146,8 @@ class ProgramGenerator:
         plan["heartbeat_us"] = time_us // random.choice([1, 2, 3]) if has_heartbeat else 0
         limit = random.choice(["", "", "", "", "one", "two", "keyed", "rate", "both"])
         plan["limit"] = limit if "limit" in self._features - self.without else ""
+        if self.has_pool and kind == "async" and self._label % 2:
+            plan["kind"] = "remote"
         return plan
 
     def _step(self, depth: int) -> Instruction:

@@ -8,9 +8,10 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL, FormatLevel
+from fusee.io.encryption.keys import cipher_of
 from fusee.testing.world.seeds import stream
 from sim.checkers.facts import TEST_KEY
-from sim.model import coverage, schedules, upgrade
+from sim.model import coverage, schedules, step_workers, upgrade
 from sim.model.application import Application
 from sim.model.caller import Caller
 from sim.model.clients import ACTIONS, START_OPTIONS, Clients
@@ -32,10 +33,10 @@ if TYPE_CHECKING:
 
 ENCRYPTION: Final = "encryption"
 """Every fourth seed encrypts its payloads."""
-_PARTS: Final = (ENCRYPTION, upgrade.FAMILY, schedules.FAMILY)
+_PARTS: Final = (ENCRYPTION, upgrade.FAMILY, schedules.FAMILY, step_workers.FAMILY)
 FAMILIES: Final = tuple(sorted({*FEATURES, *ACTIONS, *START_OPTIONS, *_PARTS} - {"start"}))
 """The instructions and client actions that `--without` can turn off."""
-MARKS: Final = (*coverage.MARKS, *old_runs.MARKS, *SCHEDULE_MARKS)
+MARKS: Final = (*coverage.MARKS, *old_runs.MARKS, *SCHEDULE_MARKS, "used:remote")
 
 
 class ModelWorkload:
@@ -60,6 +61,7 @@ class ModelWorkload:
         self._now_us: Callable[[], int]
         self._upgrade_client: upgrade.UpgradeClient | None = None
         self._schedule_client: schedules.ScheduleClient | None = None
+        self._step_workers: step_workers.StepWorkers | None = None
 
     def workflows(self, service: Any, ledger: Ledger) -> list[Workflow[Any, Any]]:
         """Create the application, and return its workflows."""
@@ -107,7 +109,17 @@ class ModelWorkload:
             )
         if schedules.has_schedule(self._seed, self._without):
             self.add_schedule()
+        if step_workers.has_pool(self._seed, self._without):
+            self.add_step_workers(patience_s / 50)
         return [self]
+
+    def add_step_workers(self, pause_s_max: float) -> step_workers.StepWorkers:
+        """Give the seed remote steps, and return their step workers."""
+        random = stream(self._seed, "step workers")
+        cipher = cipher_of(self.keys, random.randbytes) if self.keys else None
+        self._generator.has_pool = True
+        self._step_workers = step_workers.StepWorkers(self.caller, random, cipher, pause_s_max)
+        return self._step_workers
 
     def add_schedule(self) -> schedules.ScheduleClient:
         """Give the seed a schedule, and return its client."""
@@ -119,6 +131,8 @@ class ModelWorkload:
 
     async def work(self, calls: int) -> None:
         """Let all clients work side by side, and wait until all runs have ended."""
+        if self._step_workers is not None:
+            self._step_workers.start()
         others = (self._upgrade_client, self._schedule_client)
         tasks = [asyncio.ensure_future(client.work()) for client in others if client and calls]
         await self._clients.work(calls)
@@ -126,6 +140,9 @@ class ModelWorkload:
             await task
         if tasks:
             await self._clients.work(0)
+        if self._step_workers is not None:
+            self._step_workers.stop()
+            self.counts.update("used:remote" for _ in self._step_workers.recorded)
 
     def check(self, *, has_workers: bool = False) -> None:
         """Compare the finished seed with the model. The ledger gets the first difference."""

@@ -23,7 +23,7 @@ from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.environment import Environment
 from fusee.node.local_node import LocalNode
 from fusee.runtime.backends.standalone import StandaloneBackend, open_device_backend
-from fusee.runtime.config import EngineConfig
+from fusee.runtime.config import EngineConfig, WebConfig
 from fusee.runtime.late_imports import import_late_modules
 from fusee.testing.cold_process import make_loop, make_threads, modules_of
 from fusee.testing.world.device import PowerLost
@@ -52,6 +52,10 @@ import_late_modules()  # Or only a process's first simulation would have their t
 
 def _every(run: RunState) -> bool:
     return True
+
+
+STEP_LEASE_S = 1.0
+"""Short, because a simulated group pays for every second in which it waits."""
 
 
 class ProcessClock:
@@ -111,6 +115,7 @@ class Process:
                 async_steps=world.settings.async_steps,
                 telemetry=False,  # Trace IDs are random, and would get into the journals.
                 step_processes=0,  # Such steps run like other sync steps here.
+                web=WebConfig(step_lease=STEP_LEASE_S),
                 memory_bytes=world.settings.memory_bytes,
             ),
             has_admin=False,

@@ -15,6 +15,7 @@ def _causes_of_failure(op: Operation, attempt: int) -> set[str]:
     """Return the errors with which an attempt of a step can fail."""
     plan = op.details["plan"]
     causes = {"Declined"} if attempt <= plan["failures"] else set()
+    causes |= {"StepWorkerLost"} if plan["kind"] == "remote" else set()
     causes |= {"StepTimeout"} if plan["timeout_us"] else set()
     return causes | ({"HeartbeatTimeout"} if plan["heartbeat_us"] else set())
 
@@ -25,12 +26,14 @@ def check_failed_attempt(op: Operation, event: AttemptFailed) -> None:
     require(_causes_of_failure(op, event.attempt), "the attempt cannot fail")
 
 
-def check_step(op: Operation, event: Finished, calls: list[StepCall]) -> None:
+def check_step(op: Operation, event: Finished, calls: list[StepCall], is_old_run: bool) -> None:
     """Check the outcome of a step against its plan, and against the calls of its function."""
     plan, error = op.details["plan"], event.result.error
     attempt = op.failed_attempts + 1
     if not error:
         values = [call.value for call in calls if call.attempt == attempt]
+        if op.is_cancel_requested:  # Only then may a function that has stopped early count.
+            values += [f"{value} in part" for value in values]
         require(event.result.value in values, f"attempt {attempt} returned only {values}")
         return
     causes = _causes_of_failure(op, attempt)
@@ -39,6 +42,8 @@ def check_step(op: Operation, event: Finished, calls: list[StepCall]) -> None:
         allowed |= causes
     elif causes and attempt == plan["attempts"]:
         allowed.add("RetriesExhausted")
+    if plan["kind"] == "remote" and is_old_run:
+        allowed.add("UpgradeRequired")  # Its group may not have been upgraded yet.
     require(error in allowed, f"attempt {attempt} of {op.name} can only raise {allowed}")
 
 

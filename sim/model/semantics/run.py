@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
 GRACE_US: Final = 30_000_000
 """How long a run whose code has ended waits for its steps with effects."""
+POOLS_LEVEL = 5
 
 
 class RunModel:
@@ -312,6 +313,9 @@ class RunModel:
         A crash may undo a read-only step, and another step then takes its position and its key.
         """
         key, label = f"{self.key}/{op.position}", op.details["label"]
+        if op.details["plan"]["kind"] == "remote":  # A step worker knows only the idempotency key.
+            named = self.key_of(op.position), label
+            return [call for call in self._step_calls if (call.key, call.label) == named]
         return [call for call in self._step_calls if (call.operation, call.label) == (key, label)]
 
     def _on_finished(self, event: Finished) -> None:
@@ -325,7 +329,7 @@ class RunModel:
         elif event.is_copy:
             return
         elif op.kind == "step":
-            check_step(op, event, self.calls_of(op))
+            check_step(op, event, self.calls_of(op), self.started.level < POOLS_LEVEL)
         elif op.kind == "completion":
             check_completion(op, event)
         elif op.kind in TIMERS:

@@ -1,0 +1,177 @@
+"""The step workers of a seed, which run its remote steps, and the rules from their side.
+
+They live outside all machines, and call any engine as the HTTP API would. Some of their attempts
+are lost, given back, or finished twice.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+from fusee.api.requests import PollStepsRequest
+from fusee.api.step_documents import decrypted, encrypted, is_encrypted
+from fusee.base.errors import UpgradeRequired
+from fusee.record.failure.encode import encode_failure
+from fusee.wire.calls import StepPoll, StepPollReply, StepReport
+from sim.model.application import POOL, Declined
+from sim.model.semantics.events import StepCall
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine
+    from random import Random
+
+    from fusee.api.step_documents import Kind
+    from fusee.record.encryption.cipher import Cipher
+    from sim.model.caller import Caller
+
+FAMILY: Final = "remote"
+LOSS_CHANCE: Final = 0.1
+
+
+def has_pool(seed: int, without: frozenset[str]) -> bool:
+    """Return whether half of the async steps of a seed are remote."""
+    return seed % 7 == 3 and FAMILY not in without
+
+
+class StepWorkers:
+    """Polls from `start` until `stop`, and runs any number of attempts side by side."""
+
+    def __init__(
+        self, caller: Caller, random: Random, cipher: Cipher | None, pause_s_max: float
+    ) -> None:
+        self.loss_chance = LOSS_CHANCE
+        self.recorded: dict[str, str] = {}
+        """By attempt, the token whose outcome was acknowledged."""
+        self._caller = caller
+        self._ledger = caller.ledger
+        self._random = random
+        self._cipher = cipher
+        self._pause_s_max = pause_s_max
+        self._inputs: dict[str, Any] = {}
+        self._stops: dict[str, asyncio.Event] = {}
+        self._tasks: list[asyncio.Future[None]] = []
+
+    def start(self) -> None:
+        """Begin to poll, unless that has begun."""
+        if not self._tasks:
+            self._spawn(self._poll())
+
+    def stop(self) -> None:
+        """End all work, and raise what it has raised."""
+        while self._tasks:
+            if not (task := self._tasks.pop()).cancel() and not task.cancelled():
+                task.result()
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Future[None]:
+        self._tasks.append(asyncio.ensure_future(work))
+        return self._tasks[-1]
+
+    async def _ask(self, **fields: Any) -> StepPollReply:
+        """Repeat a request until it is answered, and begin and stop what the answer says."""
+        request, gateway = PollStepsRequest(StepPoll("w", [POOL], **fields)), self._caller.gateway
+        while True:
+            answer = await gateway.attempt(
+                lambda engine: engine.runtime.client.call(request), lambda *seen: None
+            )
+            if answer is not None and answer[1] is None:
+                break
+            if answer is not None and not isinstance(answer[1], UpgradeRequired):
+                raise answer[1]
+            await gateway.sleep(0.02 if answer is None else self._pause_s_max / 4)
+        reply: StepPollReply = answer[0]
+        for token, document in reply.calls:
+            self._stops[token] = asyncio.Event()
+            self._spawn(self._run(token, document))
+        for token in reply.stop:
+            if token in self._stops:
+                self._stops[token].set()
+        return reply
+
+    async def _poll(self) -> None:
+        pause_s = 0.0
+        while True:
+            reply = await self._ask(slots=self._random.randint(1, 3))
+            pause_s = 0.0 if reply.calls else min(pause_s * 1.5 + 0.01, self._pause_s_max)
+            await self._caller.gateway.sleep(pause_s)
+
+    async def _renew(self, token: str) -> None:
+        while True:
+            await self._ask(running=[token])
+
+    # ------------------------------------------------------------ one attempt
+
+    async def _run(self, token: str, document: bytes) -> None:
+        cipher = self._cipher if is_encrypted(document) else None
+        if self._ledger.facts.is_encrypted and cipher is None:
+            self._ledger.blame(f"the call {token} is not encrypted (RP-7)")
+        call = json.loads(decrypted(cipher, "call", token, document))
+        plan, value = call["arguments"]["plan"], self._begin(call)
+        if self._random.random() < self.loss_chance:
+            return
+
+        def report(kind: Kind, content: Any) -> StepReport:
+            data = encrypted(cipher, kind, token, json.dumps(content).encode())
+            return StepReport(token, kind == "outcome", data)
+
+        renewing, stop = self._spawn(self._renew(token)), self._stops[token]
+        for _ in range(2 if plan["time_us"] else 0):
+            if plan["heartbeat_us"]:
+                self._spawn(self._beat(report("details", value)))
+            with suppress(TimeoutError):
+                async with asyncio.timeout(plan["time_us"] / 2e6):
+                    await (asyncio.Event() if plan["is_stubborn"] else stop).wait()
+        outcome: dict[str, Any] = {"value": value}
+        if (stop.is_set() and not plan["is_stubborn"]) or self._random.random() < self.loss_chance:
+            outcome = {"value": f"{value} in part", "partial": True}
+        elif self._caller.application.must_fail(plan, call["attempt"]):
+            recorded = json.loads(encode_failure(Declined(value)))
+            outcome = {"failure": {"message": value, "exception": recorded}}
+        for _ in range(self._random.choice([1, 1, 2])):
+            finish, slots = report("outcome", outcome), self._random.randint(0, 1)
+            while (status := (await self._ask(report=finish, slots=slots)).status) == "pending":
+                pass
+            renewing.cancel()
+            if status == "recorded":
+                self._check_recorded(token, call, outcome)
+
+    async def _beat(self, report: StepReport) -> None:
+        await self._ask(report=report)
+
+    def _begin(self, call: dict[str, Any]) -> str:
+        """Check and record a call, and return a value that no other call returns."""
+        key, arguments, facts = call["key"], call["arguments"], self._ledger.facts
+        if not self._operations_like(key):
+            self._ledger.blame(f"step {key} was handed out before it was durable (RP-1)")
+        if self._inputs.setdefault(key, arguments) != arguments:
+            self._ledger.blame(f"key {key} was handed out with two inputs (ST-2)")
+        calls = self._caller.application.step_calls
+        value = f"{key}#remote-{len(calls)}"
+        # The call has travelled, so the durable state may have changed since its owner sent it.
+        label, attempt = arguments["label"], call["attempt"]
+        calls.append(StepCall("", key, label, attempt, facts.record_count, True, value, None, True))
+        return value
+
+    def _operations_like(self, key: str) -> list[str]:
+        """Return the durable operations that may have a key. A reset keeps keys in later runs."""
+        workflow_id, first, position = key.rsplit("/", 2)
+        facts = self._ledger.facts
+        ordinals = range(int(first), facts.newest.get(workflow_id, 0) + 1)
+        named = (f"{workflow_id}/{ordinal}/{position}" for ordinal in ordinals)
+        return [operation for operation in named if operation in facts.scheduled]
+
+    def _check_recorded(self, token: str, call: dict[str, Any], outcome: dict[str, Any]) -> None:
+        """An attempt has one outcome, and only its sender hears "recorded", once it is durable."""
+        what, facts = f"attempt {call['attempt']} of {call['key']}", self._ledger.facts
+        if self.recorded.setdefault(token.partition(".")[0], token) != token:
+            self._ledger.blame(f"two outcomes of {what} were acknowledged (RP-5)")
+        text = (outcome.get("value") or outcome["failure"]["message"]).encode()
+        for operation in self._operations_like(call["key"]):
+            completed = facts.completed.get(operation)
+            if completed is not None and text in completed.payload:
+                return
+            if "failure" in outcome and facts.attempts_failed.get(operation, 0) >= call["attempt"]:
+                return
+        self._ledger.blame(f"the outcome {outcome} of {what} was acknowledged, not recorded (RP-5)")
