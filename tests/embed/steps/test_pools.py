@@ -341,6 +341,8 @@ async def test_a_pause_does_not_lose_a_cancelled_step_that_waits_for_a_new_broke
 
     async with opened(tmp_path) as engine:
         run = engine.get(withdrawing, "a")
+        while not any(op.waits_for_pool for op in (await run.describe()).pending):
+            await asyncio.sleep(0)
         await run.signal("stop", None)
         await pass_time(1)
         await run.pause()
