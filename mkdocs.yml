@@ -76,6 +76,7 @@ nav:
       - docs/from-temporal.md
       - docs/from-dbos.md
       - docs/from-restate.md
+      - docs/from-celery.md
       - docs/roadmap.md
   - Write workflows:
       - docs/workflows.md
@@ -84,6 +85,7 @@ nav:
       - docs/step-functions.md
       - docs/heartbeats.md
       - docs/limits.md
+      - docs/queues.md
       - docs/remote-steps.md
       - docs/step-protocol.md
       - docs/schedules.md
@@ -141,6 +143,7 @@ nav:
       - docs/internals/journal.md
       - docs/internals/steps.md
       - docs/internals/remote-steps.md
+      - docs/internals/queues.md
       - docs/internals/updates.md
       - docs/internals/control.md
       - docs/internals/resets.md

@@ -68,6 +68,7 @@ if TYPE_CHECKING:
         StorageFull,
         UnknownHandler,
         UnknownLimit,
+        UnknownQueue,
         UnknownWorkflow,
         UpdateFailed,
         UpdateRejected,
@@ -81,6 +82,7 @@ if TYPE_CHECKING:
     )
     from fusee.client.actor import acting_as
     from fusee.embed.engine import Engine
+    from fusee.embed.queues import Queues, SyncQueues
     from fusee.embed.run_handle import Run, SignalDropped
     from fusee.embed.schedules import Schedules, SyncSchedules
     from fusee.embed.sync import SyncEngine, SyncRun, SyncUpdateHandle
@@ -88,7 +90,7 @@ if TYPE_CHECKING:
     from fusee.engine.permits import LimitInfo
     from fusee.engine.projection.summary import OpenState
     from fusee.engine.reports.describe import JournalEntry, RunInfo, RunStatus
-    from fusee.engine.reports.list_types import BulkResult
+    from fusee.engine.reports.list_types import BulkResult, QueueInfo
     from fusee.record.codec.payload import register_type
     from fusee.record.failure.encode import is_error
     from fusee.record.failure.snapshot import Snapshot
@@ -110,6 +112,7 @@ if TYPE_CHECKING:
     from fusee.sdk.ops.completion import Completion
     from fusee.sdk.ops.search import SearchKey
     from fusee.sdk.ops.updates import UpdateHandler
+    from fusee.sdk.queues import Queue
     from fusee.sdk.retry import Retry
     from fusee.sdk.schedules.calendar import At, Cron, Every
     from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
@@ -171,6 +174,9 @@ __all__ = [
     "PendingAtContinue",
     "Query",
     "QueryFailed",
+    "Queue",
+    "QueueInfo",
+    "Queues",
     "RateLimit",
     "ReadOnlyViolation",
     "Reject",
@@ -206,11 +212,13 @@ __all__ = [
     "StillRunning",
     "StorageFull",
     "SyncEngine",
+    "SyncQueues",
     "SyncRun",
     "SyncSchedules",
     "SyncUpdateHandle",
     "UnknownHandler",
     "UnknownLimit",
+    "UnknownQueue",
     "UnknownWorkflow",
     "Update",
     "UpdateFailed",
@@ -245,7 +253,10 @@ _HOMES = {
     "fusee.embed.update_handle": ("UpdateHandle",),
     "fusee.engine.projection.summary": ("OpenState",),
     "fusee.engine.reports.describe": ("JournalEntry", "RunInfo", "RunStatus"),
-    "fusee.engine.reports.list_types": ("BulkResult",),
+    "fusee.engine.reports.list_types": (
+        "QueueInfo",
+        "BulkResult",
+    ),
     "fusee.record.failure.encode": ("is_error",),
     "fusee.record.codec.payload": ("register_type",),
     "fusee.record.failure.snapshot": ("Snapshot",),
@@ -264,6 +275,8 @@ _HOMES = {
     "fusee.sdk.op": ("Op",),
     "fusee.sdk.limits": ("Limit", "RateLimit"),
     "fusee.engine.permits": ("LimitInfo",),
+    "fusee.sdk.queues": ("Queue",),
+    "fusee.embed.queues": ("Queues", "SyncQueues"),
     "fusee.sdk.ops.children": ("Child",),
     "fusee.sdk.ops.completion": ("Completion",),
     "fusee.sdk.retry": ("Retry",),

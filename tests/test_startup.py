@@ -36,6 +36,8 @@ async def main():
             assert [row.id async for row in engine.runs("id = 'first'")] == ["first"]
             await engine.runtime.client.call(JournalPageRequest("first", 1, 0, 10))
             await engine.runtime.client.call(ShowRequest("first", 1, signal_id="s"))
+            assert await engine.queues.list() == []
+            await engine.options(debounce="1h").start(hello, "later", "world")
             reader, writer = await asyncio.open_unix_connection(f"{sys.argv[1]}/owner.sock")
             writer.write(b"This is not a frame.")
             assert b"not a frame" in await reader.read()

@@ -28,6 +28,7 @@ from fusee.base.errors import (
     StorageFull,
     UnknownHandler,
     UnknownLimit,
+    UnknownQueue,
     UnknownWorkflow,
     UpgradeRequired,
     WorkflowFinished,
@@ -38,6 +39,7 @@ from fusee.record.failure.recorded import text_of
 _KINDS: tuple[tuple[type[BaseException], RefusalKind], ...] = (
     (RunNotFound, RefusalKind.NOT_FOUND),
     (UnknownLimit, RefusalKind.NOT_FOUND),
+    (UnknownQueue, RefusalKind.NOT_FOUND),
     (CompletionNotFound, RefusalKind.NOT_FOUND),
     (CompletionClosed, RefusalKind.FINISHED),
     (WorkflowFinished, RefusalKind.FINISHED),

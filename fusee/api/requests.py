@@ -57,7 +57,7 @@ from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.engine.outbox.messages import AnyMessage, Receipt, StartChild
 from fusee.engine.permits import LimitInfo
 from fusee.engine.reports.describe import JournalEntry, RunInfo, text_of
-from fusee.engine.reports.list_types import PAGE_RUNS, RunCount, RunPage
+from fusee.engine.reports.list_types import PAGE_RUNS, QueueInfo, RunCount, RunPage
 from fusee.engine.reports.page_types import JournalPage, Overview, PeriodName, StatusCounts
 from fusee.engine.reset_types import Reapply, ResetResult, StoredTurns
 from fusee.engine.stored_calls import StoredCallInfo
@@ -65,7 +65,7 @@ from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
 from fusee.record.completion_token import Token
 from fusee.record.group import decode_records, encode_records
-from fusee.record.kinds import Action, Closed
+from fusee.record.kinds import Action, Closed, QueueRule
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.wire.calls import (
     CallReply,
@@ -316,7 +316,7 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
     trace_context: dict[str, str] = {}
     """The caller's OpenTelemetry context, as headers."""
     options: RunOptions | None = None
-    """The run's delay, timeout and memo. They need format level 4."""
+    """The run's delay, timeout and memo, from format level 4 on; its queue and debounce, from 5."""
     message: StartMessage | None = None
     """A signal or an update for the run that the start creates or finds."""
 
@@ -568,6 +568,8 @@ class ResultRequest(Request[tuple[int, Closed]], frozen=True, tag="result"):
     """The caller's own limit. A router applies it, and sends None."""
     is_exact: bool = False
     """Return the end of this very run, which has ended, even if it was reset afterwards."""
+    is_next: bool = False
+    """Wait for the chain that follows this run's, which a debounced start has asked for."""
 
     traits = Traits(
         changes=False,
@@ -852,6 +854,60 @@ class KeysInUseRequest(Request[list[bool]], frozen=True, tag="keys-in-use"):
         is_unlimited=False,
         feature="the use of the application's database",
     )
+
+
+class ListQueuesRequest(Request[list[QueueInfo]], frozen=True, tag="queues"):
+    """List the queues."""
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.QUEUES,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+        feature="listing queues",
+    )
+
+
+QueueVerb = Literal["pause", "resume", "set", "reset"]
+
+
+class ChangeQueueRequest(Request[list[QueueInfo]], frozen=True, tag="change-queue"):
+    """Change the queue that `bounds` names, and return its new state unless it was removed."""
+
+    verb: QueueVerb
+    bounds: QueueRule
+    request_id: Name
+    by: By = ""
+    reason: Reason = ""
+
+    traits = Traits(
+        changes=True,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.QUEUES,
+        user_data="none",
+        executor="server",
+        is_unlimited=False,
+        feature="changing a queue",
+    )
+
+    def __post_init__(self) -> None:
+        if not self.bounds.is_valid:
+            raise ValueError("a queue has an invalid name or bound")
+
+    @classmethod
+    def checked(cls, verb: QueueVerb, bounds: QueueRule, request_id: str) -> Self:
+        """Return a request. Raises `ValueError` for a "set" without a bound."""
+        if verb == "set" and bounds == QueueRule(bounds.name):
+            raise ValueError("give at least one bound to change, such as the concurrency")
+        return cls(verb, bounds, request_id)
+
+    @property
+    def identity(self) -> str:
+        return self.request_id
 
 
 class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):

@@ -1,4 +1,4 @@
-"""The options of a start that become part of the run: its delay, its time limit and its memo."""
+"""The options of a start that become part of the run: its delay, time limit, memo and queue."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from fusee.base.durations import LATEST_US, to_us
 from fusee.base.errors import EncodeError, PayloadTooLarge, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import MEMO_BYTES_MAX, TIMEOUT_GRACE_US
-from fusee.record.kinds import Configured
+from fusee.record.kinds import AnyRecord, Configured, Queued, QueueOptions, QueueStage
 
 if TYPE_CHECKING:
     from datetime import timedelta
@@ -30,6 +30,9 @@ class RunOptions(msgspec.Struct, frozen=True, array_like=True):
     timeout_us: Microseconds = 0
     grace_us: Microseconds = TIMEOUT_GRACE_US
     memo: bytes = b""
+    queue: QueueOptions | None = None
+    debounce_us: Microseconds = 0
+    debounce_max_us: Microseconds = 0
 
     def updated(
         self,
@@ -52,23 +55,56 @@ class RunOptions(msgspec.Struct, frozen=True, array_like=True):
             options = replace(options, memo=encode_memo(memo))
         return options
 
+    def debounced(self, debounce: Duration | None, debounce_max: Duration | None) -> RunOptions:
+        """Like `updated`, for the options of a debounced start. Call it last."""
+        options = self
+        for name, given in (("debounce", debounce), ("debounce_max", debounce_max)):
+            if given is not None:
+                if not to_us(given):
+                    raise ValueError(f"{name}={given!r}: give a time above zero, or omit it")
+                options = replace(options, **{f"{name}_us": to_us(given)})
+        if options.debounce_max_us and not 0 < options.debounce_us <= options.debounce_max_us:
+            raise ValueError("debounce_max needs a debounce that is no longer than it")
+        if options.debounce_us and options.delay_us:
+            raise ValueError("a debounced start is delayed by its debounce; leave out the delay")
+        return options
+
     @property
     def is_empty(self) -> bool:
         """Whether the options make no difference to a run."""
-        return not (self.delay_us or self.timeout_us or self.memo)
+        return not (self.delay_us or self.timeout_us or self.memo or self.queue or self.debounce_us)
+
+    def check_policy(self, on_conflict: str, reuse: str) -> None:
+        """Raise `ValueError` if the start is debounced, and has a policy that contradicts that."""
+        if self.debounce_us and (on_conflict != "fail" or reuse == "reject"):
+            raise ValueError(
+                "a debounced start has its own policy; leave out on_conflict and reuse"
+            )
 
     def check_level(self, format_level: int) -> None:
         """Raise `UpgradeRequired` if a group at this level cannot store the options (K-4)."""
+        if (self.queue or self.debounce_us) and format_level < FormatLevel.QUEUES:
+            feature = "a start with a queue or a debounce"
+            raise UpgradeRequired(level_needed(feature, FormatLevel.QUEUES))
         if format_level < FormatLevel.RUN_CONTROL:
             feature = "a start with a delay, a timeout or a memo"
             raise UpgradeRequired(level_needed(feature, FormatLevel.RUN_CONTROL))
 
     def record(self, now_us: int) -> Configured:
         """Return the record for a run that is started now. The timeout begins after the delay."""
-        begin_us = min(now_us + self.delay_us, LATEST_US)
+        delay_us = self.delay_us or self.debounce_us
+        begin_us = min(now_us + delay_us, LATEST_US)
         deadline_us = min(begin_us + self.timeout_us, LATEST_US) if self.timeout_us else 0
-        start_us = begin_us if self.delay_us else 0
+        start_us = begin_us if delay_us else 0
         return Configured(now_us, start_us, deadline_us, self.grace_us, self.memo, self.timeout_us)
+
+    def records(self, now_us: int) -> tuple[AnyRecord, ...]:
+        """Return the records that follow the `Started` of a run that is started now."""
+        if self.queue is None:
+            return (self.record(now_us),)
+        queued = Queued(now_us, QueueStage.OUTSIDE, self.queue)
+        has_more = self.delay_us or self.timeout_us or self.memo or self.debounce_us
+        return (self.record(now_us), queued) if has_more else (queued,)
 
 
 def encode_memo(memo: object) -> bytes:

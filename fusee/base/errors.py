@@ -129,6 +129,10 @@ class UnknownLimit(EngineError):
     """The engine knows no limit of this name and kind. Nothing was changed."""
 
 
+class UnknownQueue(EngineError):
+    """The engine knows no such queue, or the call needs one. Nothing was done."""
+
+
 class UpgradeRequired(EngineError):
     """The call needs a format level that the group has not committed yet. Nothing was recorded."""
 
@@ -187,7 +191,10 @@ class AlreadyFinished(StartError):
 
 
 class ChildLimitExceeded(StartError):
-    """A child was not started: its parent has too many open children, or is nested too deeply."""
+    """A child was not started: its parent has too many open children, or is nested too deeply.
+
+    Or the child needs a slot under a bound of a queue that one of its ancestors takes up.
+    """
 
 
 class PayloadMismatch(StartError):

@@ -125,6 +125,19 @@ class LimitUsage:
     waited_s: float
 
 
+@dataclass(frozen=True, slots=True)
+class QueueUsage:
+    """One queue, summed over its keys. None means that it has no such bound."""
+
+    concurrency: int | None
+    rate_per_s: float | None
+    is_paused: bool
+    running: int
+    waiting: int
+    admitted: int
+    waited_s: float
+
+
 class Measurements:
     """Everything that one engine has measured since it was opened. None means not known."""
 
@@ -141,6 +154,8 @@ class Measurements:
         self.pools: dict[str, tuple[int, int]] = {}
         """By pool, how many attempts wait for a step worker, and how many run."""
         """By name. It is replaced as a whole, never changed."""
+        self.queues: dict[str, QueueUsage] = {}
+        """The same for the queues."""
         self.schedules: dict[str, Counter[str]] = {OTHER_WORKFLOW: Counter()}
         """The events of each schedule. A new name replaces the dict, and never changes it."""
         self.workers: WorkerReport | None = None

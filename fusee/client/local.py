@@ -61,13 +61,14 @@ from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.wire.calls import StartMessage, StartReply
 
 if TYPE_CHECKING:
+    from fusee.api.run_options import RunOptions
     from fusee.client.broker_service import BrokerService
     from fusee.client.search import SearchService
     from fusee.engine.commands.delete import Deleted
     from fusee.engine.core import Core
     from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.journal_reader import JournalReader
-    from fusee.engine.reports.list_types import RunCount, RunPage
+    from fusee.engine.reports.list_types import QueueInfo, RunCount, RunPage
     from fusee.engine.reports.page_types import JournalPage, Overview, StatusCounts
 
 T = TypeVar("T")
@@ -152,6 +153,8 @@ class LocalDispatcher:
             requests.ChangeLimitRequest: self._change_limit,
             requests.NamespaceRequest: self._namespace,
             requests.KeysInUseRequest: self._keys_in_use,
+            requests.ListQueuesRequest: self._list_queues,
+            requests.ChangeQueueRequest: self._change_queue,
             requests.UpdateRequest: self._update,
             requests.UpdateResultRequest: self._update_result,
             requests.DeleteRequest: self._delete,
@@ -422,8 +425,10 @@ class LocalDispatcher:
         following: tuple[AnyRecord, ...] = ()
         if request.options is not None:
             request.options.check_level(started.format_level)
-            following = (request.options.record(started.at_us),)
-        if request.message is None:
+            following = request.options.records(started.at_us)
+        if request.options is not None and request.options.debounce_us:
+            admitted = await self._debounce(request, started, request.options)
+        elif request.message is None:
             admitted = await self.call_or_refuse(
                 start.start, self.core, workflow_id, started, policy, following
             )
@@ -445,13 +450,30 @@ class LocalDispatcher:
             await self.committed(admitted.ticket)
             if not admitted.started_by_me:
                 await self.confirmed()
-        return StartReply(admitted.run.ordinal, admitted.started_by_me, admitted.input_differs)
+        return StartReply(
+            admitted.run.ordinal, admitted.started_by_me, admitted.input_differs, admitted.is_next
+        )
+
+    async def _debounce(
+        self, request: requests.StartRequest, started: Started, options: RunOptions
+    ) -> start.StartAdmission:
+        from fusee.engine.commands.debounce import debounce  # A late import (LI-1).
+
+        if request.message is not None:
+            raise ValueError("a start with a signal or an update cannot be debounced")
+        following, times_us = (
+            options.records(started.at_us),
+            (options.debounce_us, options.debounce_max_us),
+        )
+        return await self.call_or_refuse(
+            debounce, self.core, request.workflow_id, started, following, *times_us
+        )
 
     def _start_with_message(
         self, request: requests.StartRequest, started: Started, message: StartMessage
     ) -> start.StartAdmission:
         started = replace(started, at_us=self.core.log.now_us())  # The call may have waited.
-        following = () if request.options is None else (request.options.record(started.at_us),)
+        following = () if request.options is None else request.options.records(started.at_us)
         policy = StartPolicy(request.on_conflict, request.reuse)
         return start_with_message(
             self.core, request.workflow_id, started, policy, following, message
@@ -746,6 +768,29 @@ class LocalDispatcher:
             self.broker = BrokerService(self.answer, self.wait_for, self.step_lease_s)
         return await self.broker.call(request)
 
+    async def _list_queues(self, request: requests.ListQueuesRequest) -> list[QueueInfo]:
+        from fusee.engine.queues.runs import describe_queues  # A late import (LI-1).
+
+        self._check_usable()
+        if self.search is not None:  # Only the store knows the paused runs, and a quorum confirms.
+            await self._search(lambda search: search.catch_up())
+        self._check_usable()
+        queues = describe_queues(self.core)
+        await self.committed(self.core.log.appended)
+        return queues
+
+    async def _change_queue(self, request: requests.ChangeQueueRequest) -> list[QueueInfo]:
+        from fusee.engine.queues.runs import change_queue, describe_queues  # A late import (LI-1).
+
+        request.check_level(self.format_level)
+        await self.admit()
+        verb, bounds = request.verb, request.bounds
+        await self.call_or_refuse(change_queue, self.core, verb, bounds, request.request_id)
+        queues = [info for info in describe_queues(self.core) if info.name == bounds.name]
+        await self.committed(self.core.log.appended)
+        log_action(f"changed queue {bounds.name!r}: {verb}", request.by, request.reason)
+        return queues
+
     async def _accept_outcomes(self, request: requests.OutcomesRequest) -> None:
         """Record the step outcomes of an earlier primary, for the steps that are still pending.
 
@@ -893,9 +938,22 @@ class LocalDispatcher:
         finally:
             task.cancel()
 
+    async def _result_of_next(self, workflow_id: str, ordinal: int | None) -> tuple[int, Closed]:
+        """Wait for the end of a chain, and then for that of the chain which follows it (QU-10)."""
+        await self._result(requests.ResultRequest(workflow_id, ordinal))
+        last = self.core.table.follow(workflow_id, ordinal)
+        if last is None:
+            raise await self._not_found(workflow_id, ordinal)
+        return await self._result(requests.ResultRequest(workflow_id, last.ordinal + 1))
+
     async def _result(self, request: requests.ResultRequest) -> tuple[int, Closed]:
         """Wait for the end of a run, or of the last of those that continue it (CN-4)."""
         self._check_usable()
+        if request.is_next:
+            ending = self._result_of_next(request.workflow_id, request.ordinal)
+            if request.timeout_s is None:
+                return await ending
+            return await within(ending, request.timeout_s, request.workflow_id)
         table, workflow_id, asked = self.core.table, request.workflow_id, request.ordinal
         found = table.find(workflow_id, asked) or table.follow(workflow_id, asked)
         if found is None:

@@ -13,6 +13,7 @@ from fusee.base.errors import (
     WorkflowTerminated,
     WorkflowTimedOut,
 )
+from fusee.engine.control import QUEUE_TIMEOUT_REASON
 from fusee.engine.core import WARNING
 from fusee.record.failure.encode import decode_failure
 from fusee.record.failure.recorded import text_of
@@ -67,7 +68,8 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
         case Status.CANCELLED:
             raise WorkflowCancelled(f"run {key} was cancelled{why}", closed.reason)
         case Status.TIMED_OUT:
-            raise WorkflowTimedOut(f"run {key} reached its time limit")
+            is_queued = closed.reason == QUEUE_TIMEOUT_REASON
+            raise WorkflowTimedOut(f"run {key} reached its time limit{why if is_queued else ''}")
         case _:
             raise AssertionError(f"run {key} ended as {closed.status}")
 

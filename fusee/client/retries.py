@@ -141,7 +141,10 @@ class RetryingCaller(ABC):
     def _result(self, request: ResultRequest) -> Coroutine[Any, Any, tuple[int, Closed]]:
         if request.is_exact:
             return self._execute(request)
-        ending = self._end_of(request.workflow_id, request.ordinal)
+        if request.is_next:
+            ending = self._execute(replace(request, timeout_s=None), is_unlimited=True)
+        else:
+            ending = self._end_of(request.workflow_id, request.ordinal)
         if request.timeout_s is None:
             return ending
         return within(ending, request.timeout_s, request.workflow_id)

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from fusee.api.requests import (
     CheckStartRequest,
+    ListQueuesRequest,
     ListRunsRequest,
     QueryRequest,
     StartRequest,
@@ -44,9 +45,11 @@ from fusee.base.names import check_name, check_reason
 from fusee.client.actor import ACTOR, attributed
 from fusee.client.updates import result_of, send_update
 from fusee.engine.commands.restore_pause import RESTORED
+from fusee.engine.commands.start import unknown_queue
 from fusee.record.attributes import changed
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW, SUMMARY
 from fusee.sdk.ops.search import collect
+from fusee.sdk.queues import Queue, with_queue
 from fusee.sdk.schedules import messages
 from fusee.sdk.schedules.calendar import US_PER_S, rules_of, seconds_up
 from fusee.sdk.schedules.messages import ScheduleListRow
@@ -104,6 +107,10 @@ class ScheduleClient:
     async def _put(self, name: str, put: messages.Put) -> bool:
         workflow_id = id_of(name)
         _check_definition(put)
+        if (queue := put.definition.queue) is not None:
+            known = [info.name for info in await self._caller.call(ListQueuesRequest())]
+            if queue.name not in known:
+                raise unknown_queue(queue.name, known)
         payload = messages.PUT.encode_input(put)
         if put.must_be_new or put.is_plain_json:
             # Only the schedule's code can check these, so raise `RunHeld` if that cannot run.
@@ -230,6 +237,10 @@ def with_options(
     version: str | None,
     timeout: Duration | None,
     search: Iterable[SearchChange] | None,
+    queue: Queue | str | None = None,
+    queue_key: str | int | None = None,
+    priority: int | None = None,
+    queue_timeout: Duration | None = None,
 ) -> messages.Put:
     """Return a copy with the options of `Schedules.options` that are not None."""
     before = put.definition
@@ -249,6 +260,9 @@ def with_options(
         version=None if version is None else check_name(version, what="version"),
         timeout_us=RunOptions().updated(timeout=timeout).timeout_us or None,
         attributes=changed(before.attributes, collect(search or ())),
+        queue=with_queue(
+            RunOptions(queue=before.queue), queue, priority, queue_timeout, queue_key
+        ).queue,
     )
     is_paused = put.is_paused if paused is None else bool(paused)
     return messages.Put(definition, is_paused)

@@ -153,6 +153,10 @@ class SearchService:
             raise unreadable(error) from error
         return SearchExecutor(connection, on_damage=stored.on_damage)
 
+    async def catch_up(self) -> None:
+        """Wait until the store has all that is committed."""
+        await self._wait_until_applied(self._core.log.committed_op)
+
     async def _wait_until_applied(self, op: int) -> None:
         """Wait until the store has a batch, so that a list holds what was acknowledged before."""
         done: asyncio.Future[None] = asyncio.get_running_loop().create_future()

@@ -24,11 +24,13 @@ if TYPE_CHECKING:
 
     from fusee.embed.bulk import Bulk, NamedRun
     from fusee.embed.options import StartOptions
+    from fusee.embed.queues import Queues
     from fusee.embed.schedules import Schedules
     from fusee.engine.commands.start import OnConflict, Reuse
     from fusee.engine.reports.list_types import BulkResult, RunCount
     from fusee.engine.reports.tree import RunTree
     from fusee.sdk.ops.search import SearchChange
+    from fusee.sdk.queues import Queue
     from fusee.sdk.retry import Duration
     from fusee.sdk.workflow import Workflow
 
@@ -55,6 +57,11 @@ class StartView:
         timeout: Duration | None = None,
         timeout_grace: Duration | None = None,
         memo: Mapping[str, Any] | None = None,
+        queue: Queue | str | None = None,
+        priority: int | None = None,
+        queue_timeout: Duration | None = None,
+        debounce: Duration | None = None,
+        debounce_max: Duration | None = None,
         wait_for_worker: bool | None = None,
     ) -> Self:
         """Return a view whose starts use the given options.
@@ -78,12 +85,20 @@ class StartView:
                 `SearchKey`.
             delay: How long a new run waits before its code begins. The run exists at once, and
                 buffers signals.
-            timeout: The time limit of a new run, from the end of its delay. It includes the runs
-                that continue it. At the limit the run is cancelled, and it ends as timed out.
+            timeout: The time limit of a new run, from the end of its delay or from its admission.
+                It includes the runs that continue it. At the limit the run is cancelled, and it
+                ends as timed out.
             timeout_grace: How long the code may clean up after `timeout`, before the run is closed
                 without it. The default is 30 s.
             memo: JSON values that `describe()` shows, up to 32 KiB. They cannot be searched or
                 changed.
+            queue: The queue in which a new run waits for a slot, such as `reports.key(customer)`,
+                or its name. The default is that of the workflow.
+            priority: From -1000 to 1000. A queue admits higher priorities first. The default is 0.
+            queue_timeout: How long a new run may wait in its queue. It then ends as timed out.
+            debounce: Begin the run only when no start of its ID has come for this long, with the
+                newest input. If a run of the ID has begun, one next run follows it.
+            debounce_max: The longest time for which further starts can put a debounced run off.
             wait_for_worker: With False, a client's `start`, `signal_with_start` and `Run.signal`
                 return once the server has stored the call, also while no worker is connected. A
                 refusal is then reported to operators, not raised. An engine that runs workflows
@@ -95,7 +110,17 @@ class StartView:
         options = self._options.updated(on_conflict, reuse, version, request_id, search)
         if wait_for_worker is not None:
             options = replace(options, waits_for_worker=wait_for_worker)
-        return self._with_options(options.with_run_options(delay, timeout, timeout_grace, memo))
+        return self._with_options(
+            options.with_run_options(
+                delay,
+                timeout,
+                timeout_grace,
+                memo,
+                (queue, priority, queue_timeout),
+                debounce,
+                debounce_max,
+            )
+        )
 
     def _with_options(self, options: StartOptions) -> Self:
         view = object.__new__(type(self))
@@ -113,6 +138,13 @@ class EngineCalls(StartView, CompletionCalls):
         from fusee.embed.schedules import Schedules  # Most applications have none.
 
         return Schedules(self)
+
+    @property
+    def queues(self) -> Queues:
+        """Lists the queues of runs, and pauses, resumes and resizes them."""
+        from fusee.embed.queues import Queues  # A late import (LI-1).
+
+        return Queues(self._client, self._new_id)
 
     @property
     def limits(self) -> Limits:
@@ -139,7 +171,8 @@ class EngineCalls(StartView, CompletionCalls):
             PayloadMismatch: The arguments do not match the workflow's signature.
             EncodeError: An argument cannot be stored.
             StorageFull: The disk is nearly full.
-            Overloaded: The engine has too much work waiting. Nothing was started.
+            UnknownQueue: No code has declared the queue.
+            Overloaded: The engine or the queue has too much work waiting. Nothing was started.
             NoQuorum: In a group, no primary answered for 30 s. Nothing was started.
             OutcomeUnknown: In a group, the run may have been started. Retry with the error's
                 `request_id`.

@@ -68,6 +68,7 @@ if TYPE_CHECKING:
     from fusee.runtime.backends.bootstrap import PendingOpen
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.health import HealthMonitor
+    from fusee.sdk.queues import Queue
     from fusee.web.frontend import WebFrontend
     from fusee.wire.calls import StartMessage
 
@@ -139,6 +140,7 @@ class Engine(OpenableEngine):
         *,
         workflows: Workflows | UnsetType = UNSET,
         limits: Iterable[Limit | RateLimit] = (),
+        queues: Iterable[Queue] = (),
         config: StrPath | EngineConfig | None = None,
         drain: Duration | UnsetType = UNSET,
         sync_threads: int | UnsetType = UNSET,
@@ -179,6 +181,7 @@ class Engine(OpenableEngine):
             workflows: The workflows that this engine can start and replay. With the URL of a server
                 they may be left out. The engine is then a client: it executes no runs, and can
                 start any workflow that a worker has.
+            queues: Queues that no workflow has, and that are no globals of a workflow's module.
             limits: Limits to register now, so that they can be listed and changed before a step
                 uses them. Those in the workflows' own modules are found without this.
             config: The configuration file to read, or an `EngineConfig` to use instead of the file
@@ -270,7 +273,7 @@ class Engine(OpenableEngine):
             accept_unknown_workflows=accept_unknown_workflows,
         )
         environment, opening = Environment(), OpenProgress()
-        registry = Registry(() if workflows is UNSET else workflows, limits)
+        registry = Registry(() if workflows is UNSET else workflows, limits, queues)
         cipher = resolve_cipher(key, settings)
         if is_server_url(settings):
             # Imported here because the other modes need none of it.
@@ -545,7 +548,9 @@ class Engine(OpenableEngine):
             definition.retention_s,
             is_acknowledged,
             _NO_TRACE_CONTEXT,
-            options.sent_options,
+            options.sent_options
+            if definition.queue is None
+            else definition.queue._as_default(options.run_options),
         )
         if message is not None:
             request = with_message(request, message)
@@ -560,6 +565,8 @@ class Engine(OpenableEngine):
         except OutcomeUnknown as error:
             error.request_id = request_id
             raise
+        if began.is_next:
+            return Run(client, workflow_id, None, codec, after=began.ordinal)
         return Run(
             client,
             workflow_id,

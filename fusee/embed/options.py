@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any, get_args
+from typing import TYPE_CHECKING, Any, get_args
 
 import msgspec
 
@@ -13,6 +13,9 @@ from fusee.engine.commands.start import OnConflict, Reuse, StartPolicy
 from fusee.record.attributes import Attributes, changed
 from fusee.sdk.ops.search import SearchChange, check_count, collect
 from fusee.sdk.retry import Duration
+
+if TYPE_CHECKING:
+    from fusee.sdk.queues import Queue
 
 
 class StartOptions(msgspec.Struct, frozen=True):
@@ -35,9 +38,18 @@ class StartOptions(msgspec.Struct, frozen=True):
         timeout: Duration | None,
         timeout_grace: Duration | None,
         memo: Mapping[str, Any] | None,
+        queued: tuple[Queue | str | None, int | None, Duration | None],
+        debounce: Duration | None,
+        debounce_max: Duration | None,
     ) -> StartOptions:
         """Return a copy with the given options of the run replaced; see `RunOptions.updated`."""
         options = self.run_options.updated(delay, timeout, timeout_grace, memo)
+        if queued != (None, None, None):
+            from fusee.sdk.queues import with_queue  # A late import (LI-1).
+
+            options = with_queue(options, *queued)
+        options = options.debounced(debounce, debounce_max)
+        options.check_policy(self.policy.on_conflict, self.policy.reuse)
         sent = None if options.is_empty else options
         return msgspec.structs.replace(self, run_options=options, sent_options=sent)
 

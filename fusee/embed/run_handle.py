@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, get_args, overload
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast, get_args, overload
 
 from fusee.api.requests import (
     EVERY_POSITION,
@@ -63,7 +63,7 @@ class Run(Generic[R]):
     A handle is cheap and holds no state of the run. Cancelling a call on it never cancels the run.
     """
 
-    __slots__ = ("_client", "_codec", "id", "input_differs", "ordinal", "started_by_me")
+    __slots__ = ("_after", "_client", "_codec", "id", "input_differs", "ordinal", "started_by_me")
 
     def __init__(
         self,
@@ -73,7 +73,11 @@ class Run(Generic[R]):
         codec: Codec,
         started_by_me: bool = False,
         input_differs: bool = False,
+        *,
+        after: int | None = None,
     ) -> None:
+        self._after = after
+        """For a debounced start whose run does not exist yet, the run that it will follow."""
         self._client = client
         self._codec = codec
         self.id = workflow_id
@@ -109,6 +113,11 @@ class Run(Generic[R]):
             TimeoutError: `timeout` has passed. The run itself continues.
         """
         timeout_s = None if timeout is None else seconds(timeout)
+        if self._after is not None:
+            request = ResultRequest(self.id, self._after, timeout_s, is_next=True)
+            return cast(
+                "R", outcome_of(self.id, (await self._client.call(request))[1], self._codec)
+            )
         ordinal, closed = await self._client.call(ResultRequest(self.id, self.ordinal, timeout_s))
         value: R = outcome_of(f"{self.id}/{ordinal}", closed, self._codec)
         return value

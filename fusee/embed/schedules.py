@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Protocol
 
 from msgspec.structs import replace
 
+from fusee.api.run_options import RunOptions
 from fusee.client.schedules import NO_OPTIONS, ScheduleClient, with_options
 from fusee.sdk.schedules.calendar import rules_of
 from fusee.sdk.workflow import Workflow
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.embed.loop_bridge import LoopBridge
     from fusee.sdk.ops.search import SearchChange
+    from fusee.sdk.queues import Queue
     from fusee.sdk.retry import Duration
     from fusee.sdk.schedules.calendar import Calendar
     from fusee.sdk.schedules.messages import Put, ScheduleInfo, ScheduleListRow
@@ -65,6 +67,9 @@ class Schedules:
         version: str | None = None,
         timeout: Duration | None = None,
         search: Iterable[SearchChange] | None = None,
+        queue: Queue | str | None = None,
+        priority: int | None = None,
+        queue_timeout: Duration | None = None,
     ) -> Schedules:
         """Return a view whose `put` uses these options. An option that is left out keeps its value.
 
@@ -83,6 +88,9 @@ class Schedules:
                 or the newest one that follows it and is registered when a run starts.
             timeout: The time limit of each run.
             search: The initial search attributes of each run.
+            queue: The queue of each run. The default is that of the workflow.
+            priority: The priority of each run in its queue.
+            queue_timeout: How long each run may wait in its queue.
 
         Raises:
             ValueError: An option has an invalid value.
@@ -100,6 +108,9 @@ class Schedules:
             version=version,
             timeout=timeout,
             search=search,
+            queue=queue,
+            priority=priority,
+            queue_timeout=queue_timeout,
         )
         return Schedules(self._engine, options)
 
@@ -142,6 +153,10 @@ class Schedules:
                 f"put takes a function decorated with @fusee.workflow, not {workflow!r}"
             )
         options = self._options.definition
+        if options.queue is not None and workflow.queue is not None:
+            options = replace(
+                options, queue=workflow.queue._as_default(RunOptions(queue=options.queue)).queue
+            )
         definition = replace(
             options,
             timing=replace(options.timing, rules=rules_of(when)),
@@ -241,6 +256,9 @@ class SyncSchedules:
         version: str | None = None,
         timeout: Duration | None = None,
         search: Iterable[SearchChange] | None = None,
+        queue: Queue | str | None = None,
+        priority: int | None = None,
+        queue_timeout: Duration | None = None,
     ) -> SyncSchedules:
         """Return a view whose `put` uses these options; see `Schedules.options`."""
         view = self._schedules.options(
@@ -255,6 +273,9 @@ class SyncSchedules:
             version=version,
             timeout=timeout,
             search=search,
+            queue=queue,
+            priority=priority,
+            queue_timeout=queue_timeout,
         )
         return SyncSchedules(view, self._bridge)
 

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
     from fusee.embed.bulk import NamedRun, SyncBulk
     from fusee.embed.loop_bridge import LoopBridge
+    from fusee.embed.queues import SyncQueues
     from fusee.embed.run_handle import Run, SignalDropped
     from fusee.embed.run_list import RunList
     from fusee.embed.schedules import SyncSchedules
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from fusee.engine.reset_types import Reapply
     from fusee.sdk.messages import QueryCaller, SignalSender, UpdateSender
     from fusee.sdk.ops.search import SearchChange
+    from fusee.sdk.queues import Queue
     from fusee.sdk.retry import Duration
     from fusee.sdk.workflow import Workflow
 
@@ -93,6 +95,11 @@ class SyncEngine:
         timeout: Duration | None = None,
         timeout_grace: Duration | None = None,
         memo: Mapping[str, Any] | None = None,
+        queue: Queue | str | None = None,
+        priority: int | None = None,
+        queue_timeout: Duration | None = None,
+        debounce: Duration | None = None,
+        debounce_max: Duration | None = None,
         wait_for_worker: bool | None = None,
     ) -> SyncEngine:
         """Return this engine with options for `start` and `run`; see `Engine.options`."""
@@ -106,9 +113,21 @@ class SyncEngine:
             timeout=timeout,
             timeout_grace=timeout_grace,
             memo=memo,
+            queue=queue,
+            priority=priority,
+            queue_timeout=queue_timeout,
+            debounce=debounce,
+            debounce_max=debounce_max,
             wait_for_worker=wait_for_worker,
         )
         return SyncEngine(view, self._bridge)
+
+    @property
+    def queues(self) -> SyncQueues:
+        """Lists and changes queues; see `Engine.queues`."""
+        from fusee.embed.queues import SyncQueues  # A late import (LI-1).
+
+        return SyncQueues(self._engine.queues, self._bridge)
 
     @property
     def limits(self) -> SyncLimits:

@@ -1,6 +1,6 @@
 """Apply a run's control state to its code: cancellation, pause, delayed start and deadline.
 
-A run that is paused or delayed is *suspended*. Its code is not in memory, so it takes no turn and
+A paused, delayed or queued run is *suspended*. Its code is not in memory, so it takes no turn and
 starts no step, and the paths of other runs need no check for that (CT-4). One timer, at
 `CONTROL_POSITION`, stands for the end of the delay, the deadline and the end of the grace period.
 
@@ -19,7 +19,15 @@ from fusee.engine.run_state import RunControl, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import ControlState, read_control
 from fusee.record.group import ONE_RECORD
-from fusee.record.kinds import CANCEL_POSITION, Action, Closed, Controlled, Outcome, Status
+from fusee.record.kinds import (
+    CANCEL_POSITION,
+    Action,
+    Closed,
+    Controlled,
+    Outcome,
+    QueueStage,
+    Status,
+)
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -28,6 +36,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import AnyRecord
 
 TIMEOUT_REASON = "the run reached its time limit"
+QUEUE_TIMEOUT_REASON = "the run got no slot of its queue within its queue_timeout"
 
 
 def state_of(run: RunState) -> ControlState:
@@ -43,7 +52,7 @@ def state_of(run: RunState) -> ControlState:
 
 
 def is_suspended(core: Core, run: RunState) -> bool:
-    """Return whether a run is paused, or its delayed start has not come yet."""
+    """Return whether a run is paused, lacks its slot, or its delay has not ended."""
     return state_of(run).is_suspended(core.log.now_us())
 
 
@@ -103,6 +112,10 @@ def may_load(core: Core, run: RunState) -> bool:
     A paused run is loaded only to answer queries.
     """
     assert run.control is not None
+    if run.control.state.needs_slot and core.queues is not None:
+        core.queues.settle(run, run.control.state)
+        if not run.is_open:
+            return False
     notice_deadline(core, run)
     state, now_us = run.control.state, core.log.now_us()
     if state.is_suspended(now_us) and not run.queries:
@@ -199,12 +212,16 @@ def with_reason(run: RunState, closed: Closed) -> Closed:
 
 
 def inherited_records(run: RunState, now_us: int) -> list[AnyRecord]:
-    """Return the records that pass the memo, the deadline and a pending cancellation on (CT-7)."""
+    """Return the records that pass on the options, the slot and the pending requests (CT-7)."""
     assert run.control is not None
     state = run.control.state
     records: list[AnyRecord] = []
-    if state.options.deadline_us or state.options.memo:
+    if state.options.deadline_us or state.options.memo or state.options.ancestor_slots:
         records.append(replace(state.options, at_us=now_us, start_us=0))
+    if state.queued is not None:
+        records.append(replace(state.queued, at_us=now_us, stage=QueueStage.KEPT))
+    if state.next_start is not None:
+        records.append(replace(state.next_start, at_us=now_us))
     if state.cancel is not None and state.is_cancel_pending:
         records.append(replace(state.cancel, at_us=now_us))
     return records

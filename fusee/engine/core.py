@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
     from fusee.base.ids import ShardId, Ticket
+    from fusee.base.measurements import QueueUsage
     from fusee.engine.commit_log import CommitLog
     from fusee.engine.meter import Meter
     from fusee.engine.permits import PermitTable
@@ -38,9 +39,10 @@ if TYPE_CHECKING:
     from fusee.engine.run_index import IndexMiss
     from fusee.engine.step_task import StepExecutor, StepTask
     from fusee.engine.turn_split import Messages
+    from fusee.journal.control import ControlState
     from fusee.journal.history import History
     from fusee.journal.machine import JournalLimits, Machine
-    from fusee.record.kinds import AnyRecord
+    from fusee.record.kinds import AnyRecord, QueueOptions, Started
 
 
 WARNING = 30
@@ -104,6 +106,53 @@ class MessageQueue(Protocol):
         ...
 
 
+class RunQueues(Protocol):
+    """Keeps the runs of queues in step with their admitter: `queues.runs.QueuedRuns`."""
+
+    def resolve(
+        self, workflow: str, version: str, given: QueueOptions | None
+    ) -> QueueOptions | None:
+        """Return the given queue of a start, or else its workflow's. Raises `CommandRefusal`."""
+        ...
+
+    def plan(
+        self, workflow_id: str, started: Started, following: Sequence[AnyRecord]
+    ) -> Sequence[AnyRecord]:
+        """Return the records that follow `started` if the run has a queue, else `following`.
+
+        Raises `CommandRefusal` if the queue refuses the run, and on a worker `IndexMiss`.
+        """
+        ...
+
+    def note_start(self, run: RunState, following: Sequence[AnyRecord]) -> None:
+        """Follow a start whose records `plan` has returned."""
+        ...
+
+    def note(self, run: RunState, records: Sequence[AnyRecord]) -> None:
+        """Follow the `Queued` records among those that a run appends."""
+        ...
+
+    def note_end(self, run: RunState) -> None:
+        """Free the slot of a run that has ended, if it has one."""
+        ...
+
+    def note_stored(self, run: RunState) -> None:
+        """Note that an open run has left memory."""
+        ...
+
+    def settle(self, run: RunState, state: ControlState) -> None:
+        """Have a run without a slot join its queue, leave it, or end, as its state demands."""
+        ...
+
+    def usage(self) -> dict[str, QueueUsage]:
+        """Return the figures of each queue for the metrics. A worker has none."""
+        ...
+
+    def on_timer(self) -> None:
+        """Handle the timer at `QUEUES_POSITION`."""
+        ...
+
+
 class Wakeup:
     """What decides when the pump iterates next. The pump resets both flags.
 
@@ -143,6 +192,7 @@ class Core:
         "on_hold",
         "on_unobserved_failure",
         "permits",
+        "queues",
         "random",
         "ready",
         "reign_began_us",
@@ -218,6 +268,8 @@ class Core:
         self.storage_full = False
         self.permits = permits
         """The executor's table of limits; None if the engine runs no steps."""
+        self.queues: RunQueues | None = None
+        """None unless the engine leads or is a worker, and a queue exists."""
         self.reign_began_us = 0
         """When this engine began to run workflows: at its opening, or as the primary."""
         self.encryption = EncryptionState(table, is_deferred=defers_encryption)
@@ -242,6 +294,10 @@ class Core:
     def replace_permits(self, permits: PermitTable[StepTask] | None) -> None:
         """Take permits from another table: a worker's remote one, or that of a server's reign."""
         self.permits = permits
+
+    def replace_queues(self, queues: RunQueues | None) -> None:
+        """Use the queues of a new reign, or none."""
+        self.queues = queues
 
     def measure(self, meter: Meter) -> None:
         """Count the work from now on."""

@@ -15,6 +15,7 @@ from fusee.engine.control import (
     notice_deadline,
     queue_cancellation,
 )
+from fusee.engine.next_start import is_unreadable
 from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
@@ -28,8 +29,15 @@ def control_timer_fired(core: Core, run: RunState) -> None:
     if core.draining:
         return  # The next primary arms the timer again.
     state = run.control.state
+    if state.needs_slot:
+        if run.held is None:
+            core.queue(run)
+        elif core.queues is not None:
+            core.queues.settle(run, state)
+        return
     if state.grace_start_us and state.limit_us <= core.log.now_us():
-        terminate(core, run, TIMEOUT_REASON, Status.TIMED_OUT)
+        if not is_unreadable(state):  # Otherwise an engine that has the key ends the run.
+            terminate(core, run, TIMEOUT_REASON, Status.TIMED_OUT)
         return
     notice_deadline(core, run)
     arm_control_timer(core, run)

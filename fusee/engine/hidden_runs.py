@@ -23,10 +23,13 @@ if TYPE_CHECKING:
         LeasesChanged,
         LimitsChanged,
         NamespaceChosen,
+        QueuesChanged,
         RatesUsed,
     )
 
-    HiddenRecord = CallStored | LeasesChanged | LimitsChanged | NamespaceChosen | RatesUsed
+    HiddenRecord = (
+        CallStored | LeasesChanged | LimitsChanged | NamespaceChosen | QueuesChanged | RatesUsed
+    )
 
 
 def hidden_groups(

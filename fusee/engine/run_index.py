@@ -15,7 +15,7 @@ import msgspec
 from fusee.base.checksum import NO_HASH
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Container
+    from collections.abc import Callable, Collection, Container
 
     from fusee.engine.projection.fold import RunRow
     from fusee.record.kinds import Status
@@ -56,6 +56,36 @@ class IndexMiss(Exception):
         self.when_known = when_known
 
 
+class StoredQueues(Protocol):
+    """What the store knows about the runs of queues. It may be behind the runs in memory."""
+
+    def priorities(self, queue: str) -> list[int]:
+        """Return the priorities that have waiting runs."""
+        ...
+
+    def next_key(self, queue: str, priority: int, key_min: int) -> int | None:
+        """Return the lowest key from `key_min` on that has a waiting run."""
+        ...
+
+    def next_waiter(
+        self, queue: str, priority: int, key: int, after: tuple[int, int]
+    ) -> tuple[str, int, int, int] | None:
+        """Return ID, ordinal, order and number of the first run after an order and a number."""
+        ...
+
+    def slots(self, queue: str) -> list[tuple[str, int, int]]:
+        """Return ID, ordinal and key of the runs that have a slot."""
+        ...
+
+    def count_waiting(self, queue: str, without: Collection[tuple[str, int]]) -> int:
+        """Return how many runs wait, leaving out some runs."""
+        ...
+
+    def count_paused(self, queue: str) -> int:
+        """Return how many paused runs have a slot."""
+        ...
+
+
 class RunIndex(Protocol):
     """Reads the store on the engine's thread. Each call is one look-up of about 10 µs.
 
@@ -80,6 +110,11 @@ class RunIndex(Protocol):
     @property
     def last_number(self) -> int:
         """The number of the newest run. Runs are numbered in the order in which they started."""
+        ...
+
+    @property
+    def queues(self) -> StoredQueues | None:
+        """Reads the runs of queues. None on a worker, and without a store."""
         ...
 
     def last_ordinal(self, workflow_id: str) -> int:
@@ -130,6 +165,7 @@ class NothingStored:
     applied_hash = NO_HASH
     open_count = 0
     last_number = 0
+    queues = None
 
     def last_ordinal(self, workflow_id: str) -> int:
         """Return 0."""

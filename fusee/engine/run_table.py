@@ -41,7 +41,17 @@ NAMESPACE_ID = "     "
 """The ID of the run that stores the namespace of transactional steps."""
 WAITING_CALLS_ID, REFUSED_CALLS_ID = "      ", "       "
 """The IDs of the runs that hold a server's stored calls."""
-HIDDEN_IDS = (LIMITS_ID, LEASES_ID, RATES_ID, NAMESPACE_ID, WAITING_CALLS_ID, REFUSED_CALLS_ID)
+QUEUES_ID = " " * 9
+"""The ID of the run that stores the settings of the queues."""
+HIDDEN_IDS = (
+    QUEUES_ID,
+    LIMITS_ID,
+    LEASES_ID,
+    RATES_ID,
+    NAMESPACE_ID,
+    WAITING_CALLS_ID,
+    REFUSED_CALLS_ID,
+)
 """Lists, counts and exports leave out the runs of these IDs; see `engine.hidden_runs`."""
 ENCRYPTION_MARKER = "\0encryption"
 """The ID of the deleted run that says that a directory uses encryption. No user can choose it."""
@@ -192,6 +202,10 @@ class RunTable:
     def is_gone(self, workflow_id: str, ordinal: int) -> bool:
         """Whether a run was deleted that the store may still have."""
         return ordinal in self._gone.get(workflow_id, ())
+
+    def gone_runs(self) -> list[tuple[str, int]]:
+        """Return the ID and ordinal of each run for which `is_gone` holds."""
+        return [(workflow_id, ordinal) for _, workflow_id, ordinal in self._gone_ops]
 
     def last_gone(self, workflow_id: str) -> int:
         """Return the highest ordinal of an ID for which `is_gone` holds, or 0."""

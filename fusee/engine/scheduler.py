@@ -10,6 +10,7 @@ from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING
 
+from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import BLOCKED_TURNS_MAX
 from fusee.engine.commands.limits import load_limits
 from fusee.engine.commands.restore_pause import load_pause
@@ -24,18 +25,25 @@ from fusee.engine.residency.crash_loop import BLOCKED_LOOP, CrashLoopGuard
 from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.takeover import ActiveRunLoader, TakeoverReplay
 from fusee.engine.run_state import Hold, RunState
-from fusee.engine.run_table import RATES_ID, WAITING_CALLS_ID
+from fusee.engine.run_table import QUEUES_ID, RATES_ID, WAITING_CALLS_ID
 from fusee.engine.stored_rates import load_rates
-from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION, PREFETCH_POSITION, TRIAL_POSITION
+from fusee.engine.timers import (
+    CONTROL_POSITION,
+    PARKED_POSITION,
+    PREFETCH_POSITION,
+    QUEUES_POSITION,
+    TRIAL_POSITION,
+)
 from fusee.engine.turns import deliver, load, replay_one, timer_fired
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping, Sequence
     from contextlib import AbstractContextManager
 
     from fusee.engine.core import Core
     from fusee.engine.residency.timer_index import TimerIndex
     from fusee.engine.run_index import RunIndex
+    from fusee.record.kinds import QueueOptions, QueueRule
 
 _CALLS_WAIT = (
     "a server has stored starts or signals in this directory that no worker has executed, and an"
@@ -46,7 +54,16 @@ _CALLS_WAIT = (
 class RunScheduler:
     """Drives one `Core`. Not thread-safe: use it on the core's thread."""
 
-    __slots__ = ("_loader", "_loop_keeper", "core", "has_injected_crashes", "parking", "takeover")
+    __slots__ = (
+        "_default_queues",
+        "_loader",
+        "_loop_keeper",
+        "_queue_rules",
+        "core",
+        "has_injected_crashes",
+        "parking",
+        "takeover",
+    )
 
     def __init__(
         self, core: Core, loop_keeper: Callable[[], AbstractContextManager[None]] = nullcontext
@@ -60,6 +77,14 @@ class RunScheduler:
         self.takeover: TakeoverReplay | None = None
         """Set from the start of a reign until the runs that it inherited are replayed."""
         self._loader = ActiveRunLoader(core.table)
+        self._queue_rules: Sequence[QueueRule] | None = None
+        self._default_queues: Mapping[tuple[str, str], QueueOptions] = {}
+
+    def declare_queues(
+        self, rules: Sequence[QueueRule], defaults: Mapping[tuple[str, str], QueueOptions]
+    ) -> None:
+        """Take the queues of the code, and those of its workflows. Without code, none admits."""
+        self._queue_rules, self._default_queues = rules, defaults
 
     def run_turns(self, turns_max: int) -> int:
         """Run at most `turns_max` ready turns, round-robin over runs; return how many ran."""
@@ -125,6 +150,10 @@ class RunScheduler:
             key = core.timers.pop_due(now_us)
             if key is None:
                 break
+            if key.position == QUEUES_POSITION:
+                assert core.queues is not None, "the timer ends with the reign"
+                core.queues.on_timer()
+                break  # It may be due again at once, and the admitted runs need their turns.
             if takeover is not None and takeover.withholds(key):
                 continue
             if key.position == PREFETCH_POSITION:
@@ -183,6 +212,7 @@ class RunScheduler:
             self.core.say([(WARNING, _CALLS_WAIT)])
         load_rates(self.core, partial(append_hidden, self.core, RATES_ID), hashes_keys=True)
         self.core.note_reign_start()
+        self._begin_queues()
         CrashLoopGuard(self.core, may_blame=not self.has_injected_crashes).install()
         # Only a standalone engine reads its active runs from the store after this point.
         finish_copies(self.core, also_when_recalled=dues is None)
@@ -191,6 +221,16 @@ class RunScheduler:
         for key in list(self.core.table.sending):
             resume_outbox(self.core, *key)
         self.advance_takeover()
+
+    def _begin_queues(self) -> None:
+        try:
+            is_used = bool(self._queue_rules or self.core.table.last_ordinal(QUEUES_ID))
+        except RunStoreDamaged:
+            is_used = False  # The engine must open, and its runs without a slot stay suspended.
+        if is_used:
+            from fusee.engine.queues.runs import begin_queues  # A late import (LI-1).
+
+            begin_queues(self.core, self._queue_rules, self._default_queues)
 
     def advance_takeover(self) -> None:
         """Replay the next inherited runs, and end the takeover when none is left."""
@@ -202,6 +242,8 @@ class RunScheduler:
     def end_reign(self) -> None:
         """Stop waking runs and drop all timers: another replica leads."""
         self.takeover = self.core.crash_guard = None
+        if self.core.shards is None:  # A worker keeps what its server has told it.
+            self.core.queues = None
         self.core.timers.clear()  # Disarming them one by one would double the time of a deposition.
         self.parking.end()
 

@@ -18,6 +18,8 @@ PREFETCH_POSITION = -2
 """The position of the timer that reads the next due parked runs from the store."""
 CONTROL_POSITION = -4
 """The position of the timer for a run's delayed start, its deadline and its grace period."""
+QUEUES_POSITION = -5
+"""The position of the timer that admits queued runs."""
 TRIAL_POSITION = -18
 """The position of the timer that checks the runs that are suspected of a crash loop."""
 

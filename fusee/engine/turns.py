@@ -29,6 +29,7 @@ from fusee.engine.encryption import no_key_hold, unreadable_hold
 from fusee.engine.finishing import note_stage, report_unread
 from fusee.engine.inbox import release_weight
 from fusee.engine.lifecycle import hold, hold_for, unload
+from fusee.engine.next_start import begin_next_run
 from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import release_attempt
@@ -119,7 +120,7 @@ def load(core: Core, run: RunState) -> None:
             if links.must_notify and not run.viewing:
                 return  # The receipt queues the run again (CH-7).
         if history.control is not None:
-            run.control = RunControl(history.control)
+            run.control, run.started = RunControl(history.control), history.started  # QU-9
             if not run.viewing and not control.may_load(core, run):
                 return
         first_turn_us, signals.stage = history.first_turn_us, history.stage
@@ -397,8 +398,9 @@ def close(core: Core, run: RunState, program: Program) -> None:
     """End a run: append its last group, then release everything that waited for the end."""
     ending = program.ending
     assert ending is not None
+    asked = None
     if run.control is not None:
-        ending = control.final_outcome(run, ending)
+        ending, asked = control.final_outcome(run, ending), run.control.state.next_start
     records = program.machine.out
     program.machine.out = []
     if program.pending:
@@ -410,9 +412,10 @@ def close(core: Core, run: RunState, program: Program) -> None:
     if ending.next_start is None:
         end = Closed(ending.status, core.log.recent_us, ending.payload)
         run.end = end if run.control is None else control.with_reason(run, end)
-        records.append(run.end)
-        core.table.close(run, ending.status)
-        marks |= CLOSES
+        if asked is None:
+            records.append(run.end)
+            core.table.close(run, ending.status)
+            marks |= CLOSES
     if run.outbox:
         append_with_messages(core, run, records, marks)
     elif records:
@@ -421,6 +424,9 @@ def close(core: Core, run: RunState, program: Program) -> None:
         started = ending.next_start()
         updates = inherited_updates(core, run, len(started.input))
         continue_as_new.start_next_run(core, run, started, ending.unseen, updates)
+    elif asked is not None and run.end is not None:
+        core.table.close(run, ending.status)
+        core.append_together([(run, [run.end], CLOSES), begin_next_run(core, run, asked)])
     if program.said:
         core.gate.when(run.last_ticket, core.say, program.take_log_lines())
     if (
@@ -456,6 +462,8 @@ def closed(
     assert run.closed_status is not None, "the table knows of the end first"
     if reports_unread and (run.signals is None or run.signals.count):
         report_unread(core, run)
+    if core.queues is not None:
+        core.queues.note_end(run)
     if core.signal_callers:
         core.wake_signal_callers(run)
     unload(core, run)

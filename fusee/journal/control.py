@@ -128,6 +128,12 @@ class ControlState(msgspec.Struct, eq=False):
             return min(start_us + self.options.grace_us, LATEST_US)
         return self.options.deadline_us
 
+    def leaving_records(self, now_us: int) -> list[Queued]:
+        """Return the record by which the run stops waiting in its queue, if it waits."""
+        if self.queued is None or not self.is_waiting:
+            return []
+        return [replace(self.queued, at_us=now_us, stage=QueueStage.LEFT)]
+
     def is_suspended(self, now_us: int) -> bool:
         """Return whether the code must not advance, as it is paused, delayed or queued."""
         return self.is_paused or self.needs_slot or now_us < self.start_us

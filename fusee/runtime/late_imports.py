@@ -22,6 +22,14 @@ if TYPE_CHECKING:
 LOGGER = logger("fusee")
 DELAY_S = 1.0
 LATE_MODULES = (
+    "fusee.sdk.queues",
+    "fusee.embed.queues",
+    "fusee.engine.commands.debounce",
+    "fusee.engine.queues",
+    "fusee.engine.queues.policy",
+    "fusee.engine.queues.settings",
+    "fusee.engine.queues.admitter",
+    "fusee.engine.queues.runs",
     "fusee.wire.frame",
     "fusee.admin.messages",
     "fusee.admin.socket.connection",

@@ -183,6 +183,8 @@ class Runtime:
         self.scheduler.has_injected_crashes = environment.has_injected_crashes
         self.runner.bind(self.core)
         self.runner.permits.register(self.registry.limits)
+        if not self.registry.is_empty:
+            self.scheduler.declare_queues(self.registry.queues, self.registry.default_queues)
         self._wire_pump()
         parts = self._collect_parts()
         self.controller = backend.create_controller(parts)

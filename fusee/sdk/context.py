@@ -51,6 +51,7 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import OnCancel
     from fusee.journal.machine import Machine
     from fusee.sdk.activation import Activation
+    from fusee.sdk.queues import Queue
     from fusee.sdk.run_log import RunLog
     from fusee.sdk.workflow import Workflow
 
@@ -169,6 +170,9 @@ class Context:
         search: Iterable[SearchChange] | None = None,
         delay: Duration | None = None,
         memo: Mapping[str, Any] | None = None,
+        queue: Queue | str | None = None,
+        priority: int | None = None,
+        queue_timeout: Duration | None = None,
     ) -> Context:
         """Return a context whose steps and children use these options, which override `@step`.
 
@@ -189,6 +193,9 @@ class Context:
             search: The initial search attributes of a child.
             delay: How long after its start a child's code begins.
             memo: The memo of a child.
+            queue: The queue of a child. The default is that of its workflow, and not this run's.
+            priority: The priority of a child in its queue; see `Engine.options`.
+            queue_timeout: How long a child may wait in its queue.
 
         Returns:
             A new context for the same run. Options that are None keep their current values.
@@ -200,6 +207,8 @@ class Context:
         context._child_options = self._child_options.updated(
             close_policy, on_conflict, reuse, version, search, on_cancel, timeout, delay, memo
         )
+        if queue is not None or priority is not None or queue_timeout is not None:
+            context._child_options = context._child_options.queued(queue, priority, queue_timeout)
         return context
 
     # ------------------------------------------------------------ children
@@ -221,8 +230,9 @@ class Context:
 
         Returns:
             A handle. Awaiting it returns the child's result, or raises as `Run.result` does. If the
-            start is refused, it raises `AlreadyRunning`, `AlreadyFinished`, `UnknownWorkflow` or
-            `ChildLimitExceeded`. In server mode, a child waits for a worker that has its code.
+            start is refused, it raises `AlreadyRunning`, `AlreadyFinished`, `UnknownWorkflow`,
+            `UnknownQueue`, `Overloaded` or `ChildLimitExceeded`. In server mode, a child waits for
+            a worker that has its code.
 
         Raises:
             PayloadMismatch: If the arguments do not fit the workflow.

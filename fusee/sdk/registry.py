@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import inspect
+import sys
 from collections.abc import Iterable
 from typing import Any
 
@@ -11,6 +12,7 @@ import msgspec
 from fusee.base.errors import UnknownWorkflow
 from fusee.base.logging import logger
 from fusee.base.version_order import follows, in_order, newest_versions, unordered_text
+from fusee.record.kinds import QueueOptions, QueueRule
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.limits import LimitOption, rules_of, uses_of
 from fusee.sdk.step import limits_in_modules
@@ -22,7 +24,12 @@ LOGGER = logger("fusee")
 class Registry:
     """The workflows that an engine was opened with. A name may have several versions."""
 
-    def __init__(self, workflows: Iterable[Workflow[Any, Any]], limits: LimitOption = ()) -> None:
+    def __init__(
+        self,
+        workflows: Iterable[Workflow[Any, Any]],
+        limits: LimitOption = (),
+        queues: Iterable[object] = (),
+    ) -> None:
         self._by_name: dict[str, dict[str, Workflow[Any, Any]]] = {}
         self._chosen: dict[tuple[str, str | None], str] = {}
         if not isinstance(workflows, Iterable):  # pyright: ignore[reportUnnecessaryIsInstance]
@@ -47,6 +54,15 @@ class Registry:
         found = limits_in_modules(workflow.fn for workflow in self)
         self.limits = rules_of([*uses_of(limits, "limits"), *found])
         """The definitions of the limits that are known before any step runs."""
+        self.queues: list[QueueRule] = []
+        """The queues that were passed, that a workflow has, or that are globals of its module."""
+        self.default_queues: dict[tuple[str, str], QueueOptions] = {
+            (one.name, one.version): one.queue.options for one in self if one.queue is not None
+        }
+        if queues or "fusee.sdk.queues" in sys.modules:  # Otherwise no `Queue` exists.
+            from fusee.sdk.queues import rules_of_queues
+
+            self.queues = rules_of_queues(queues, self)
 
     def __iter__(self) -> Any:
         return (w for versions in self._by_name.values() for w in versions.values())

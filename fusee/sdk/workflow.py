@@ -7,7 +7,17 @@ from collections.abc import Awaitable, Callable, Coroutine, Iterable, Iterator
 from datetime import timedelta
 from functools import cached_property
 from math import ceil
-from typing import Any, Concatenate, Generic, ParamSpec, Protocol, TypeVar, cast, overload
+from typing import (
+    TYPE_CHECKING,
+    Any,
+    Concatenate,
+    Generic,
+    ParamSpec,
+    Protocol,
+    TypeVar,
+    cast,
+    overload,
+)
 
 from fusee.base.durations import seconds
 from fusee.base.errors import EncodeError
@@ -16,6 +26,9 @@ from fusee.record.codec.signature import CallSignature
 from fusee.record.kinds import RETENTION_S
 from fusee.record.main_module import workflow_modules
 from fusee.sdk.context import Context
+
+if TYPE_CHECKING:
+    from fusee.sdk.queues import Queue
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -38,6 +51,7 @@ class Workflow(Generic[P, R_co]):
         version: str,
         hold_on: tuple[type[BaseException], ...] = (),
         retention: Retention = RETENTION_S,
+        queue: Queue | None = None,
     ) -> None:
         if not inspect.iscoroutinefunction(fn):
             raise TypeError(f"a workflow is an `async def`, {fn!r} is not")
@@ -48,6 +62,7 @@ class Workflow(Generic[P, R_co]):
         self.version = check_name(version, what="workflow version")
         self.hold_on = _check_hold_on(hold_on)
         self.retention_s = _retention_s(retention)
+        self.queue = None if queue is None else _check_queue(queue)
         try:
             _ = self.signature
         except EncodeError as error:
@@ -121,6 +136,16 @@ def _check_hold_on(classes: tuple[type[BaseException], ...]) -> tuple[type[BaseE
     return classes
 
 
+def _check_queue(queue: object) -> Queue:
+    from fusee.sdk.queues import Queue  # A late import (LI-1).
+
+    if not isinstance(queue, Queue):
+        raise TypeError(f"queue={queue!r}: give a fusee.Queue, which defines the bounds")
+    if queue.options.key:
+        raise ValueError(f"queue {queue.name!r} has a key; give the key in the options of a start")
+    return queue
+
+
 def _first_of(
     error: BaseException, classes: tuple[type[BaseException], ...]
 ) -> BaseException | None:
@@ -145,6 +170,7 @@ def workflow(
     version: str = "1",
     hold_on: tuple[type[BaseException], ...] = (),
     retention: Retention = RETENTION_S,
+    queue: Queue | None = None,
 ) -> Callable[[WorkflowFunction[P, R]], Workflow[P, R]]: ...
 def workflow(
     fn: WorkflowFunction[P, R] | None = None,
@@ -154,6 +180,7 @@ def workflow(
     version: str = "1",
     hold_on: tuple[type[BaseException], ...] = (),
     retention: Retention = RETENTION_S,
+    queue: Queue | None = None,
 ) -> Workflow[P, R] | Callable[[WorkflowFunction[P, R]], Workflow[P, R]]:
     """Define a workflow from an `async def f(ctx, ...)`.
 
@@ -168,6 +195,7 @@ def workflow(
         retention: How long a finished run is kept, with its result and journal. Afterwards its ID
             is free for a new run. The default is 7 days, and the minimum is one minute. None keeps
             it forever.
+        queue: The queue in which its runs wait, unless their start names another.
 
     Returns:
         The `Workflow`, or a decorator that makes one.
@@ -179,6 +207,6 @@ def workflow(
     """
 
     def define(target: WorkflowFunction[P, R]) -> Workflow[P, R]:
-        return Workflow(target, name, version, hold_on, retention)
+        return Workflow(target, name, version, hold_on, retention, queue)
 
     return define if fn is None else define(fn)

@@ -53,6 +53,10 @@ class ControlRecorder:
         run = run_to_control(core, workflow_id, request.ordinal, action)
         by = request.by if core.log.format_level >= FormatLevel.ACTORS else ""
         if action is Action.TERMINATE:
+            if state_of(run).next_start is not None:  # It may be encrypted (QU-10).
+                text = f"a debounced start follows run {run.key}, and only a worker can record it"
+                error = Overloaded(f"{text}; start a worker, or pause the run")
+                raise CommandRefusal(error, core.log.appended)
             self._terminate(run, request.reason, request_id, by)
             return ControlResult(run.ordinal)
         if run.is_copy_pending:  # No record may come before the rest of its copy (RE-3).
@@ -88,7 +92,8 @@ class ControlRecorder:
             changed.add(child_id)
             reason = policy.reason if has_reasons else ""
             if policy.terminates:
-                self._terminate(child, reason, b"")
+                if state_of(child).next_start is None:
+                    self._terminate(child, reason, b"")
             elif state_of(child).cancel is None and not child.is_copy_pending:
                 self._append(child, [Controlled(Action.CANCEL, self._time_for(child), reason)])
 
@@ -97,6 +102,7 @@ class ControlRecorder:
         records: list[AnyRecord] = [Closed(Status.TERMINATED, now_us, reason=reason)]
         if request_id:
             records.insert(0, Controlled(Action.TERMINATE, now_us, reason, request_id, by))
+        records[:0] = state_of(run).leaving_records(now_us)
         receivers = list(read_links(run).receivers(run.facts().parent, Status.TERMINATED))
         for link in receivers:
             if isinstance(link, ChildLink) and (policy := close_policy_for(self._core, run, link)):

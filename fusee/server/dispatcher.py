@@ -157,7 +157,7 @@ class ServerHandlers:
 
     def _is_end_without_data(self, request: requests.Request[Any]) -> bool:
         """Return whether a request awaits a termination that has no reason, and so needs no key."""
-        if not isinstance(request, requests.ResultRequest) or request.is_exact:
+        if not isinstance(request, requests.ResultRequest) or request.is_exact or request.is_next:
             return False
         run = self._core.table.follow(request.workflow_id, request.ordinal)
         if run is None or run.closed_status is not Status.TERMINATED:

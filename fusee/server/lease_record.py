@@ -17,7 +17,7 @@ from fusee.record.kinds import LeasesChanged
 if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.run_table import RunTable
-    from fusee.record.kinds import LimitsChanged
+    from fusee.record.kinds import LimitsChanged, QueuesChanged
     from fusee.server.shared_log import SharedLog
 
 _NO_LEASES = LeasesChanged(0, 0, 0, ())
@@ -36,7 +36,7 @@ def append_leases(log: SharedLog, leases: LeasesChanged) -> Ticket:
 
 
 def replace_hidden_run(
-    log: SharedLog, hidden_id: str, record: LeasesChanged | LimitsChanged
+    log: SharedLog, hidden_id: str, record: LeasesChanged | LimitsChanged | QueuesChanged
 ) -> Ticket:
     """Append the run that holds a record under a reserved ID, and delete its predecessor."""
     last = log.last_ordinal(hidden_id)

@@ -31,6 +31,7 @@ from fusee.server.keys import KeyInUse
 from fusee.server.leases import LeaseTable
 from fusee.server.outages import Outages
 from fusee.server.permits import PermitService
+from fusee.server.queues import QueueService
 from fusee.server.remote_code import announce_code
 from fusee.server.routing import CallRouter
 from fusee.server.session import SessionError
@@ -116,6 +117,8 @@ class Reign:
             clock=clock,
             guarded=parts.pump.guarded,
         )
+        self.queues = QueueService(core, self.log, self.leases, clock)
+        self.log.on_folded = self.queues.follow
         self.is_encrypted = has_marker(core)
         """Whether the encryption marker is committed, or precedes every further append."""
         self.key = KeyInUse(core.table, clock)
@@ -146,6 +149,8 @@ class Reign:
             messages.RequestPermits: self.permits.request,
             messages.PermitsUsed: self.permits.note_started,
             messages.ReturnPermits: self.permits.take_back,
+            messages.DeclareQueues: self.queues.declare,
+            messages.AskPlace: self.queues.ask_place,
             messages.Holds: self._holds.report,
             messages.Released: lambda session, said: self.leases.release(session, said.leases),
             messages.Leave: lambda session, _: self.leases.leave(session),
@@ -201,6 +206,7 @@ class Reign:
         if (owner := self.leases.shards[shard].session) is not None:
             self._hangs.tell(owner, shard)
         self.stored.send_all()
+        self.queues.ask_again(shard)
         self.router.send_queued(shard)
 
     def on_released(self, session: Session, shard: int) -> None:
@@ -225,6 +231,7 @@ class Reign:
         for shard, code in self._holds.wanted_code():
             self._census.note_wanted(shard, code)
         self.permits.tick()
+        self.queues.tick()
         self.outages.tick()
         self.stored.tick()
 
@@ -232,6 +239,7 @@ class Reign:
         """End the reign, after all of its sessions. The recorded leases stay as they are (SV-7)."""
         self._census.set_active(False)
         self.permits.close()
+        self.queues.close()
         self.stored.close()
         self.router.check_queues(is_final=True)
 
@@ -282,6 +290,7 @@ class Reign:
                 raise SessionError(EndReason.BAD_MESSAGE, "a heartbeat must follow the welcome")
             session.has_joined = True
             LOGGER.info("worker %s of release %s has joined", session.name, session.version)
+            self.queues.on_joined(session)
             self.leases.join(session)
             self.outages.on_joined(session)
             self._publish_code()
@@ -369,6 +378,8 @@ class Reign:
 def can_read(table: RunTable, request: requests.Request[Any]) -> bool:
     """Return whether the committed records answer a request, without the run's code."""
     if isinstance(request, requests.ResultRequest):
+        if request.is_next:
+            return False
         find = table.find if request.is_exact else table.follow
         run = find(request.workflow_id, request.ordinal)
         return run is None or run.closed_status is not None

@@ -18,7 +18,13 @@ from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import BATCH_CLOSE_BYTES, ID_BYTES_MAX, KIB
 from fusee.engine.run_state import RunState
-from fusee.engine.run_table import LEASES_ID, RATES_ID, REFUSED_CALLS_ID, WAITING_CALLS_ID
+from fusee.engine.run_table import (
+    LEASES_ID,
+    QUEUES_ID,
+    RATES_ID,
+    REFUSED_CALLS_ID,
+    WAITING_CALLS_ID,
+)
 from fusee.log.batch import BATCH_BYTES_MAX
 from fusee.record.group import (
     CLOSES,
@@ -47,7 +53,7 @@ if TYPE_CHECKING:
 TICKET_BYTES_MAX = BATCH_BYTES_MAX - 4 * KIB
 """The groups of one ticket must fit in one batch, with its header and its table of sections."""
 UNUSED_IDS_MAX = 10_000
-_SERVER_IDS = (LEASES_ID, RATES_ID, WAITING_CALLS_ID, REFUSED_CALLS_ID)
+_SERVER_IDS = (LEASES_ID, QUEUES_ID, RATES_ID, WAITING_CALLS_ID, REFUSED_CALLS_ID)
 _FINAL_STATUSES = frozenset(Status) - {Status.RUNNING}
 
 Head = tuple[int, int, bool]
@@ -79,6 +85,8 @@ class SharedLog:
         self._core = core
         self._fold = fold
         self._on_start = on_start
+        self.on_folded: Callable[[list[Group]], None] = lambda groups: None
+        """Called with committed groups, once the table has them and their worker is told."""
         self._heads: dict[str, Head] = {}
         """The IDs with an uncommitted start or end."""
         self._unused: set[str] = set()
@@ -158,6 +166,10 @@ class SharedLog:
                 del heads[workflow_id]
         if session is not None:
             session.send(Committed(ticket, op))
+        try:
+            self.on_folded(decoded)
+        except Exception as error:
+            self._on_failure(error)
 
     def _noting_first_runs(self, groups: list[Group]) -> Iterator[Group]:
         """Yield checked groups, and spare the table a second look-up for each new ID."""

@@ -11,7 +11,7 @@ import sqlite3
 from typing import TYPE_CHECKING, NamedTuple
 from zlib import crc32
 
-from fusee.store import rollups, summaries
+from fusee.store import queued_runs, rollups, summaries
 from fusee.store.sqlite_version import STRICT
 
 if TYPE_CHECKING:
@@ -37,6 +37,13 @@ class DerivedTable(NamedTuple):
 
 
 DERIVED = (
+    DerivedTable(
+        queued_runs.NAMES,
+        queued_runs.SCHEMA,
+        queued_runs.fill,
+        queued_runs.write,
+        queued_runs.delete,
+    ),
     DerivedTable(
         ("summaries",),
         summaries.SCHEMA,

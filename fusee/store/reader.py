@@ -20,6 +20,7 @@ from fusee.engine.run_index import Due, StoredRun
 from fusee.record.group import decode_records, first_and_last, join_journal
 from fusee.record.kinds import Started, Status
 from fusee.store.failures import is_damage
+from fusee.store.queued_runs import QueueReader
 from fusee.store.rows import PAGE, check_row, decoded, first_expiry_us, read_journals, read_runs
 
 if TYPE_CHECKING:
@@ -126,6 +127,11 @@ class Reader:
     def last_number(self) -> int:
         """How many runs have been started."""
         return self.state.last_number
+
+    @property
+    def queues(self) -> QueueReader:
+        """Reads the runs of queues."""
+        return QueueReader(self._ask)
 
     def last_ordinal(self, workflow_id: str) -> int:
         """Return the last ordinal of an ID, 0 if it never had a run."""

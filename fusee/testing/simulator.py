@@ -141,7 +141,8 @@ class Simulator:
             registry: Registry = ColdRegistry(workflows, real.modules)
         else:
             registry = Registry(workflows)
-        registry.limits = real.limits
+        registry.limits, registry.queues = real.limits, real.queues
+        registry.default_queues = real.default_queues
         return registry
 
     @overload

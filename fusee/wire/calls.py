@@ -158,6 +158,8 @@ class StartReply(CallStruct, frozen=True, tag="began"):
     ordinal: Ordinal
     started_by_me: bool
     input_differs: bool
+    is_next: bool = False
+    """A debounced start has asked for the run that follows this one and its chain."""
 
 
 class SignalReply(CallStruct, frozen=True, tag="taken"):

@@ -23,10 +23,11 @@ from fusee.base.limits import (
     KEYS_MAX,
     LIMIT_NAMES_MAX,
     ORDINAL_MAX,
+    QUEUE_NAMES_MAX,
     SHARD_COUNT,
     WORKER_WORKFLOWS_MAX,
 )
-from fusee.record.kinds import LimitRule
+from fusee.record.kinds import LimitRule, QueueRule
 from fusee.wire.calls import Id, Name, Number, Ordinal
 from fusee.wire.hello import Identity, Text
 
@@ -490,6 +491,45 @@ class ReturnPermits(Message, frozen=True, tag="return_permits"):
     number: Number
 
 
+# ---------------------------------------------------------------- queues, from format level 5 on
+
+
+class DeclareQueues(Message, frozen=True, tag="declare_queues"):
+    """The queues that a worker's code defines."""
+
+    rules: Annotated[list[QueueRule], Meta(max_length=QUEUE_NAMES_MAX)]
+
+
+class QueueRules(Message, frozen=True, tag="queue_rules"):
+    """All queues, with the bounds in force."""
+
+    rules: list[QueueRule]
+
+
+class Admit(Message, frozen=True, tag="admit"):
+    """A run has a slot: record its admission if it still waits with this `Queued.order`."""
+
+    workflow_id: Id
+    ordinal: Ordinal
+    order: Count
+    state: IdState | None
+
+
+class AskPlace(Message, frozen=True, tag="ask_place"):
+    """Ask whether a run may start in a queue that has `max_waiting`."""
+
+    queue: Name
+    workflow_id: Id
+
+
+class PlaceAnswer(Message, frozen=True, tag="place"):
+    """The answer to `AskPlace`. The server keeps the place for the start for 10 s."""
+
+    queue: Name
+    workflow_id: Id
+    has_place: bool
+
+
 ToServer = (
     Heartbeat
     | Released
@@ -504,6 +544,8 @@ ToServer = (
     | RequestPermits
     | PermitsUsed
     | ReturnPermits
+    | DeclareQueues
+    | AskPlace
     | LookUp
     | ListActive
     | ListDue
@@ -525,6 +567,9 @@ ToWorker = (
     | StopStragglers
     | Committed
     | PermitsGranted
+    | QueueRules
+    | Admit
+    | PlaceAnswer
     | Found
     | ActiveRuns
     | DueRuns

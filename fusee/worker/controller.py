@@ -21,6 +21,7 @@ from fusee.worker.dispatcher import WorkerHandlers
 from fusee.worker.holds import HoldReporter
 from fusee.worker.message_sender import MessageSender
 from fusee.worker.permits import RemotePermits
+from fusee.worker.queues import RemoteQueues
 from fusee.worker.routed_calls import RoutedCallHandler
 from fusee.worker.router import ClientRouter, WorkerRouter
 from fusee.worker.shards import ShardOwner
@@ -88,6 +89,7 @@ class WorkerController:
             lambda on_grant, on_conflict: RemotePermits(link.send, on_grant, on_conflict)
         )
         self._permits.register(parts.registry.limits)
+        self._queues = RemoteQueues(core, parts.registry, index, link.send)
         core.table.is_encrypted = False
         self._handlers: dict[type, Callable[[Any], None]] = {
             messages.Committed: self._on_committed,
@@ -95,6 +97,9 @@ class WorkerController:
             messages.ServerState: self._on_state,
             messages.RemoteCode: lambda said: parts.remote_versions.replace(said.versions),
             messages.PermitsGranted: self._permits.on_granted,
+            messages.QueueRules: self._queues.on_rules,
+            messages.Admit: self._queues.on_admit,
+            messages.PlaceAnswer: self._queues.on_place,
             messages.Grant: self._on_grant,
             messages.Hangs: self._on_hangs,
             messages.Revoke: self._on_revoke,
@@ -202,6 +207,7 @@ class WorkerController:
     def on_session_end(self) -> None:
         """See `SessionListener.on_session_end`."""
         self.shards.end_session()
+        self._queues.end_session()
         self._routed.cancel_all()
         self.local.fail_waiters(NotPrimary("the session with the server has ended"))
         self.router.on_session_end()
@@ -227,6 +233,8 @@ class WorkerController:
     def _on_state(self, state: messages.ServerState) -> None:
         core = self._core
         self._log.on_state(state)
+        if self._takes_shards:
+            self._queues.declare()
         core.note_space(state.is_storage_full)
         if state.is_paused and not core.is_paused and self._takes_shards:
             LOGGER.warning("%s", PAUSED_TEXT)

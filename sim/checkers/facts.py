@@ -32,6 +32,7 @@ from fusee.record.kinds import (
     Completed,
     Continues,
     Controlled,
+    Debounced,
     Delivered,
     Described,
     LinkRecord,
@@ -39,6 +40,7 @@ from fusee.record.kinds import (
     Outcome,
     Parked,
     Patched,
+    Queued,
     Reset,
     Resumed,
     Scheduled,
@@ -153,7 +155,7 @@ class Facts:
         if run in self.closed:
             self.contradictions.append(f"{run}: {record!r} after its end")
         if not self._is_from_outbox(run, record) and not isinstance(
-            record, SignalReceived | Controlled | Resumed
+            record, SignalReceived | Controlled | Resumed | Debounced | Queued
         ):
             # These can arrive during a replay, so the run's next turn may have an earlier time.
             self._passes(run, record)

@@ -5,7 +5,13 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.engine.run_state import RunState
-from fusee.engine.timers import PARKED_POSITION, PREFETCH_POSITION, TRIAL_POSITION, TimerKey
+from fusee.engine.timers import (
+    PARKED_POSITION,
+    PREFETCH_POSITION,
+    QUEUES_POSITION,
+    TRIAL_POSITION,
+    TimerKey,
+)
 from sim.checkers.parked_runs import stored_dues
 
 if TYPE_CHECKING:
@@ -18,6 +24,8 @@ def leftover_timers(core: Core) -> Iterator[str]:
     """Yield a message for each armed timer that no open run owns."""
     only_stored: list[TimerKey] = []
     for key in sorted(core.timers.live):
+        if key.position == QUEUES_POSITION and core.queues is not None:
+            continue
         if key.position in (PREFETCH_POSITION, TRIAL_POSITION):
             continue  # The engine's own timers.
         run = core.table.remembered(key.workflow_id)

@@ -52,6 +52,8 @@ def lost_wakeups(core: Core) -> Iterator[str]:
             state = run.control.state
             if CONTROL_POSITION in run.timers or (state.is_paused and not state.limit_us):
                 continue  # It is paused or delayed.
+            if state.is_waiting and not state.limit_us:
+                continue  # Its queue admits it; `sim.checkers.queues` checks that.
         if program is None and _posted_by(core, run):
             continue  # The receipt of its notice to its parent loads it.
         if program is None:

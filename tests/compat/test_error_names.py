@@ -29,7 +29,7 @@ BASE_ERRORS = """
     StorageFull UnknownHandler UnknownWorkflow UpdateFailed UpdateRejected UpgradeRequired
     WorkflowCancelled WorkflowError WorkflowFailed WorkflowFinished WorkflowTerminated
     WorkflowTimedOut
-    ScheduleNotFound CompletionFailed CompletionNotFound UnknownLimit
+    ScheduleNotFound CompletionFailed CompletionNotFound UnknownLimit UnknownQueue StepWorkerLost
 """
 PINNED = {
     **{f"fusee.base.errors:{name}": getattr(fusee, name) for name in BASE_ERRORS.split()},

@@ -7,6 +7,7 @@ so a test that reopens a directory also restarts the server.
 from __future__ import annotations
 
 import asyncio
+import math
 import shutil
 import tempfile
 from collections.abc import AsyncIterator, Sequence
@@ -23,6 +24,7 @@ from msgspec.structs import replace
 
 from fusee import EngineError, KeyMissing
 from fusee.embed.engine import Engine
+from fusee.engine.run_table import QUEUES_ID
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import EngineConfig
@@ -138,7 +140,20 @@ class ServedWorld(World):
             super().is_busy()
             or self.pipes.in_transit > 0
             or self.server.runtime.core.wakeup.is_awake
+            or (self.server.runtime.core.timers.next_due_us() or math.inf) <= self.clock.now_us
         )
+
+    def advance(self, seconds: float) -> None:
+        super().advance(seconds)
+        self.server.runtime.pump.wake()
+
+    def skip(self) -> bool:
+        """Go to the next due time, which is the server's if a queue waits for its rate."""
+        due_us = self.server.runtime.core.timers.next_due_us()
+        if due_us is None or due_us > (self.core.timers.next_due_us() or math.inf):
+            return super().skip()
+        self.advance(max(0, due_us - self.clock.now_us) / 1e6)
+        return True
 
     def record(self, message: object) -> None:
         if isinstance(message, Append):
@@ -165,7 +180,8 @@ async def open_served_world(
         socket = Path(sockets, "server.sock")
         server = Server.open(":memory:", socket=socket, lease=MANUAL_LEASE_S, environment=manual)
         async with server as world.server:
-            _append_log(server, log)
+            await _append_log(server, log)
+            _record_queue_settings(server, world.log)
             world.pipes = Pipes(lambda: server, world.record)
             opener = partial(
                 open_worker_backend, world.pipes, registry, config, manual, OpenProgress()
@@ -177,7 +193,24 @@ async def open_served_world(
                 yield world
 
 
-def _append_log(server: Server, log: Sequence[Sequence[bytes]]) -> None:
+async def _append_log(server: Server, log: Sequence[Sequence[bytes]]) -> None:
     for ticket in log:
         for data, group in zip(ticket, groups_of(ticket), strict=True):
             server.coordinator.reign.log.append_own(group.workflow_id, [data])
+    core = server.runtime.core
+    while core.gate.committed < core.log.appended:
+        await asyncio.sleep(0)
+    server.coordinator.reign.queues.admitter._load()  # As if the reign began after these groups.
+
+
+def _record_queue_settings(server: Server, log: Log) -> None:
+    """Add the settings of queues to a world's log. The server appends them, and no worker."""
+    shared = server.coordinator.reign.log
+    append_own = shared.append_own
+
+    def append(workflow_id: str, encoded: Sequence[bytes]) -> Any:
+        if workflow_id == QUEUES_ID:
+            log.append(list(encoded))
+        return append_own(workflow_id, encoded)
+
+    shared.append_own = append

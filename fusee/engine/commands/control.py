@@ -10,13 +10,14 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from fusee.base.errors import UpgradeRequired, WorkflowFinished
+from fusee.base.errors import KeyMissing, UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.engine.commands.cancel import cancel
 from fusee.engine.commands.terminate import terminate
 from fusee.engine.control import note_appended, state_of
 from fusee.engine.lifecycle import reload
 from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
+from fusee.engine.next_start import is_unreadable
 from fusee.engine.reserved_ids import check_not_schedule
 from fusee.engine.run_state import FinishedRun, RunState
 from fusee.record.kinds import Action, Controlled
@@ -64,6 +65,11 @@ def control(
     run = run_to_control(core, workflow_id, ordinal, action)
     group_count = len(run.groups)
     if action is Action.TERMINATE:
+        if is_unreadable(state_of(run)):
+            text = f"a debounced start waits for the end of run {run.key}, and needs its key"
+            raise CommandRefusal(
+                KeyMissing(f"{text}; add the key, or pause the run"), run.last_ticket
+            )
         return ControlResult(run.ordinal), terminate(
             core, run, reason, request_id=request_id, by=by
         )

@@ -116,7 +116,7 @@ def fork(
 
     copy = list(detached(Prefix(records, plan).records, ordinal))
     plan = replace(plan, groups=group_sizes(copy))
-    old = source.facts()
+    old = history.started  # With the input of a debounced start.
     # The fork keeps the format level and the Python version that its replay depends on.
     started = replace(
         old, at_us=plan.at_us, version=version or old.version, request_id=request_id, parent=None

@@ -70,11 +70,11 @@ def answer_suspended(core: Core, run: RunState, program: Program) -> None:
     """Answer the queries for which a paused or delayed run was replayed, and unload it again."""
     control = run.control
     assert control is not None
-    is_delayed = core.log.recent_us < control.state.start_us
+    is_delayed = core.log.recent_us < control.state.start_us or control.state.needs_slot
     ends_at_once = program.ending is not None and not program.machine.position
     if program.machine.out or ends_at_once or is_turn_discarded(program) or is_delayed:
         # The code has run further than its journal goes, and that state must not be revealed.
-        text = f"run {run.key} has not begun: its start is delayed, or it was paused before it"
+        text = f"run {run.key} has not begun: it is delayed or queued, or was paused before that"
         fail_queries(core, run, text)
     else:
         answer_queries(core, run)

@@ -52,6 +52,7 @@ from fusee.record.kinds import (
     Controlled,
     OpKind,
     Outcome,
+    QueueStage,
     Reset,
     Resumed,
     Scheduled,
@@ -400,7 +401,9 @@ def _start_successor(
     cut = cut_of_retry(records) if position is None else cut_at(records, position)
     plan = plan_of(core, source, records, request_id, cut, reapply, is_retry=position is None)
     copy = Prefix(records, plan).records
-    old = source.facts()
+    old, state = source.facts(), read_control([records])
+    if state.input is not None:
+        old = replace(old, input=state.input)
     notifies = old.parent is not None and core.log.format_level >= FormatLevel.RETRIED_LINKS
     plan = replace(plan, groups=group_sizes(copy), notifies_parent=notifies)
     plan = replace(plan, by=actor.by, reason=actor.reason)
@@ -414,6 +417,8 @@ def _start_successor(
     run = core.table.add(source.workflow_id, started)
     run.continues, run.reset = continues, plan
     core.append_together([*parts, (run, first, STARTS if copy else STARTS | INHERITED)])
+    if core.queues is not None:
+        core.queues.note(run, first)
     append_copy(core, run, copy)
     if open_source is not None:
         finish_termination(core, open_source, reports_unread=reapply == "none")
@@ -435,20 +440,27 @@ def options_of(
     """
     options: list[AnyRecord] = []
     pause: Controlled | None = None
+    state = read_control([records])
+    queues_again = state.queued is not None and (state.needs_slot or not is_open)
     now_us = plan.at_us
     for record in records:
         if isinstance(record, Configured):
-            copy = replace(record, at_us=now_us)
+            copy = replace(state.options, at_us=now_us)
             if plan.position > 1:  # The code has begun, perhaps because a cancel ended the delay.
                 copy = replace(copy, start_us=min(copy.start_us, plan.started_us))
             if timeout_us:
                 ends_us = min(now_us + timeout_us, LATEST_US)
                 copy = replace(copy, deadline_us=ends_us, timeout_us=timeout_us)
-            options.append(copy)
+            options.append(replace(copy, deadline_us=0) if queues_again else copy)
         elif isinstance(record, UpdatesKnown):
             options.append(replace(record, at_us=now_us))
         elif isinstance(record, Controlled) and record.action in (Action.PAUSE, Action.RESUME):
             pause = record if record.action == Action.PAUSE else None
+    if state.queued is not None:
+        stage = QueueStage.OUTSIDE if queues_again else QueueStage.KEPT
+        options.append(replace(state.queued, at_us=now_us, stage=stage))
+    if is_open and state.next_start is not None:
+        options.append(replace(state.next_start, at_us=now_us))
     if is_open and pause is not None:
         options.append(Controlled(Action.PAUSE, now_us, pause.reason, by=pause.by))
     return options

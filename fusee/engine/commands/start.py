@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Literal
 
 import msgspec
 
-from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull
+from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull, UnknownQueue
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
 from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.lookup import CommandRefusal, ticket_of
@@ -30,6 +30,7 @@ from fusee.record.group import STARTS
 from fusee.record.kinds import (
     OP_TRAITS,
     SCHEDULED_READ_ONLY,
+    Queued,
     Scheduled,
     Started,
     Status,
@@ -37,7 +38,7 @@ from fusee.record.kinds import (
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterable, Sequence
 
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
@@ -67,6 +68,8 @@ class StartAdmission(msgspec.Struct):
     input_differs: bool = False
     warning: str = ""
     """A warning to log if the new run may repeat the effects of an earlier one."""
+    is_next: bool = False
+    """A debounced start has asked for the run that follows `run` and its chain."""
 
 
 def start(
@@ -202,11 +205,15 @@ def _begin(
 ) -> StartAdmission:
     if core.storage_full and started.parent is None:
         raise _storage_full(core)
+    if following or core.queues is not None:
+        following = _with_queue(core, workflow_id, started, following)
     run = core.table.add(workflow_id, started)
     if along:
         ticket = core.append_together([(run, [started, *following], STARTS), *along])
     else:
         ticket = core.append(run, [started, *following], STARTS)
+    if core.queues is not None:
+        core.queues.note_start(run, following)
     core.queue(run)
     return StartAdmission(run, ticket, True)
 
@@ -219,12 +226,46 @@ def _replace(
     along: Sequence[Part],
 ) -> StartAdmission:
     """End the open run and begin the next one in one atomic group: no gap, no overlap."""
+    following = _with_queue(core, run.workflow_id, started, following)
     end = begin_termination(core, run, "replaced by a newer start")
     fresh = core.table.add(run.workflow_id, started)
     ticket = core.append_together([end, (fresh, [started, *following], STARTS), *along])
     finish_termination(core, run)
+    if core.queues is not None:
+        core.queues.note_start(fresh, following)
     core.queue(fresh)
     return StartAdmission(fresh, ticket, True)
+
+
+def _with_queue(
+    core: Core, workflow_id: str, started: Started, following: Sequence[AnyRecord]
+) -> Sequence[AnyRecord]:
+    """Return the records that follow `started`, once its queue has accepted the run."""
+    if core.queues is not None:
+        return core.queues.plan(workflow_id, started, following)
+    for record in following:
+        if type(record) is Queued:
+            raise no_queues(core, record.options.name)
+    return following
+
+
+def no_queues(core: Core, name: str) -> CommandRefusal:
+    """Return the refusal of a start with a queue, on an engine that has none."""
+    return CommandRefusal(unknown_queue(name, ()), core.log.appended)
+
+
+def unknown_queue(name: str, known: Iterable[str]) -> UnknownQueue:
+    """Return the error for a queue that no code has declared, or for options without a queue."""
+    if not name:
+        return UnknownQueue(
+            "a priority, a key and a queue_timeout need a queue, and this workflow has none; give"
+            " one with the option queue, or with @workflow(queue=...)"
+        )
+    names = ", ".join(sorted(known)[:20]) or "none"
+    return UnknownQueue(
+        f"there is no queue {name!r} (known: {names}); pass it to Engine.open(queues=[...]) where"
+        " the workflows run"
+    )
 
 
 def _storage_full(core: Core) -> CommandRefusal:

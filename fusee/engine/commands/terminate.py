@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING
 
 from fusee.engine.control import state_of
 from fusee.engine.core import WARNING
+from fusee.engine.encryption import check_readable
 from fusee.engine.inbox import record_inbox
+from fusee.engine.next_start import begin_next_run
 from fusee.engine.turns import closed
 from fusee.record.group import CLOSES
 from fusee.record.kinds import Action, Closed, Controlled, Status
@@ -36,9 +38,28 @@ def terminate(
     by: str = "",
 ) -> Ticket:
     """Close an open run with `status`. The end is durable when the returned ticket commits."""
-    ticket = core.append(*begin_termination(core, run, reason, status, request_id, by))
+    parts = begin_end_of_chain(core, run, reason, status, request_id, by)
+    ticket = core.append(*parts[0]) if len(parts) == 1 else core.append_together(parts)
     finish_termination(core, run)
     return ticket
+
+
+def begin_end_of_chain(
+    core: Core,
+    run: RunState,
+    reason: str,
+    status: Status = Status.TERMINATED,
+    request_id: bytes = b"",
+    by: str = "",
+) -> list[Part]:
+    """Like `begin_termination`, and also start the run that a debounced start has asked for.
+
+    Raises `KeyMissing` or `DecodeError`, and changes nothing, if its input cannot be decrypted.
+    """
+    asked = state_of(run).next_start
+    check_readable(run, () if asked is None else (asked,))
+    end = begin_termination(core, run, reason, status, request_id, by)
+    return [end] if asked is None else [end, begin_next_run(core, run, asked)]
 
 
 def begin_termination(
@@ -59,6 +80,9 @@ def begin_termination(
     records: list[AnyRecord] = [Closed(status, now_us, reason=reason)]
     if request_id:
         records.insert(0, Controlled(Action.TERMINATE, now_us, reason, request_id, by))
+    if core.queues is not None:
+        records[:0] = state_of(run).leaving_records(now_us)
+        core.queues.note(run, records)
     core.table.close(run, status)
     return run, records, CLOSES
 
@@ -76,6 +100,8 @@ def _cut_off_text(run: RunState) -> str:
 
     A termination is meant to stop the main task, so that alone needs no warning.
     """
+    if state_of(run).needs_slot:
+        return ""
     if run.closed_status is Status.TIMED_OUT:
         text = "was still open at the end of its grace period (timeout_grace=)"
     elif state_of(run).is_cancel_delivered:

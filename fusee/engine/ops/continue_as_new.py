@@ -79,6 +79,8 @@ def start_next_run(
     if run.links is not None and (children := run.links.owned()):
         records.append(ChildrenInherited(fresh.ordinal, now_us, children))
     core.append_together([(run, [end], CLOSES), (fresh, records, marks)])
+    if core.queues is not None:
+        core.queues.note(fresh, records)
     if left:
         _copy_signals(core, fresh, _renumbered(left))
     core.queue(fresh)

@@ -23,6 +23,7 @@ class StartChild(Message, frozen=True, tag="start"):
 
     call: ChildScheduled
     trace_context: dict[str, str]
+    ancestor_slots: tuple[tuple[str, int], ...] = ()
 
 
 class SendSignal(Message, frozen=True, tag="signal"):

@@ -29,7 +29,11 @@ from fusee.engine.commands.cancel import begin_cancel, cancel, finish_cancel
 from fusee.engine.commands.control import has_request
 from fusee.engine.commands.signal import RUNS_SINCE_MAX, was_received
 from fusee.engine.commands.start import StartPolicy, start
-from fusee.engine.commands.terminate import begin_termination, finish_termination, terminate
+from fusee.engine.commands.terminate import (
+    begin_end_of_chain,
+    finish_termination,
+    terminate,
+)
 from fusee.engine.core import WARNING
 from fusee.engine.finishing import check_message
 from fusee.engine.lookup import CommandRefusal, find_open, not_found
@@ -52,7 +56,15 @@ from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import RunState
 from fusee.journal.links import Links
 from fusee.record.failure.encode import encode_failure
-from fusee.record.kinds import ChildStarted, Configured, Started, Status, WaiterAdded
+from fusee.record.kinds import (
+    ChildStarted,
+    Configured,
+    Queued,
+    QueueStage,
+    Started,
+    Status,
+    WaiterAdded,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -157,7 +169,7 @@ def _append(core: Core, part: Part, receipt: Receipt, delivery: Delivery) -> Non
     delivery.on_appended()
 
 
-def _runs_since(core: Core, workflow_id: str, at_us: int) -> Iterator[RunState | FinishedRun]:
+def runs_open_since(core: Core, workflow_id: str, at_us: int) -> Iterator[RunState | FinishedRun]:
     """Yield the kept runs of an ID that may have been open at or after a time, newest first."""
     last = core.table.last_ordinal(workflow_id)
     for ordinal in range(last, max(0, last - RUNS_SINCE_MAX), -1):
@@ -213,13 +225,21 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
         parent=message.sender,
     )
     options: list[AnyRecord] = []
-    if call.start_us or call.deadline_us or call.memo:
+    if call.start_us or call.deadline_us or call.memo or message.ancestor_slots:
         timeout_us = call.deadline_us and call.deadline_us - max(call.start_us, call.at_us)
         options.append(
             Configured(
-                now_us, call.start_us, call.deadline_us, call.grace_us, call.memo, timeout_us
+                now_us,
+                call.start_us,
+                call.deadline_us,
+                call.grace_us,
+                call.memo,
+                timeout_us,
+                message.ancestor_slots,
             )
         )
+    if call.queue is not None:
+        options.append(Queued(now_us, QueueStage.OUTSIDE, call.queue))
     receipt = Receipt(ordinal=core.table.last_ordinal(workflow_id) + 1, is_own=True)
     policy = StartPolicy(call.on_conflict, call.reuse)
     admitted = start(core, workflow_id, started, policy, options, delivery.parts(receipt))
@@ -240,7 +260,7 @@ def _attached_before(
     """Return the run to whose waiters an earlier delivery has added the call, if there is one."""
     call, waiter = message.call, replace(message.sender, depth=0)
     if call.is_lookup or call.on_conflict == "use_existing":
-        for run in _runs_since(core, workflow_id, call.at_us):
+        for run in runs_open_since(core, workflow_id, call.at_us):
             if waiter in (links_of(run) if isinstance(run, RunState) else read_links(run)).waiters:
                 return run
     return None
@@ -342,7 +362,7 @@ def _signal(core: Core, workflow_id: str, message: SendSignal, delivery: Deliver
     signal_id = f"{sender}/{message.sender.position}"
     if delivery.is_repeat and any(
         was_received(core, run, signal_id, message.name, message.payload) is not None
-        for run in _runs_since(core, workflow_id, message.at_us)
+        for run in runs_open_since(core, workflow_id, message.at_us)
     ):
         return ACCEPTED
     if message.child is None:
@@ -365,7 +385,7 @@ def _signal(core: Core, workflow_id: str, message: SendSignal, delivery: Deliver
 def _stop(core: Core, workflow_id: str, message: StopRun, delivery: Delivery) -> Receipt:
     request_id = _request_id("stop", message.sender)
     if message.child is None:
-        earlier = _runs_since(core, workflow_id, message.at_us) if delivery.is_repeat else ()
+        earlier = runs_open_since(core, workflow_id, message.at_us) if delivery.is_repeat else ()
         if any(has_request(run, request_id) for run in earlier):
             return ACCEPTED
         run = find_open(core, workflow_id, None)
@@ -379,8 +399,9 @@ def _stop(core: Core, workflow_id: str, message: StopRun, delivery: Delivery) ->
         run = child
     recorded_id = b"" if delivery.is_atomic else request_id
     if message.terminates:
-        end = begin_termination(core, run, message.reason, request_id=recorded_id)
-        _append(core, end, ACCEPTED, delivery)
+        ends = begin_end_of_chain(core, run, message.reason, request_id=recorded_id)
+        core.append_together([*delivery.parts(ACCEPTED), *ends])
+        delivery.on_appended()
         finish_termination(core, run)
     elif (part := begin_cancel(core, run, message.reason, recorded_id)) is not None:
         _append(core, part, ACCEPTED, delivery)

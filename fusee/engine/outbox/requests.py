@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.errors import AlreadyRunning, ChildLimitExceeded, StepCancelled, UnknownWorkflow
 from fusee.base.limits import CHILD_ID_BYTES_MAX, MIB
+from fusee.engine.control import state_of
 from fusee.engine.core import WARNING
 from fusee.engine.encryption import check_readable
 from fusee.engine.outbox.links import links_of
@@ -145,7 +146,8 @@ def message_for(
     """
     if isinstance(call, ChildScheduled):
         parent = OpRef(run.workflow_id, call.origin, call.position, _child_depth(run))
-        return StartChild(parent, call, run.facts().trace_context)
+        slots = () if core.queues is None else state_of(run).slots
+        return StartChild(parent, call, run.facts().trace_context, slots)
     links, sender = links_of(run), OpRef(run.workflow_id, call.origin, call.position)
     is_stop = call.op == OpKind.CANCEL
     if call.child in links.refusals and not is_stop:

@@ -22,18 +22,20 @@ from fusee.record.kinds import (
     CompletionStarted,
     Configured,
     Controlled,
+    Debounced,
     Encrypted,
     Finishing,
     OpKind,
     Outcome,
     Parked,
+    Queued,
     Scheduled,
     Stage,
     StepDropped,
     StoredRecord,
 )
 
-NOTABLE = (AttemptFailed, Controlled, Finishing)
+NOTABLE = (AttemptFailed, Controlled, Finishing, Queued)
 """The records that can keep a run from being `ACTIVE` although it calls a step after them."""
 FAILED_STEPS_MAX = 16
 """How many different errors of steps a summary keeps, to find the one that fails its run."""
@@ -87,6 +89,7 @@ class Summary(msgspec.Struct, omit_defaults=True):
     start_us: int = 0
     """When the run's delay ends, or 0 if it has ended."""
     is_paused: bool = False
+    needs_slot: bool = False
     is_finishing: bool = False
     failure: Problem | None = None
     """Set once the run has ended."""
@@ -98,6 +101,8 @@ class Summary(msgspec.Struct, omit_defaults=True):
             return OpenState.PAUSED
         if self.start_us:
             return OpenState.DELAYED
+        if self.needs_slot:
+            return OpenState.QUEUED
         if self.retries:
             return OpenState.RETRYING
         if self.is_finishing:
@@ -140,6 +145,10 @@ class Summary(msgspec.Struct, omit_defaults=True):
             case CompletionStarted() | StepDropped():
                 self.steps.pop(record.position, None)
                 self.retries.pop(record.position, None)
+            case Queued():
+                self.needs_slot = not record.has_slot
+            case Debounced() if type(record) is Debounced:
+                self.start_us = record.start_us
             case Configured():
                 self.start_us = record.start_us
             case Controlled(Action.PAUSE | Action.RESUME as action):

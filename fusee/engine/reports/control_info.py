@@ -72,9 +72,12 @@ def control_fields(history: History, turns: Iterable[Sequence[AnyRecord]]) -> di
     if state is None:
         return fields
     options = state.options
+    if state.queued is not None:
+        fields |= {"queue": state.queued.options.name, "priority": state.queued.options.priority}
     return fields | {
         "cancel_requested": state.cancel is not None,
         "paused": state.is_paused and history.closed is None,
+        "has_next_start": state.next_start is not None,
         "memo": _decode_memo(options.memo),
         "delayed_until": instant(options.start_us) if options.start_us else None,
         "deadline": instant(options.deadline_us) if options.deadline_us else None,

@@ -211,6 +211,12 @@ class RunInfo(msgspec.Struct, frozen=True):
     forked_from: str | None = None
     forked_from_ordinal: int | None = None
     """If a reset to a new ID started this run, the ID and the ordinal of its source."""
+    queue: str | None = None
+    """The name of the run's queue, if it has one."""
+    priority: int = 0
+    """Its priority in that queue."""
+    has_next_start: bool = False
+    """Whether a debounced start has asked for a run that follows this one."""
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
@@ -385,10 +391,14 @@ def _state(
         return OpenState.HELD
     if control is not None and control.is_paused:
         return OpenState.PAUSED
+    if control is not None and control.is_waiting:
+        return OpenState.QUEUED
     if control is not None and control.cancel is None and not history.has_turns:
         idle_since_us = run.parked().at_us if run.parked_turns else history.started.at_us
         if run.program is None and idle_since_us < control.start_us:
             return OpenState.DELAYED
+    if control is not None and control.needs_slot:
+        return OpenState.QUEUED  # It is about to join its queue.
     steps = [
         one
         for one in pending

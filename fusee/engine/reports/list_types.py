@@ -129,3 +129,41 @@ class BulkResult(msgspec.Struct, frozen=True):
     """How many have refused the call."""
     failures: list[BulkFailure] = []
     """The first 1,000 of those, with their reasons."""
+
+
+class QueueInfo(msgspec.Struct, frozen=True):
+    """One queue as `engine.queues.list()` returns it. A bound that does not apply is None.
+
+    Attributes:
+        name: The queue's name.
+        concurrency: How many runs may have a slot.
+        concurrency_per_key: How many runs of one key may have a slot.
+        rate: How many runs may be admitted in each period.
+        per_s: That period, in seconds.
+        burst: How many runs may be admitted at once.
+        max_waiting: How many runs may wait.
+        is_paused: Whether the queue admits no run.
+        is_changed: Whether `engine.queues.set` has replaced a bound that the code declares.
+        waiting: How many runs wait. Delayed and paused runs do not.
+        running: How many runs have a slot.
+        held: How many of those are held. They keep their slots.
+        paused: How many of those are paused. They keep their slots.
+        admitted: How many runs were admitted since this process began to lead.
+        waited_s: The total time for which those runs had waited.
+    """
+
+    name: str
+    concurrency: int | None
+    concurrency_per_key: int | None
+    rate: int | None
+    per_s: float | None
+    burst: int | None
+    max_waiting: int | None
+    is_paused: bool
+    is_changed: bool
+    waiting: int
+    running: int
+    held: int
+    paused: int
+    admitted: int
+    waited_s: float

@@ -224,7 +224,7 @@ class RunParker:
         return bool(self._left)
 
     def park_if_suspended(self, run: RunState) -> None:
-        """Park a run that is paused or delayed, unless something is still happening to it."""
+        """Park a paused, delayed or queued run, unless something is still happening to it."""
         core, control = self._core, run.control
         if control is None or run.program is not None or run.held is not None or core.draining:
             return
@@ -289,6 +289,8 @@ class RunParker:
             core.timers.cancel(key)
             self._schedule_prefetch(key.due_us - WINDOW_US // 2)  # `prefetch_timers` finds it then.
         core.table.release(run)
+        if core.queues is not None:
+            core.queues.note_stored(run)
         if key is not None:
             self._armed += 1
             if self._armed > 2 * self.window_runs_max:

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import OnCancel
     from fusee.journal.machine import Machine
     from fusee.sdk.activation import Activation
+    from fusee.sdk.queues import Queue
     from fusee.sdk.retry import Duration
     from fusee.sdk.workflow import Workflow
 
@@ -94,6 +95,15 @@ class ChildOptions(msgspec.Struct, frozen=True):
             on_cancel or self.on_cancel,
             self.run.updated(delay=delay, timeout=timeout, memo=memo),
         )
+
+    def queued(
+        self, queue: Queue | str | None, priority: int | None, queue_timeout: Duration | None
+    ) -> ChildOptions:
+        """Like `updated`, for the options of a queue."""
+        from fusee.sdk.queues import with_queue  # A late import (LI-1).
+
+        run = with_queue(self.run, queue, priority, queue_timeout)
+        return msgspec.structs.replace(self, run=run)
 
 
 NO_CHILD_OPTIONS = ChildOptions()
@@ -276,7 +286,12 @@ def record_child(
     name = f"{workflow_name} as {workflow_id}"
     position = activation.number_call(OpKind.CHILD, name, data, workflow_id)
     if (plain := _new_record(machine, position)) is not None:
-        times = options.run.record(plain.at_us)
+        run = (
+            options.run
+            if code is None or code.queue is None
+            else code.queue._as_default(options.run)
+        )
+        times = run.record(plain.at_us)
         retention_s = RETENTION_S if code is None else code.retention_s
         if registered is None and version:
             remote_s = services.remote_versions.retention_s(workflow_name, version)
@@ -304,6 +319,7 @@ def record_child(
                 deadline_us=times.deadline_us,
                 grace_us=times.grace_us,
                 memo=times.memo,
+                queue=run.queue,
             )
         )
     codec = None if code is None else code.signature.result_codec

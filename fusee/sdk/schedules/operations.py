@@ -147,7 +147,7 @@ def start_run(
         version=definition.version,
         passed_version=definition.passed_version,
         attributes=attributes,
-        run=RunOptions(timeout_us=definition.timeout_us, memo=memo),
+        run=RunOptions(timeout_us=definition.timeout_us, memo=memo, queue=definition.queue),
     )
     workflow, data = definition.workflow, definition.input
     return record_child(activation, ScheduledRun, workflow, run_id, lambda _: data, options)

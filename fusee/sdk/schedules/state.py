@@ -13,6 +13,7 @@ from typing import Literal
 import msgspec
 
 from fusee.record.attributes import Attribute
+from fusee.record.kinds import QueueOptions
 
 Overlap = Literal[
     "skip", "buffer_one", "buffer_all", "cancel_other", "terminate_other", "allow_all"
@@ -73,6 +74,7 @@ class Definition(msgspec.Struct, frozen=True):
     attributes: dict[str, Attribute] = {}
     passed_version: str | None = None
     """The version of the function given to `put`. It decides among versions that have no order."""
+    queue: QueueOptions | None = None
 
 
 class Waiting(msgspec.Struct):

@@ -1,0 +1,156 @@
+"""Debounced starts: many starts of one ID become few runs, and the newest input is never lost.
+
+state of the ID            what a debounced start does
+no open run                starts a run with a delay
+its run has not begun      `Debounced` replaces its input, and moves its beginning (QU-9)
+its run has begun          `NextStart` asks for one next run, or replaces that request (QU-10)
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.durations import LATEST_US
+from fusee.base.errors import AlreadyRunning, Backlogged, PayloadTooLarge, StorageFull
+from fusee.base.limits import DEBOUNCED_BYTES_MAX, DEBOUNCED_INPUT_BYTES_MAX, DEBOUNCED_STARTS_MAX
+from fusee.engine.commands.control import has_request
+from fusee.engine.commands.start import StartAdmission, StartPolicy, no_queues, start
+from fusee.engine.control import state_of
+from fusee.engine.lookup import CommandRefusal, ticket_of
+from fusee.engine.outbox.receiver import runs_open_since
+from fusee.engine.run_state import RunControl, records_of
+from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
+from fusee.journal.control import NO_OPTIONS
+from fusee.record.kinds import Configured, Debounced, NextStart, Queued
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import RunState
+    from fusee.journal.control import ControlState
+    from fusee.record.kinds import AnyRecord, Started
+
+
+def debounce(
+    core: Core,
+    workflow_id: str,
+    started: Started,
+    following: Sequence[AnyRecord],
+    wait_us: int,
+    wait_us_max: int,
+) -> StartAdmission:
+    """Like `start`, for a debounced one. `following` has its delay. Raises `CommandRefusal`."""
+    if (size_bytes := len(started.input)) > DEBOUNCED_INPUT_BYTES_MAX:
+        text = (
+            f"the input of a debounced start has {size_bytes:,} bytes, and the limit is"
+            f" {DEBOUNCED_INPUT_BYTES_MAX:,}; store the data elsewhere, and pass a reference"
+        )
+        too_large = PayloadTooLarge(text, size_bytes, DEBOUNCED_INPUT_BYTES_MAX)
+        raise CommandRefusal(too_large, core.gate.committed)
+    if (repeated := _find_repeated(core, workflow_id, started)) is not None:
+        return repeated
+    run = core.table.latest_open(workflow_id)
+    if run is None:
+        admitted = start(core, workflow_id, started, StartPolicy(reuse="allow"), following)
+        admitted.warning = ""  # Running again is the purpose of a debounced start.
+        return admitted
+    state, now_us = state_of(run), started.at_us
+    _check(core, run, state, started)
+    is_next = _has_begun(run, state, now_us) or run.facts().version != started.version
+    if state.next_start is not None:
+        is_next, since_us = True, state.next_start.since_us
+    else:
+        since_us = now_us if is_next else state.options.since_us or run.facts().at_us
+    start_us = min(now_us + wait_us, since_us + wait_us_max if wait_us_max else LATEST_US)
+    if is_next:
+        record: Debounced = _next_start(core, started, following, start_us, since_us)
+    else:
+        # A run in its queue keeps its place, and one that has had very many starts begins.
+        is_fixed = now_us >= state.start_us or _is_over(state, share=2)
+        start_us = state.start_us if is_fixed else max(start_us, now_us)
+        record = Debounced(now_us, started.request_id, started.input, start_us)
+    ticket = core.append(run, [record])
+    core.wake()
+    state.apply(record)
+    if run.control is not None:
+        run.control.state = state
+    elif run.program is not None or state.is_suspended(now_us):
+        run.control = RunControl(state)
+    if run.program is None and run.held is None:
+        core.disarm_timer(run, PARKED_POSITION)
+        core.disarm_timer(run, CONTROL_POSITION)
+        core.queue(run)  # It is no longer parked, and loading it arms its timers.
+    return StartAdmission(run, ticket, False, is_next=is_next)
+
+
+def _find_repeated(core: Core, workflow_id: str, started: Started) -> StartAdmission | None:
+    """Return what a recent attempt of this request has done. A repeat would undo a newer start."""
+    request_id = started.request_id
+    if (known := core.table.of_request(workflow_id, request_id)) is not None:
+        first = core.table.find(workflow_id, known.first_ordinal) or known
+        return StartAdmission(first, ticket_of(core, first), True)
+    for run in runs_open_since(core, workflow_id, started.at_us):
+        if has_request(run, request_id):
+            is_next = any(
+                type(record) is NextStart and record.request_id == request_id
+                for turn in records_of(run)
+                for record in turn
+            )
+            return StartAdmission(run, ticket_of(core, run), False, is_next=is_next)
+    return None
+
+
+def _check(core: Core, run: RunState, state: ControlState, started: Started) -> None:
+    if (workflow := run.facts().workflow) != started.workflow:
+        text = f"run {run.key} of this ID is open and runs {workflow!r}, not {started.workflow!r}"
+        raise CommandRefusal(AlreadyRunning(text, run), run.last_ticket)
+    if _is_over(state, share=1):
+        error = Backlogged(
+            f"run {run.key} has recorded {state.debounced_count:,} debounced starts with"
+            f" {state.debounced_bytes:,} bytes; nothing was done, so try again when it has ended"
+        )
+        raise CommandRefusal(error, run.last_ticket)
+    if core.storage_full:
+        full = StorageFull("the disk is nearly full, so no start is accepted; free some space")
+        raise CommandRefusal(full, core.gate.committed)
+
+
+def _is_over(state: ControlState, *, share: int) -> bool:
+    """Return whether the debounced starts of a run have reached 1/`share` of their bound."""
+    count, size_bytes = share * state.debounced_count, share * state.debounced_bytes
+    return count >= DEBOUNCED_STARTS_MAX or size_bytes >= DEBOUNCED_BYTES_MAX
+
+
+def _has_begun(run: RunState, state: ControlState, now_us: int) -> bool:
+    """Return whether the code may have seen the run's input, or will not work on a new one."""
+    if run.continues is not None or state.cancel is not None:
+        return True
+    return not (state.needs_slot or now_us < state.start_us)
+
+
+def _next_start(
+    core: Core, started: Started, following: Sequence[AnyRecord], start_us: int, since_us: int
+) -> NextStart:
+    options = next((one for one in following if type(one) is Configured), NO_OPTIONS)
+    queue = next((one.options for one in following if type(one) is Queued), None)
+    if core.queues is not None:
+        queue = core.queues.resolve(started.workflow, started.version, queue)
+    elif queue is not None:
+        raise no_queues(core, queue.name)
+    return NextStart(
+        started.at_us,
+        started.request_id,
+        started.input,
+        start_us,
+        since_us,
+        started.version,
+        started.python,
+        started.retention_s,
+        started.attributes,
+        started.trace_context,
+        options.memo,
+        options.timeout_us,
+        options.grace_us,
+        queue,
+    )

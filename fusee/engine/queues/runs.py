@@ -1,0 +1,273 @@
+"""The side of the runs: the `Queued` records by which a run joins its queue, and is admitted.
+
+    OUTSIDE ──its delay ends──> WAITING ──> ADMITTED ──continue-as-new, reset──> KEPT
+                                 │   ^
+             pause, or its end   v   │  resume
+                                 LEFT
+
+A run without a slot is suspended like a delayed one, and is parked at once (QU-1).
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.errors import ChildLimitExceeded, UpgradeRequired
+from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.engine.commands.start import no_queues
+from fusee.engine.commands.terminate import terminate
+from fusee.engine.control import QUEUE_TIMEOUT_REASON, state_of
+from fusee.engine.hidden_runs import append_hidden
+from fusee.engine.lookup import CommandRefusal
+from fusee.engine.next_start import is_unreadable
+from fusee.engine.queues.admitter import Admitter, queue_full
+from fusee.engine.run_state import RunControl, RunState
+from fusee.engine.run_table import QUEUES_ID
+from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
+from fusee.journal.control import NO_OPTIONS, ControlState
+from fusee.record.kinds import Configured, Queued, QueueOptions, QueueStage, Status
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping, Sequence
+
+    from fusee.base.measurements import QueueUsage
+    from fusee.engine.core import Core
+    from fusee.engine.queues.policy import Waiter
+    from fusee.engine.reports.list_types import QueueInfo
+    from fusee.record.kinds import AnyRecord, QueueRule, QueuesChanged, Started
+
+    Defaults = Mapping[tuple[str, str], QueueOptions]
+    """By name and version, the queue that a workflow declares."""
+
+
+class QueuedRuns:
+    """Implements `core.RunQueues`, and is the `AdmissionHost` of an engine that runs code."""
+
+    def __init__(self, core: Core, defaults: Defaults, *, has_code: bool = True) -> None:
+        self._core = core
+        self._defaults = defaults
+        self._has_code = has_code
+        self.admitter: Admitter | None = None
+        """None on a worker, whose server admits."""
+        self._last_order = 0
+        self._last_admitted: RunState | None = None
+
+    # ------------------------------------------------------------ starts
+
+    def resolve(
+        self, workflow: str, version: str, given: QueueOptions | None
+    ) -> QueueOptions | None:
+        """See `RunQueues.resolve`."""
+        if given is None or not given.name:
+            default = self._defaults.get((workflow, version))
+            if default is None and given is not None:
+                raise no_queues(self._core, "")
+            if default is None:
+                return None
+            given = replace(given or default, name=default.name)
+        if self._core.log.format_level < FormatLevel.QUEUES:
+            error = UpgradeRequired(level_needed("a start with a queue", FormatLevel.QUEUES))
+            raise CommandRefusal(error, self._core.gate.committed)
+        self._rule_of(given.name)
+        return given
+
+    def plan(
+        self, workflow_id: str, started: Started, following: Sequence[AnyRecord]
+    ) -> Sequence[AnyRecord]:
+        """See `RunQueues.plan`."""
+        configured, given = NO_OPTIONS, None
+        others: list[AnyRecord] = []
+        for record in following:
+            if type(record) is Configured:
+                configured = record
+            elif type(record) is Queued:
+                given = record.options
+            else:
+                others.append(record)
+        options = self.resolve(started.workflow, started.version, given)
+        if options is None:
+            return following
+        rule = self._rule_of(options.name)
+        if configured.ancestor_slots:
+            self._check_ancestors(workflow_id, rule, options.key, configured.ancestor_slots)
+        if rule.max_waiting:
+            self._check_room(workflow_id, rule)
+        if configured.start_us > started.at_us:
+            queued = Queued(started.at_us, QueueStage.OUTSIDE, options)
+        else:
+            queued = self._joining(started.at_us, options, 0)
+        if configured is NO_OPTIONS:
+            return queued, *others
+        return replace(configured, deadline_us=0), queued, *others  # It counts from the admission.
+
+    def _rule_of(self, name: str) -> QueueRule:
+        assert self.admitter is not None, "a worker overrides this"
+        rule = self.admitter.find(name).rule
+        self.admitter.save_declarations()  # The format level may have been raised in this reign.
+        return rule
+
+    def _check_ancestors(
+        self, workflow_id: str, rule: QueueRule, key: int, slots: Sequence[tuple[str, int]]
+    ) -> None:
+        """Refuse a child that needs room under a bound that an ancestor takes up (QU-7)."""
+        if rule.concurrency and any(name == rule.name for name, _ in slots):
+            bound, advice = "concurrency", "another queue"
+        elif rule.concurrency_per_key and (rule.name, key) in slots:
+            bound, advice = "concurrency_per_key", "another key or queue"
+        else:
+            return
+        error = ChildLimitExceeded(
+            f"the child {workflow_id!r} was not started: an ancestor holds a slot of queue"
+            f" {rule.name!r} under its {bound}, so parents that fill the queue would wait for"
+            f" their children for ever; give the child {advice}"
+        )
+        raise CommandRefusal(error, self._core.log.appended)
+
+    def _check_room(self, workflow_id: str, rule: QueueRule) -> None:
+        assert self.admitter is not None, "a worker overrides this"
+        queue = self.admitter.find(rule.name)
+        if queue.waiting >= rule.max_waiting and self.may_admit() is not None:
+            self.admitter.admit_from(queue)  # Runs that have room do not count.
+        if queue.waiting >= rule.max_waiting:
+            raise CommandRefusal(queue_full(rule), self._core.log.appended)
+
+    def _joining(self, now_us: int, options: QueueOptions, order_before: int) -> Queued:
+        """Return the record that puts a run behind all that have joined so far."""
+        self._last_order = max(now_us, self._last_order + 1, order_before + 1)
+        return Queued(now_us, QueueStage.WAITING, options, self._last_order)
+
+    def note_start(self, run: RunState, following: Sequence[AnyRecord]) -> None:
+        """See `RunQueues.note_start`."""
+        state = ControlState()
+        for record in following:
+            if isinstance(record, Configured | Queued):
+                state.apply(record)
+        if state.queued is not None:
+            self.note(run, (state.queued,))
+            if state.needs_slot:
+                run.control = RunControl(state)  # Parking it then needs no look at its journal.
+
+    # ------------------------------------------------------------ later records
+
+    def note(self, run: RunState, records: Sequence[AnyRecord]) -> None:
+        """See `RunQueues.note`."""
+        for record in records:
+            if type(record) is Queued and self.admitter is not None:
+                self.admitter.note((run.workflow_id, run.ordinal), record)
+
+    def note_end(self, run: RunState) -> None:
+        """See `RunQueues.note_end`."""
+        if self.admitter is not None:
+            self.admitter.note_end((run.workflow_id, run.ordinal))
+
+    def note_stored(self, run: RunState) -> None:
+        """See `RunQueues.note_stored`."""
+        if self.admitter is not None:
+            self.admitter.note_stored(run)
+
+    def usage(self) -> dict[str, QueueUsage]:
+        """See `RunQueues.usage`."""
+        return {} if self.admitter is None else self.admitter.usage()
+
+    def on_timer(self) -> None:
+        """See `RunQueues.on_timer`."""
+        assert self.admitter is not None, "only an admitter has the timer"
+        self.admitter.on_timer()
+
+    def settle(self, run: RunState, state: ControlState) -> None:
+        """See `RunQueues.settle`."""
+        core, queued = self._core, state.queued
+        assert queued is not None
+        now_us = core.log.now_us()
+        if (end := self._end_without_slot(state, now_us)) is not None:
+            terminate(core, run, *end)
+        elif state.is_paused or now_us < state.start_us:
+            for record in state.leaving_records(now_us):
+                self._append(run, state, record)
+        elif not state.is_waiting:
+            self._append(run, state, self._joining(now_us, queued.options, queued.order))
+
+    @staticmethod
+    def _end_without_slot(state: ControlState, now_us: int) -> tuple[str, Status] | None:
+        """Return the reason and the status with which a run must end before its code begins."""
+        if is_unreadable(state):
+            return None
+        if state.cancel is not None and state.is_cancel_pending:
+            return state.cancel.reason, Status.CANCELLED
+        is_late = 0 < state.limit_us <= now_us and not state.is_paused
+        return (QUEUE_TIMEOUT_REASON, Status.TIMED_OUT) if is_late else None
+
+    def _append(self, run: RunState, state: ControlState, record: Queued) -> None:
+        self._core.append(run, [record])
+        self._core.wake()
+        state.apply(record)
+        self.note(run, (record,))
+
+    # ------------------------------------------------------------ AdmissionHost
+
+    def may_admit(self) -> bool | None:
+        """See `AdmissionHost.may_admit`. The runs of the last round must have been loaded."""
+        core, last = self._core, self._last_admitted
+        if not self._has_code or core.encryption.lacks_key or core.is_paused:
+            return None
+        if last is not None and last.queued and last.program is None:
+            return False
+        self._last_admitted = None
+        return True
+
+    def admit(self, waiter: Waiter) -> None:
+        """Record the admission of a run, unless it no longer waits. May raise `IndexMiss`."""
+        core = self._core
+        run = core.table.find(*waiter.run)
+        if not isinstance(run, RunState) or not run.is_open:
+            return
+        state = state_of(run) if run.control is None else run.control.state
+        queued, now_us = state.queued, core.log.recent_us
+        if queued is None or not state.is_waiting or queued.order != waiter.order:
+            return
+        if state.is_paused or self._end_without_slot(state, now_us) is not None:
+            self.settle(run, state)  # The request is recorded, and the run has had no turn since.
+            return
+        self._append(run, state, replace(queued, at_us=now_us, stage=QueueStage.ADMITTED))
+        if run.timers:
+            core.disarm_timer(run, PARKED_POSITION)
+            core.disarm_timer(run, CONTROL_POSITION)
+        if run.held is None:
+            core.queue(run)
+            self._last_admitted = run
+
+    def note_settings(self) -> None:
+        """See `AdmissionHost.note_settings`."""
+
+    def save(self, settings: QueuesChanged) -> None:
+        """See `AdmissionHost.save`."""
+        last = self._core.table.last_ordinal(QUEUES_ID)
+        append_hidden(self._core, QUEUES_ID, [settings], [last] if last else [])
+
+
+def begin_queues(core: Core, rules: Sequence[QueueRule] | None, defaults: Defaults) -> None:
+    """Load the queues at the start of a reign. `rules` is None if the engine has no code."""
+    runs = QueuedRuns(core, defaults, has_code=rules is not None)
+    core.replace_queues(runs)
+    runs.admitter = Admitter(core, runs)
+    runs.admitter.declare(rules or ())
+
+
+def describe_queues(core: Core) -> list[QueueInfo]:
+    """Return the queues of an engine or a server that leads. Raises `RunStoreDamaged`."""
+    admitter = _admitter_of(core)
+    return [] if admitter is None else admitter.describe()
+
+
+def change_queue(core: Core, verb: str, bounds: QueueRule, request_id: str) -> None:
+    """See `Admitter.change`."""
+    admitter = _admitter_of(core)
+    if admitter is None:
+        raise no_queues(core, bounds.name)
+    admitter.change(verb, bounds, request_id)
+
+
+def _admitter_of(core: Core) -> Admitter | None:
+    return core.queues.admitter if isinstance(core.queues, QueuedRuns) else None

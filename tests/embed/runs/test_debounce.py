@@ -1,0 +1,188 @@
+"""Debounced starts: which input a run gets, when it begins, and that no last input is lost."""
+
+from __future__ import annotations
+
+import pytest
+
+import fusee
+from fusee import AlreadyRunning, Context, Engine, PayloadTooLarge, Queue, Signal
+from fusee.record.kinds import Closed, Debounced, NextStart, Started
+from tests.support.aio import in_loop
+from tests.support.memory_worlds import MORNING_US, opened
+
+SINGLE = Queue("single", concurrency=1)
+go = Signal[str]("go")
+
+
+@fusee.workflow
+async def index(ctx: Context, text: str) -> tuple[str, int]:
+    return text, round(ctx.now().timestamp() - MORNING_US / 1e6)
+
+
+@fusee.workflow
+async def slow(ctx: Context, text: str) -> str:
+    said = await ctx.wait_for(go)
+    if said == "fail":
+        raise ValueError(said)
+    if said == "continue":
+        return ctx.continue_as_new(text)
+    return text
+
+
+async def pass_time(world, seconds):
+    world.advance(seconds)
+    await world.settle()
+
+
+async def begun_with_next(world, **options):
+    """Return a run that has begun, and the handle of the run that two later starts ask for."""
+    view = world.engine.options(debounce="5s", **options)
+    first = await view.start(slow, "d", "first")
+    await pass_time(world, 5)
+    await view.start(slow, "d", "dropped")
+    return first, await view.start(slow, "d", "last")
+
+
+@in_loop
+async def test_starts_in_quick_succession_become_one_run_with_the_newest_input():
+    async with opened(index) as world:
+        view, runs = world.engine.options(debounce="5s", timeout="1s"), []
+        for text in "abc":
+            runs.append(await view.start(index, "d", text))
+            await pass_time(world, 3)
+
+        assert [await world.finish(run.result()) for run in runs] == [("c", 11)] * 3
+        assert [run.started_by_me for run in runs] == [True, False, False]
+        assert await world.finish(view.run(index, "d", "again")) == ("again", 16)
+
+
+@in_loop
+async def test_debounce_max_bounds_how_long_starts_put_a_run_off():
+    async with opened(index) as world:
+        view, runs = world.engine.options(debounce="5s", debounce_max="10s"), []
+        for text in "abcde":
+            runs.append(await view.start(index, "d", text))
+            await pass_time(world, 3)
+
+        assert await runs[0].result() == ("d", 12)
+        assert await world.finish(runs[-1].result()) == ("e", 17)
+
+
+@pytest.mark.parametrize("how", ["end", "fail", "continue", "reset", "cancel", "terminate"])
+@in_loop
+async def test_one_run_with_the_newest_input_follows_a_run_that_has_begun(how):
+    async with opened(slow) as world:
+        first, following = await begun_with_next(world)
+
+        if how == "reset":
+            await first.reset(to=1)
+        elif how in ("cancel", "terminate"):
+            await getattr(first, how)()
+        else:
+            await first.signal(go, how)
+        await world.settle()
+        if how in ("continue", "reset"):
+            await first.signal(go, "end")
+            assert await first.result() == "first"
+        await following.signal(go, "end")
+
+        assert await world.finish(following.result()) == "last"
+        assert len(world.records(Started)) - len(world.records(Closed)) == 0
+
+
+@in_loop
+async def test_no_prefix_of_the_log_loses_the_last_input_that_it_has():
+    async with opened(slow) as world:
+        first, _ = await begun_with_next(world, queue=SINGLE)
+        await first.signal(go, "end")
+        await first.result()
+
+    for length in range(1, len(world.log) + 1):
+        async with opened(slow, log=world.log[:length]) as again:
+            given = [r.input for r in again.records() if type(r) in (Started, Debounced, NextStart)]
+            if not any(given):
+                continue
+            run = again.engine.get(slow, "d")
+            while (info := await run.describe()).status == "running":
+                await pass_time(again, 5)
+                if (await run.describe()).status == "running":
+                    await run.signal(go, "end")
+                await again.settle()
+
+            assert (await run.result()).encode() in [one for one in given if one][-1], info
+
+
+@in_loop
+async def test_a_repeated_request_does_not_undo_a_newer_start():
+    async with opened(slow) as world:
+        view = world.engine.options(debounce="5s")
+        for text in ["a", "b", "c", "b", "a"]:
+            first = await view.options(request_id=text).start(slow, "d", text)
+        await pass_time(world, 5)
+        for text in ["x", "y", "x", "b"]:
+            await view.options(request_id=text).start(slow, "d", text)
+        await first.signal(go, "end")
+        assert await first.result() == "c"
+
+        following = await view.options(request_id="x").start(slow, "d", "x")
+        await following.signal(go, "end")
+
+        assert await world.finish(following.result()) == "y"
+
+
+@in_loop
+async def test_a_run_in_its_queue_gets_the_newest_input_and_keeps_its_place():
+    async with opened(slow, index) as world:
+        blocker = await world.engine.options(queue=SINGLE).start(slow, "blocker", "")
+        view = world.engine.options(debounce="5s", queue=SINGLE)
+        run = await view.start(index, "d", "old")
+        await pass_time(world, 5)
+        await world.engine.options(queue=SINGLE).start(slow, "behind", "")
+
+        await view.start(index, "d", "new")
+        await blocker.signal(go, "end")
+
+        assert await run.result() == ("new", 5)
+
+
+@in_loop
+async def test_a_reset_keeps_the_input_that_the_run_has_worked_on():
+    async with opened(index) as world:
+        view = world.engine.options(debounce="5s")
+        await view.start(index, "d", "old")
+        run = await view.start(index, "d", "new")
+        await world.finish(run.result())
+
+        await run.reset(to=1)
+
+        assert (await world.finish(run.result()))[0] == "new"
+
+
+@in_loop
+async def test_a_debounced_start_is_refused_with_another_workflow_a_signal_or_a_large_input():
+    async with opened(slow, index) as world:
+        view = world.engine.options(debounce="5s")
+        await view.start(slow, "d", "")
+
+        with pytest.raises(AlreadyRunning, match="runs 'slow'"):
+            await view.start(index, "d", "")
+        with pytest.raises(ValueError, match="cannot be debounced"):
+            await view.signal_with_start(slow, "e", go, "end", "")
+        with pytest.raises(PayloadTooLarge):
+            await view.start(slow, "d", "x" * 2**20)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"debounce": 0},
+        {"debounce_max": "1m"},
+        {"debounce": "1m", "debounce_max": "1s"},
+        {"debounce": "1s", "delay": "1s"},
+        {"debounce": "1s", "reuse": "reject"},
+        {"debounce": "1s", "on_conflict": "terminate_existing"},
+    ],
+)
+def test_options_that_contradict_a_debounce_are_refused(options):
+    with pytest.raises(ValueError, match="debounce"):
+        Engine.open(":memory:", workflows=[index]).options(**options)

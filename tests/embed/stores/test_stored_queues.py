@@ -1,0 +1,151 @@
+"""A queue's backlog is in the run store: it takes no memory, and its size costs no work."""
+
+from __future__ import annotations
+
+import asyncio
+import sqlite3
+from contextlib import closing
+
+import pytest
+
+import fusee
+from fusee import Context, Engine, Queue, Signal
+from fusee.engine.queues.admitter import Admitter
+from fusee.engine.queues.runs import QueuedRuns
+from tests.support.aio import in_loop, spin
+
+LINE = Queue("line", concurrency=1)
+go = Signal[None]("go")
+order: list[str] = []
+
+
+@pytest.fixture(autouse=True)
+def _nothing_has_run_yet():
+    order.clear()
+
+
+async def note(name: str) -> None:
+    order.append(name)
+
+
+@fusee.workflow(queue=LINE)
+async def task(ctx: Context, waits: bool = False) -> None:
+    await ctx.step(note, ctx.info.id)
+    if waits:
+        await ctx.wait_for(go)
+
+
+async def enqueue(engine, names):
+    """Start runs whose keys are the parts of their IDs before "-"."""
+    views = (engine.options(queue=LINE.key(name.partition("-")[0])) for name in names)
+    return await asyncio.gather(
+        *(view.start(task, name) for view, name in zip(views, names, strict=True))
+    )
+
+
+async def leave_memory(engine):
+    await spin(20)
+    await engine.count()  # The store now has everything.
+    engine.runtime.scheduler.parking.release_stored()
+
+
+def policy_of(engine):
+    queues = engine.runtime.core.queues
+    assert isinstance(queues, QueuedRuns)
+    return queues.admitter.queues["line"]
+
+
+async def drain(engine, count):
+    await engine.queues.resume(LINE)
+    while len(order) < count:
+        await asyncio.sleep(0.001)
+
+
+@in_loop
+async def test_runs_in_the_store_and_in_memory_keep_one_order(tmp_path):
+    async with Engine.open(tmp_path, workflows=[task]) as engine:
+        await engine.queues.pause(LINE)
+        runs = await enqueue(engine, [f"a-{n}" for n in range(5)])
+        await leave_memory(engine)
+        assert engine.runtime.core.table.open_runs() == []
+        await runs[0].pause()
+        await runs[1].terminate()
+        await runs[3].signal(go)
+        await runs[0].resume()
+        await enqueue(engine, ["a-5", "b-0"])
+
+        await drain(engine, 6)
+
+        assert order == ["a-2", "b-0", "a-3", "a-4", "a-0", "a-5"]
+
+
+@pytest.mark.parametrize("lanes_max", [2, 100])
+@pytest.mark.parametrize("restarts", [False, True])
+@in_loop
+async def test_each_key_has_one_turn_in_each_round(tmp_path, lanes_max, restarts):
+    names = [f"{key}-{n}" for key in "abcdef" for n in range(3)]
+    engine = Engine.open(tmp_path, workflows=[task])
+    await engine.__aenter__()
+    try:
+        policy_of(engine).lanes_max = lanes_max
+        await engine.queues.pause(LINE)
+        await enqueue(engine, names)
+        await leave_memory(engine)
+        if restarts:
+            await engine.close()
+            engine = await Engine.open(tmp_path, workflows=[task]).__aenter__()
+            policy_of(engine).lanes_max = lanes_max
+        assert [(info.waiting, info.running) for info in await engine.queues.list()] == [(18, 0)]
+
+        await drain(engine, len(names))
+    finally:
+        await engine.close()
+
+    assert sorted(order) == names
+    assert [name[-1] for name in order] == sorted(name[-1] for name in names)
+
+
+@in_loop
+async def test_slots_that_only_the_store_has_are_counted_after_a_restart_and_a_rebuild(tmp_path):
+    async with Engine.open(tmp_path, workflows=[task]) as engine:
+        first = await engine.start(task, "first", True)
+        await engine.start(task, "second")
+        while not order:
+            await asyncio.sleep(0.001)
+        await first.pause()
+    with closing(sqlite3.connect(tmp_path / "runs.db")) as connection:
+        connection.execute("DROP TABLE derived")
+
+    async with Engine.open(tmp_path, workflows=[task]) as engine:
+        (info,) = await engine.queues.list()
+        assert (info.running, info.paused, info.waiting, order) == (1, 1, 1, ["first"])
+        assert [row.id async for row in engine.runs("run.state = 'queued'")] == ["second"]
+        await engine.get(task, "first").terminate()
+        await engine.get(task, "second").result()
+
+
+@in_loop
+async def test_opening_and_admitting_take_no_more_steps_of_sqlite_with_a_larger_backlog(tmp_path):
+    async def count_steps(directory, key_count, runs_per_key):
+        async with Engine.open(directory, workflows=[task]) as engine:
+            await engine.queues.pause(LINE)
+            await enqueue(
+                engine, [f"k{k}-{n}" for k in range(key_count) for n in range(runs_per_key)]
+            )
+            await leave_memory(engine)
+        async with Engine.open(directory, workflows=[task]) as engine:
+            core, steps = engine.runtime.core, []
+            assert core.table.open_runs() == []
+            core.table.index._connection.set_progress_handler(lambda: steps.append(None), 1)
+            queues = Admitter(core, core.queues)
+            queues.close()
+            for _ in range(5):
+                queue = queues.queues["line"]
+                while (waiter := queue.take()) is None:
+                    pass
+                queue.release(waiter.run)
+            return len(steps)
+
+    small = await count_steps(tmp_path / "small", 5, 2)
+
+    assert await count_steps(tmp_path / "large", 40, 15) < 1.2 * small

@@ -1,0 +1,88 @@
+"""The bounds of a queue hold over all workers, while shards move and the server restarts."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from fusee import Overloaded
+from tests.embed.runs.test_debounce import slow
+from tests.embed.runs.test_queues import SHORT, TWO, go, job, use_of
+from tests.server.scripted import with_manual_time
+from tests.worker.deployment import deployed, id_of, in_time
+
+
+async def until_use(engine, queue, use):
+    while await use_of(engine, queue) != use:
+        await asyncio.sleep(0.002)
+
+
+@with_manual_time
+async def test_workers_share_the_slots_also_after_a_restart_of_the_server(tmp_path):
+    async with deployed(tmp_path) as site:
+        one, two = await site.workers(2, job)
+        names = [id_of(worker, prefix) for prefix in "abc" for worker in (one, two)]
+        runs = [await one.options(queue=TWO).start(job, name) for name in names]
+        await in_time(until_use(two, TWO, (2, 4)))
+
+        await site.stop_server()
+        await site.start_server()
+        await in_time(runs[0].signal(go, "end"))
+
+        await in_time(until_use(two, TWO, (2, 3)))
+        states = [(await run.describe()).state for run in runs[1:]]
+        assert states == ["waiting"] * 2 + ["queued"] * 3
+
+
+@with_manual_time
+async def test_the_next_owner_records_an_admission_that_a_lost_worker_never_got(tmp_path):
+    async with deployed(tmp_path) as site:
+        one, two = await site.workers(2, job)
+        await one.queues.pause(TWO)
+        run = await one.options(queue=TWO).start(job, id_of(two))
+        await run.signal(go, "end")
+        site.pipe(two).to_worker.hold()
+        await one.queues.resume(TWO)
+        await asyncio.sleep(0.01)
+
+        site.isolate(two)
+
+        assert await in_time(run.result()) == "end"
+        await in_time(until_use(one, TWO, (0, 0)))
+
+
+@with_manual_time
+async def test_max_waiting_holds_for_starts_that_reach_different_workers_at_once(tmp_path):
+    async with deployed(tmp_path) as site:
+        one, _ = await site.workers(2, job)
+        starts = (one.options(queue=SHORT).start(job, f"run-{n}") for n in range(20))
+
+        results = await in_time(asyncio.gather(*starts, return_exceptions=True))
+
+        assert [type(result) for result in results].count(Overloaded) == 17
+        await in_time(until_use(one, SHORT, (2, 1)))
+
+
+@with_manual_time
+async def test_a_server_without_workers_lists_queues_and_stops_their_runs(tmp_path):
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, job, slow)
+        for name in "abcde":
+            await worker.options(queue=TWO).start(job, name)
+        await worker.start(slow, "debounced", "first")
+        await worker.options(debounce="1s").start(slow, "debounced", "last")
+        await in_time(until_use(worker, TWO, (2, 3)))
+        await worker.close()
+        client = await site.join()
+
+        await in_time(client.get(job, "a").terminate())
+        await in_time(client.get(job, "c").terminate())
+        await in_time(client.get(job, "d").cancel())
+        with pytest.raises(Overloaded, match="a debounced start follows"):
+            await in_time(client.get(slow, "debounced").terminate())
+        assert await use_of(client, TWO) == (1, 2)
+
+        await site.workers(1, job, slow)
+        await in_time(until_use(client, TWO, (2, 0)))
+        assert (await client.get(job, "d").describe()).status == "cancelled"
