@@ -475,6 +475,42 @@ RUNS = Dashboard(
                 },
             ),
         ],
+        "Queues (all workflows)": [
+            Panel(
+                "Runs waiting in a queue",
+                "Steady growth means that runs arrive faster than the queue admits them.",
+                "short",
+                {"{{queue}}": f"max by (queue) (fusee_queue_waiting_runs{{{GROUP}}})"},
+            ),
+            Panel(
+                "Slots in use",
+                "Held and paused runs keep their slots. A paused queue admits no run.",
+                "short",
+                {
+                    "{{queue}}": f"max by (queue) (fusee_queue_running_runs{{{GROUP}}})",
+                    "{{queue}} concurrency": f"max by (queue) (fusee_queue_concurrency{{{GROUP}}})",
+                    "{{queue}} paused": f"max by (queue) (fusee_queue_paused{{{GROUP}}})",
+                },
+            ),
+            Panel(
+                "Runs admitted",
+                "A queue with a rate is saturated while its admissions follow that rate.",
+                "ops",
+                {
+                    "{{queue}}": rate("fusee_queue_admitted_total", GROUP, "queue"),
+                    "{{queue}} rate": f"max by (queue) (fusee_queue_rate_per_second{{{GROUP}}})",
+                },
+            ),
+            Panel(
+                "Mean wait in a queue",
+                "How long the runs that were just admitted had waited.",
+                "s",
+                {
+                    "{{queue}}": f"{rate('fusee_queue_wait_seconds_total', GROUP, 'queue')}"
+                    f" / {rate('fusee_queue_admitted_total', GROUP, 'queue')}"
+                },
+            ),
+        ],
         "Limits (all workflows)": [
             Panel(
                 "Permits in use",

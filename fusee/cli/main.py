@@ -27,6 +27,7 @@ MODULES = {
     "export": "fusee.cli.export",
     "keys": "fusee.cli.keys",
     "limit": "fusee.cli.limit",
+    "queue": "fusee.cli.queue",
     "log": "fusee.cli.log",
     "node": "fusee.cli.node",
     "replay": "fusee.cli.replay",

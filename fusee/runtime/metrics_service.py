@@ -14,6 +14,7 @@ import sqlite3
 from collections import Counter
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import FuseeError
@@ -150,12 +151,15 @@ class MetricsService(Service):
         if core.gate.shut:  # Only the primary knows these (MX-2).
             measurements.open_runs = measurements.pending_timers = measurements.held_runs = None
             measurements.limits, measurements.retrying_runs = {}, None
+            measurements.queues = {}
             return
         # A worker knows only the runs in its memory. Its server counts them all.
         measurements.open_runs = core.table.open_count if core.shards is None else None
         measurements.pending_timers = len(core.timers)
         limits = permits_of(core).describe()[:LIMIT_LABELS_MAX]
         measurements.limits = {info.name: _usage_of(info) for info in limits}
+        if core.queues is not None:
+            measurements.queues = dict(islice(core.queues.usage().items(), LIMIT_LABELS_MAX))
         self._sample_batch()
 
     def close(self) -> None:

@@ -51,6 +51,7 @@ STEP = "run.step"
 ERROR = "run.error"
 ERROR_TYPE = "run.error_type"
 HAS_LATER_RUN = "run.has_later_run"
+QUEUE = "run.queue"
 FIELDS: Mapping[str, AttributeKind] = {
     "id": TEXT,
     "run": NUMBER,
@@ -66,6 +67,7 @@ FIELDS: Mapping[str, AttributeKind] = {
     ERROR: TEXT,
     ERROR_TYPE: TEXT,
     HAS_LATER_RUN: BOOL,
+    QUEUE: TEXT,
 }
 """The built-in fields, each by the name that no attribute can have."""
 GROUPS = (
@@ -79,6 +81,7 @@ GROUPS = (
     ERROR,
     ERROR_TYPE,
     HAS_LATER_RUN,
+    QUEUE,
 )
 ORDERS = ("started", "closed")
 

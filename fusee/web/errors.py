@@ -8,7 +8,7 @@ from fusee.base import errors
 _STATUSES: tuple[tuple[int, tuple[type[Exception], ...]], ...] = (
     (403, (errors.KeyMissing,)),
     (404, (errors.RunNotFound, errors.UnknownWorkflow, errors.UnknownHandler)),
-    (404, (errors.CompletionNotFound, errors.UnknownLimit)),
+    (404, (errors.CompletionNotFound, errors.UnknownLimit, errors.UnknownQueue)),
     (413, (errors.PayloadTooLarge,)),
     (429, (errors.Backlogged,)),
     (400, (errors.BadQuery,)),

@@ -6,13 +6,13 @@ import inspect
 
 import pytest
 
-from fusee import Engine, Run, Schedules, UpdateHandle
+from fusee import Engine, Queues, Run, Schedules, UpdateHandle
 from fusee.embed.bulk import Bulk
 from fusee.embed.limits import Limits
 from fusee.web.api.routes import ROUTES
 from fusee.web.identity import Role
 
-CLASSES = (Engine, Run, UpdateHandle, Schedules, Limits, Bulk)
+CLASSES = (Engine, Run, UpdateHandle, Schedules, Limits, Queues, Bulk)
 ROUTE_OF = {
     "Engine.start": "start_run",
     "Engine.run": "start_workflow",
@@ -58,6 +58,8 @@ ROUTE_OF = {
         f"Bulk.{verb}": f"bulk_{verb}"
         for verb in ["cancel", "terminate", "pause", "resume", "retry", "signal", "delete"]
     },
+    "Queues.list": "list_queues",
+    **{f"Queues.{verb}": f"{verb}_queue" for verb in ["pause", "resume", "set", "reset"]},
     "Limits.list": "list_limits",
     "Limits.set": "set_limit",
     "Limits.reset": "reset_limit",
@@ -78,7 +80,7 @@ FIELDS_OF = {
     "match": {"query"},
     "value": {"BODY", "signal", "update"},
     "details": {"BODY"},
-    **{name: {"name"} for name in ("signal", "query", "update", "limit", "workflow")},
+    **{name: {"name"} for name in ("signal", "query", "update", "limit", "queue", "workflow")},
     **{name: {"KEY"} for name in ("request_id", "signal_id", "update_id")},
 }
 """Where an argument goes if the route has no field of its name."""

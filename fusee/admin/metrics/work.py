@@ -21,7 +21,14 @@ if TYPE_CHECKING:
     from collections import Counter
 
     from fusee.admin.health.checks import Vitals
-    from fusee.base.measurements import DiskUsage, Histogram, LimitUsage, Measurements, PeerTraffic
+    from fusee.base.measurements import (
+        DiskUsage,
+        Histogram,
+        LimitUsage,
+        Measurements,
+        PeerTraffic,
+        QueueUsage,
+    )
 
 T = TypeVar("T")
 Labelled = Mapping[tuple[str, ...], T]
@@ -48,6 +55,10 @@ def _single(read: Callable[[Measurements], T]) -> Callable[[Vitals], Labelled[T]
 
 def _of_disk(read: Callable[[DiskUsage], int]) -> Callable[[Vitals], Samples]:
     return _single(lambda it: None if it.disk is None else read(it.disk))
+
+
+def _by_queue(read: Callable[[QueueUsage], float | None]) -> Callable[[Vitals], Samples]:
+    return _measured(lambda it: {(name,): read(usage) for name, usage in it.queues.items()})
 
 
 def _by_limit(read: Callable[[LimitUsage], float | None]) -> Callable[[Vitals], Samples]:
@@ -198,6 +209,48 @@ WORK_METRICS = (
         "Acknowledged signals that their run has ended without reading.",
         _measured(lambda it: {(name,): one.signals_unread for name, one in it.workflows.items()}),
         ("workflow",),
+    ),
+    Metric(
+        "fusee_queue_concurrency",
+        "How many runs of the queue may have a slot. Primary only.",
+        _by_queue(lambda usage: usage.concurrency),
+        ("queue",),
+    ),
+    Metric(
+        "fusee_queue_rate_per_second",
+        "How many runs the queue may admit in a second. Primary only.",
+        _by_queue(lambda usage: usage.rate_per_s),
+        ("queue",),
+    ),
+    Metric(
+        "fusee_queue_paused",
+        "1 if an operator has paused the queue. Primary only.",
+        _by_queue(lambda usage: int(usage.is_paused)),
+        ("queue",),
+    ),
+    Metric(
+        "fusee_queue_running_runs",
+        "Runs that have a slot of the queue, including held and paused ones. Primary only.",
+        _by_queue(lambda usage: usage.running),
+        ("queue",),
+    ),
+    Metric(
+        "fusee_queue_waiting_runs",
+        "Runs that wait in the queue. Primary only.",
+        _by_queue(lambda usage: usage.waiting),
+        ("queue",),
+    ),
+    Metric(
+        "fusee_queue_admitted_total",
+        "Runs that the queue has admitted. Primary only.",
+        _by_queue(lambda usage: usage.admitted),
+        ("queue",),
+    ),
+    Metric(
+        "fusee_queue_wait_seconds_total",
+        "Time for which runs waited before their admission. Primary only.",
+        _by_queue(lambda usage: usage.waited_s),
+        ("queue",),
     ),
     Metric(
         "fusee_limit_size",

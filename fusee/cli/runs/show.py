@@ -255,6 +255,8 @@ def _print_control(info: RunInfo) -> None:
         "children": _children_text(info),
         "status text": info.status_text,
         "memo": msgspec.json.encode(info.memo).decode() if info.memo else "",
+        "queue": info.queue and f"{info.queue}, priority {info.priority}",
+        "next run": "a debounced start follows this run" if info.has_next_start else "",
         "delayed until": info.delayed_until and timestamp(info.delayed_until),
         "deadline": info.deadline and timestamp(info.deadline),
         "reason": info.close_reason,

@@ -102,11 +102,18 @@ def start(
                 "ordinal": began.ordinal,
                 "started": began.started_by_me,
                 "request_id": unique,
+                **({"is_next": True} if began.is_next else {}),
             }
         )
     elif output == TSV:
         row = workflow_id, str(began.ordinal), str(began.started_by_me).lower(), unique
         print_tsv(("ID", "RUN", "STARTED", "REQUEST_ID"), [row])
+    elif began.is_next:
+        click.echo(
+            f"a run with this input follows {visible(workflow_id)}/{began.ordinal} (durable)"
+        )
+    elif options is not None and options.debounce_us and not began.started_by_me:
+        click.echo(f"replaced the input of {visible(workflow_id)}/{began.ordinal} (durable)")
     else:
         verb = "started" if began.started_by_me else "found"
         click.echo(f"{verb} {visible(workflow_id)}/{began.ordinal} (durable)")

@@ -1,4 +1,4 @@
-"""The options of `fusee runs start` that become part of the run: delay, time limit and memo."""
+"""The options of `fusee runs start` that become part of the run, such as its delay and queue."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ import msgspec
 from fusee.api.run_options import RunOptions
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import PayloadError
-from fusee.cli.options import TEXT, Seconds
+from fusee.base.limits import PRIORITY_MAX
+from fusee.cli.options import NAME, TEXT, Seconds
+from fusee.sdk.queues import with_queue
 
 F = TypeVar("F", bound=Callable[..., Any])
 
@@ -30,7 +32,7 @@ _OPTIONS = (
         "run_timeout_s",
         type=Seconds(0.001, _SECONDS_MAX),
         metavar="DURATION",
-        help="The run's time limit, from the end of its delay. [default: none]",
+        help="The run's time limit, from the end of its delay or its admission. [default: none]",
     ),
     click.option(
         "--timeout-grace",
@@ -42,7 +44,63 @@ _OPTIONS = (
     click.option(
         "--memo", type=TEXT, metavar="JSON", help="A JSON object that `runs show` displays."
     ),
+    click.option(
+        "--debounce",
+        type=Seconds(0.001, _SECONDS_MAX),
+        metavar="DURATION",
+        help="Begin only when no start of this ID has come for this long, with the newest input.",
+    ),
+    click.option(
+        "--debounce-max",
+        type=Seconds(0.001, _SECONDS_MAX),
+        metavar="DURATION",
+        help="The longest time for which further starts put the run off.",
+    ),
 )
+_QUEUE_OPTIONS = (
+    click.option(
+        "--queue", type=NAME, metavar="NAME", help="The queue. [default: that of the workflow]"
+    ),
+    click.option(
+        "--queue-key",
+        type=TEXT,
+        metavar="KEY",
+        help="The key within the queue, such as a customer.",
+    ),
+    click.option(
+        "--priority",
+        type=click.IntRange(-PRIORITY_MAX, PRIORITY_MAX),
+        metavar="N",
+        help="A queue admits higher priorities first.",
+    ),
+    click.option(
+        "--queue-timeout",
+        type=Seconds(0.001, _SECONDS_MAX),
+        metavar="DURATION",
+        help="How long a run may wait in its queue. [default: no limit]",
+    ),
+)
+
+
+def queue_options(command: F) -> F:
+    """Add the options of a queue to a command, and pass them as `queued`, a `RunOptions`."""
+
+    @functools.wraps(command)
+    def run(
+        *args: Any,
+        queue: str | None,
+        queue_key: str | None,
+        priority: int | None,
+        queue_timeout: float | None,
+        **kwargs: Any,
+    ) -> Any:
+        queued = with_queue(RunOptions(), queue, priority, queue_timeout, queue_key)
+        return command(*args, queued=queued, **kwargs)
+
+    decorated: Any = run
+    for option in reversed(_QUEUE_OPTIONS):
+        decorated = option(decorated)
+    return cast("F", decorated)
 
 
 def run_options(command: F) -> F:
@@ -55,14 +113,23 @@ def run_options(command: F) -> F:
         run_timeout_s: float | None,
         grace_s: float | None,
         memo: str | None,
+        debounce: float | None,
+        debounce_max: float | None,
+        queued: RunOptions,
         **kwargs: Any,
     ) -> Any:
-        options = RunOptions().updated(delay_s, run_timeout_s, grace_s)
+        try:
+            options = queued.updated(delay_s, run_timeout_s, grace_s).debounced(
+                debounce, debounce_max
+            )
+            options.check_policy(kwargs["on_conflict"], kwargs["reuse"])
+        except ValueError as error:
+            raise click.UsageError(str(error)) from None
         if memo is not None:
             options = _with_memo(options, memo)
         return command(*args, options=None if options.is_empty else options, **kwargs)
 
-    decorated: Any = run
+    decorated: Any = queue_options(run)
     for option in reversed(_OPTIONS):
         decorated = option(decorated)
     return cast("F", decorated)

@@ -6,9 +6,11 @@ from typing import TYPE_CHECKING, get_args
 
 import click
 
+from fusee.api.run_options import RunOptions
 from fusee.base.durations import LATEST_US, instant_us, to_us
 from fusee.cli.options import NAME, TEXT, Seconds, output_option, reason_option
 from fusee.cli.output import TABLE, visible
+from fusee.cli.runs.start_options import queue_options
 from fusee.cli.schedule.calls import call
 from fusee.cli.schedule.options import OVERLAP, moment_of, name_argument, tz_option
 from fusee.cli.schedule.output import print_info
@@ -97,6 +99,7 @@ def _cron(text: str, tz: str, gap: Gap | None = None, fold: Fold | None = None) 
 @click.option("--pause-on-failure", is_flag=True, help="Pause when a run fails or times out.")
 @click.option("--paused", is_flag=True, help="Create the schedule paused.")
 @click.option("--replace", is_flag=True, help="Replace the definition if the schedule exists.")
+@queue_options
 @reason_option
 @target_options
 @output_option
@@ -122,6 +125,7 @@ def create(
     pause_on_failure: bool,
     paused: bool,
     replace: bool,
+    queued: RunOptions,
     target: Target,
     output: str,
 ) -> None:
@@ -156,6 +160,7 @@ def create(
         overlap,
         pause_on_failure,
         to_us(run_timeout or 0),
+        queue=queued.queue,
     )
     put = Put(definition, paused, must_be_new=not replace, is_plain_json=True)
     is_new = call(target, lambda client: client.put(name, put))

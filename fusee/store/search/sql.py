@@ -32,6 +32,7 @@ from fusee.search.resolve import (
     FIELDS,
     HAS_LATER_RUN,
     HELD,
+    QUEUE,
     STATE,
     STEP,
     kind_of,
@@ -115,6 +116,7 @@ COMPUTED = {
         f" iif(runs.awake, '{OpenState.ACTIVE}', '{OpenState.WAITING}')) END"
     ),
     HAS_LATER_RUN: f"({LATER_RUN_EXISTS})",
+    QUEUE: "(SELECT queue FROM queued_runs WHERE queued_runs.number = runs.number)",
     **{
         name: f"(SELECT {value} {_OF_SUMMARY} AND {has_one})"
         for name, (value, has_one) in _SUMMARY_COLUMNS.items()

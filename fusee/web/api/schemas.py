@@ -8,7 +8,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
-from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX, REASON_CHARS_MAX
+from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX, PRIORITY_MAX, REASON_CHARS_MAX
 from fusee.engine.projection.summary import OpenState
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.list_types import PAGE_RUNS
@@ -25,6 +25,15 @@ Reason = Annotated[str, Meta(max_length=REASON_CHARS_MAX, description="It is rec
 
 class Input(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """What a client sends. A misspelt field is an error."""
+
+
+class QueueFields(Input, frozen=True, kw_only=True):
+    """How a new run waits in a queue."""
+
+    queue: Annotated[str, Meta(description="Default: the queue of the workflow.")] | None = None
+    queue_key: Annotated[str | int, Meta(description="Such as a customer.")] | None = None
+    priority: Annotated[int, Meta(ge=-PRIORITY_MAX, le=PRIORITY_MAX)] | None = None
+    queue_timeout: Duration | None = None
 
 
 class NoParameters(Input, frozen=True):

@@ -65,6 +65,7 @@ PAGES: dict[str, PageFunction] = {
     "/run": runs.run_page,
     "/schedules": operations.schedules_page,
     "/schedule": operations.schedule_page,
+    "/queues": operations.queues_page,
     "/limits": operations.limits_page,
     "/cluster": operations.cluster_page,
 }

@@ -1,9 +1,10 @@
-"""The pages of schedules, of limits and of the cluster."""
+"""The pages of schedules, queues, limits and of the cluster."""
 
 from __future__ import annotations
 
 import asyncio
 import uuid
+from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from fusee.admin.status.engine_status import standalone_status, with_engine_status
@@ -12,15 +13,16 @@ from fusee.admin.status.poll import NoAnswer, ask, poll_group
 from fusee.admin.status.problems import remedy_of
 from fusee.admin.status.replies import NoReply, group_of
 from fusee.admin.status.view_history import changes_of
-from fusee.api.requests import CountRunsRequest, ListLimitsRequest
-from fusee.base.errors import EngineError, FuseeError, KeyMissing, ScheduleNotFound
+from fusee.api.requests import CountRunsRequest, ListLimitsRequest, ListQueuesRequest
+from fusee.base.errors import EngineError, FuseeError, KeyMissing, ScheduleNotFound, UpgradeRequired
 from fusee.client.schedules import ScheduleClient
+from fusee.web.ui.formats import duration, equals, link
 from fusee.web.ui.page import Page
 from fusee.wire.admin_messages import GetViewHistory, ViewHistoryReply
 
 if TYPE_CHECKING:
     from fusee.admin.status.group_view import ReplicaView
-    from fusee.engine.reports.list_types import RunCount
+    from fusee.engine.reports.list_types import QueueInfo, RunCount
     from fusee.io.net.tls import Tls
     from fusee.web.ui.page import PageCall
     from fusee.wire.admin_messages import ViewBegun
@@ -46,6 +48,33 @@ async def schedule_page(call: PageCall) -> Page:
             raise ScheduleNotFound(f"there is no schedule {name!r}") from None
         return Page("schedule.html", {"row": row, "info": None, "problem": str(error)})
     return Page("schedule.html", {"row": info, "info": info, "problem": None})
+
+
+async def queues_page(call: PageCall) -> Page:
+    """Return the list of queues."""
+    try:
+        queues = await call.target.call(ListQueuesRequest())
+    except UpgradeRequired:
+        queues = []
+    return Page(
+        "queues.html", {"queues": queues, "bounds_text": _bounds_text, "runs_link": _runs_link}
+    )
+
+
+def _bounds_text(queue: QueueInfo) -> str:
+    per = duration(timedelta(seconds=queue.per_s or 0))
+    texts = (
+        queue.concurrency and f"{queue.concurrency:,} at a time",
+        queue.concurrency_per_key and f"{queue.concurrency_per_key:,} for each key",
+        queue.rate and f"{queue.rate:,} per {per}, burst {queue.burst:,}",
+        queue.max_waiting and f"at most {queue.max_waiting:,} waiting",
+    )
+    return "; ".join(text for text in texts if text) or "None"
+
+
+def _runs_link(queue: QueueInfo, are_waiting: bool) -> str:
+    state = f"run.state {'=' if are_waiting else '!='} 'queued'"
+    return link("", query=f"status = 'running' AND {equals('run.queue', queue.name)} AND {state}")
 
 
 async def limits_page(call: PageCall) -> Page:

@@ -9,6 +9,7 @@ from fusee.web.api.routes import (
     control,
     limits,
     messages,
+    queues,
     runs,
     schedules,
     starts,
@@ -25,4 +26,5 @@ ROUTES = (
     *steps.ROUTES,
     *schedules.ROUTES,
     *limits.ROUTES,
+    *queues.ROUTES,
 )

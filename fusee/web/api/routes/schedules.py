@@ -18,7 +18,15 @@ from fusee.sdk.schedules.calendar import At, Cron, Every, Fold, Gap, rules_of
 from fusee.sdk.schedules.messages import BackfillResult, ScheduleInfo, ScheduleListRow
 from fusee.sdk.schedules.state import Overlap
 from fusee.web.api.route import ApiCall, ApiRoute
-from fusee.web.api.schemas import Duration, EmptyResponse, Input, NoParameters, Reason, ReasonBody
+from fusee.web.api.schemas import (
+    Duration,
+    EmptyResponse,
+    Input,
+    NoParameters,
+    QueueFields,
+    Reason,
+    ReasonBody,
+)
 from fusee.web.api.search_values import Search, Time, changes_of
 from fusee.web.identity import Role
 from fusee.web.values import payload_of
@@ -53,7 +61,7 @@ class CalendarBody(Input, frozen=True):
         )
 
 
-class ScheduleBody(ReasonBody, frozen=True, kw_only=True):
+class ScheduleBody(QueueFields, frozen=True, kw_only=True):
     """The whole definition of a schedule. An option that is left out has its default."""
 
     when: CalendarBody | list[CalendarBody]
@@ -70,6 +78,7 @@ class ScheduleBody(ReasonBody, frozen=True, kw_only=True):
     version: str | None = None
     timeout: Duration | None = None
     search: Search | None = None
+    reason: Reason = ""
 
 
 class TriggerBody(ReasonBody, frozen=True):
@@ -159,6 +168,10 @@ async def put_schedule(call: ApiCall[NoParameters, ScheduleBody]) -> PutResponse
         version=body.version,
         timeout=body.timeout,
         search=changes_of(body.search),
+        queue=body.queue,
+        queue_key=body.queue_key,
+        priority=body.priority,
+        queue_timeout=body.queue_timeout,
     )
     definition = replace(
         put.definition,

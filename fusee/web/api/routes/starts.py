@@ -19,6 +19,7 @@ from fusee.engine.commands.start import OnConflict, Reuse
 from fusee.record.attributes import changed
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.sdk.ops.search import check_count, collect
+from fusee.sdk.queues import with_queue
 from fusee.web.api.route import RUN, ApiCall, ApiRoute, wait_s_of
 from fusee.web.api.routes.messages import WaitForWorker, wait_for_update
 from fusee.web.api.routes.runs import get_result
@@ -26,6 +27,7 @@ from fusee.web.api.schemas import (
     Duration,
     Input,
     NoParameters,
+    QueueFields,
     ResultResponse,
     Wait,
     WaitParameters,
@@ -43,7 +45,7 @@ class Message(Input, frozen=True):
     value: Any = None
 
 
-class RunBody(Input, frozen=True, kw_only=True):
+class RunBody(QueueFields, frozen=True, kw_only=True):
     """A request to start a run of the workflow in the path."""
 
     id: Annotated[str, Meta(description="The workflow ID.")]
@@ -55,6 +57,8 @@ class RunBody(Input, frozen=True, kw_only=True):
     timeout: Duration | None = None
     timeout_grace: Duration | None = None
     memo: dict[str, Any] | None = None
+    debounce: Duration | None = None
+    debounce_max: Duration | None = None
     search: Search | None = None
     signal: Message | None = None
     update: Message | None = None
@@ -81,6 +85,9 @@ class StartResponse(msgspec.Struct, frozen=True):
     started: Annotated[bool, Meta(description="False if another request started the run.")]
     input_differs: Annotated[bool, Meta(description="The run exists with another input.")]
     result: Annotated[Any, Meta(description="The result of the start's update.")] = UNSET
+    is_next: (
+        Annotated[bool, Meta(description="A debounced start's run follows this one.")] | UnsetType
+    ) = UNSET
 
 
 async def start_run(call: ApiCall[StartParameters, StartBody]) -> StartResponse:
@@ -107,6 +114,9 @@ async def _start(
         raise ValueError("a start takes a signal or an update, not both")
     level, wait_s = call.target.format_level, wait_s_of(call.parameters.wait)
     options = RunOptions().updated(body.delay, body.timeout, body.timeout_grace, body.memo)
+    options = with_queue(options, body.queue, body.priority, body.queue_timeout, body.queue_key)
+    options = options.debounced(body.debounce, body.debounce_max)
+    options.check_policy(body.on_conflict, body.reuse)
     request = requests.StartRequest(
         check_id(body.id, what="workflow ID"),
         check_name(workflow, what="workflow's name"),
@@ -131,7 +141,14 @@ async def _start(
     if (sent := request.message) is not None and sent.is_update:
         update = requests.UpdateRequest(body.id, began.ordinal, sent.name, sent.payload, call.key)
         result = await wait_for_update(call, update, wait_s)
-    return StartResponse(body.id, began.ordinal, began.started_by_me, began.input_differs, result)
+    return StartResponse(
+        body.id,
+        began.ordinal,
+        began.started_by_me,
+        began.input_differs,
+        result,
+        began.is_next or UNSET,
+    )
 
 
 async def get_workflow_result(call: ApiCall[WaitParameters, None]) -> ResultResponse:
