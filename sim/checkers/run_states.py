@@ -47,9 +47,11 @@ class _Moment:
             for call in self._all(kinds.Scheduled)
             if call.op in (kinds.OpKind.STEP, kinds.OpKind.COMPLETION)
         }
-        ends = (*self._all(kinds.Completed), *self._all(kinds.CompletionStarted))
-        ends += (*self._all(kinds.StepDropped),)
-        self._pending = set(self._calls) - {end.position for end in ends}
+        self._pending = set(self._calls) - {
+            end.position
+            for end in records
+            if isinstance(end, kinds.Completed | kinds.CompletionStarted | kinds.StepDropped)
+        }
         self._failed = {one.position: one for one in self._all(kinds.AttemptFailed)}
 
     def _all(self, kind: type[T]) -> list[T]:
