@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import socket
 
 import pytest
@@ -12,6 +13,7 @@ from fusee import Engine
 from tests.support import ui_shop as shop
 from tests.support.clusters import replicas
 from tests.support.trimmed_directories import trim
+from tests.support.web import Client
 from tests.web.test_actions import followed, outcomes_in
 from tests.web.test_ui import Browser
 
@@ -112,6 +114,31 @@ def test_dev_uses_another_port_if_its_own_is_taken(start_fusee, tmp_path):
     errors = process.communicate(timeout=300)[1]
     assert "the web UI uses another port" in errors
     assert "GET /" not in errors
+
+
+@pytest.mark.parametrize(
+    ("setting", "flags", "served"),
+    [
+        ("", ["--ui-port", "{port}"], ["ui", "api"]),
+        ("", ["--ui-port", "{port}", "--no-api"], ["ui"]),
+        ('api = "127.0.0.1:{port}"', ["--no-ui"], ["api"]),
+        ('ui = "127.0.0.1:{port}"\napi = false', [], ["ui"]),
+    ],
+)
+def test_dev_serves_the_api_as_its_flags_and_settings_say(
+    start_fusee, tmp_path, setting, flags, served
+):
+    (port,) = free_ports(1)
+    (tmp_path / "fusee.toml").write_text(setting.format(port=port))
+    flags = [*(flag.format(port=port) for flag in flags), "--dir", tmp_path / "data", "-o", "json"]
+
+    # With an option before it, the fixture does not add its own --ui-port.
+    process = start_fusee("--config", tmp_path / "fusee.toml", "dev", APP, *flags)
+
+    banner = json.loads("".join(iter(process.stdout.readline, "}\n")) + "}")
+    statuses = {"ui": Browser(port).get("").status, "api": Client(port).get("/runs").status}
+    assert [name for name in statuses if statuses[name] == 200] == served
+    assert [name for name in statuses if banner[name]] == served
 
 
 def test_dev_runs_without_the_extra(start_python, tmp_path):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 
 import pytest
 
@@ -106,3 +107,21 @@ def test_a_blocking_call_has_the_actor_of_its_thread_and_steps_have_none():
 def test_a_bad_name_or_reason_is_refused(given):
     with pytest.raises(ValueError, match="actor|reason"), acting_as(*given):
         pass
+
+
+@in_loop
+async def test_the_reason_for_retrying_a_held_run_is_encrypted(tmp_path):
+    settings = {"workflows": [obeys], "key": os.urandom(32)}
+    async with Engine.open(tmp_path, **settings) as engine:
+        run = await engine.start(obeys, "a")
+        await run.signal("go", "hold")
+        while not (await run.describe()).held:
+            await asyncio.sleep(0.01)
+        await run.retry("a secret reason")
+
+    async with Engine.open(tmp_path, **settings) as engine:
+        assert await events(engine.get(obeys, "a")) == [
+            ("retry", process_user(), "a secret reason")
+        ]
+    files = [path for path in tmp_path.rglob("*") if path.is_file()]
+    assert not any(b"a secret reason" in path.read_bytes() for path in files)
