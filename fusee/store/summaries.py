@@ -83,6 +83,7 @@ LATER_RUN_EXISTS = (
 )
 """A condition on a row of `runs`."""
 _FAILED = int(Status.FAILED)
+_PLAIN = (OpenState.ACTIVE, OpenState.WAITING)
 _SUMMARIZED = (0, _FAILED)
 """The statuses of the runs that can have a row."""
 
@@ -170,9 +171,13 @@ def _write_some(
     unread: list[int] = []
     for change in paced([one for one in changes if one.row.status in _SUMMARIZED], pause):
         row, groups = change.row, change.groups
-        if row.number not in stored and not row.status and only_calls_steps(groups, change.journal):
+        summary = _summary_before(change, stored)
+        # A row is given up only if the journal has doubled, which pays for reading it again.
+        is_plain = row.number not in stored or (
+            summary is not None and summary.state in _PLAIN and change.start <= len(change.journal)
+        )
+        if is_plain and not row.status and only_calls_steps(groups, change.journal):
             continue
-        summary = _summary_before(change, stored) if change.start else Summary()
         if summary is None:
             unread.append(row.number)
         else:
@@ -186,7 +191,9 @@ def _write_some(
 
 
 def _summary_before(change: Change, stored: dict[int, tuple[str, int]]) -> Summary | None:
-    """Return a run's stored summary, or None if it has none that is intact."""
+    """Return a run's summary before a change, or None if none is stored that is intact."""
+    if not change.start:
+        return Summary()
     number, turns = change.row.number, change.row.turns - len(change.groups)
     text, checksum = stored.get(number, ("", None))
     if checksum is None or checksum != checksum_of(digest_of(_Stored(number, turns, text))):

@@ -14,7 +14,7 @@ from fusee.engine.projection import summary
 from fusee.engine.projection.fold import no_pause
 from fusee.engine.reports.list_types import ListRequest
 from fusee.record.failure.encode import encode_failure
-from fusee.record.group import CLOSES
+from fusee.record.group import CLOSES, encode_records
 from fusee.record.kinds import (
     Action,
     AttemptFailed,
@@ -211,6 +211,46 @@ def test_the_work_of_finding_retrying_runs_does_not_grow_with_finished_runs(quer
         return len(taken)
 
     assert work(1000) <= 1.2 * work(10)
+
+
+def test_notable_records_begin_with_the_bytes_that_are_searched_for():
+    for kind in summary.NOTABLE.values():
+        record = kind(*[0] * len(kind.__struct_fields__))
+
+        assert summary.NOTABLE[encode_records([record])[1:3]] is kind
+
+
+def test_a_run_that_is_paused_before_its_copied_turns_is_not_active():
+    log = RunLog()
+    log.start("reset")
+    log.add("reset", Controlled(Action.PAUSE, T0))
+    call(log, "reset")
+
+    with store_of(log) as database:
+        assert [row.state for row in rows_of(database)] == ["paused"]
+
+
+def test_a_payload_that_looks_like_a_failed_attempt_gets_no_row():
+    log = RunLog()
+    log.start("chain")
+    log.work("chain", b"".join(summary.NOTABLE))
+    call(log, "chain", 2)
+
+    with store_of(log) as database:
+        assert summary_count(database) == 0
+
+
+def test_a_run_that_has_waited_loses_its_row_when_it_only_calls_steps():
+    log = RunLog()
+    log.start("chain")
+
+    with store_of(log) as database:
+        before = summary_count(database)
+        for position in range(1, 10):
+            call(log, "chain", position)
+        database.apply([log.seal()])
+
+        assert (before, summary_count(database)) == (1, 0)
 
 
 def test_an_error_is_cut_and_keeps_no_nul():

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from fusee.record.failure.brief import BriefError, brief_errors
-from fusee.record.group import Group, decode_records, join_journal
+from fusee.record.group import Group, decode_records
 from fusee.record.kinds import (
     Action,
     AttemptFailed,
@@ -35,12 +35,22 @@ from fusee.record.kinds import (
     StoredRecord,
 )
 
-NOTABLE = (AttemptFailed, Controlled, Finishing, Queued)
-"""The records that can keep a run from being `ACTIVE` although it calls a step after them."""
+NOTABLE = {
+    b"\x97\x05": AttemptFailed,
+    b"\x95\x0d": Controlled,  # Before it had the field `by`.
+    b"\x96\x0d": Controlled,
+    b"\x93\x30": Finishing,
+    b"\x95\x38": Queued,
+}
+"""The records that can keep a run from being `ACTIVE` although a call of a step follows them.
+
+The keys are the bytes that begin their encodings: the length of the array, and the tag.
+"""
 FAILED_STEPS_MAX = 16
 """How many different errors of steps a summary keeps, to find the one that fails its run."""
 _CALLS_A_FUNCTION = (OpKind.STEP, OpKind.COMPLETION)
 _FAILURE = Outcome.FAILURE
+_records_of = attrgetter("records")
 
 
 class OpenState(StrEnum):
@@ -204,22 +214,11 @@ def _records_in(turn: bytes | memoryview | msgspec.Raw) -> list[StoredRecord]:
         return []  # A damaged journal holds its run, and must not stop the store.
 
 
-class _Tagged(msgspec.Struct, array_like=True, gc=False):
-    """A record of which only the tag is decoded."""
-
-    tag: int
-
-
-_decode_tags = msgspec.msgpack.Decoder(list[list[_Tagged]]).decode
-_NOTABLE_TAGS = frozenset(kind.__struct_config__.tag for kind in NOTABLE)
-_tag_of = attrgetter("tag")
-
-
 def only_calls_steps(groups: Sequence[Group], turns: bytes) -> bool:
-    """Return whether new turns leave a run `ACTIVE`, if it had no `NOTABLE` record before.
+    """Return whether new turns leave a run `ACTIVE`, if it was active or waiting before.
 
-    `turns` are the records of `groups`, concatenated. Only the last turn is decoded in full, so a
-    chain of steps needs no summary and no Python code for each step (RS-33).
+    `turns` are the records of `groups`, concatenated. As a rule only the last turn is decoded, so a
+    chain of steps needs no summary and no work for each step (RS-33).
     """
     for record in reversed(_records_in(groups[-1].records)):
         if type(record) is Scheduled and record.op == OpKind.STEP:
@@ -228,8 +227,19 @@ def only_calls_steps(groups: Sequence[Group], turns: bytes) -> bool:
             return False
     else:
         return False
-    try:
-        tagged = _decode_tags(join_journal(len(groups), turns))
-    except msgspec.MsgspecError:
-        return False
-    return _NOTABLE_TAGS.isdisjoint(map(_tag_of, chain.from_iterable(tagged)))
+    found = [start for start in NOTABLE if _contains(turns, start)]
+    if not found:
+        return True
+    # A time or a payload may have the same bytes.
+    each = map(bytes, map(_records_of, groups))
+    suspects = [turn for turn in each if any(start in turn for start in found)]
+    kinds = {type(record) for turn in suspects for record in _records_in(turn)}
+    return kinds.isdisjoint(NOTABLE.values())
+
+
+def _contains(data: bytes, part: bytes) -> bool:
+    """Like `part in data`, but many times faster, because the part's first byte is rare."""
+    at = data.find(part[0])
+    while at >= 0 and not data.startswith(part, at):
+        at = data.find(part[0], at + 1)
+    return at >= 0

@@ -1,6 +1,6 @@
 DESCRIPTION = "A run counts as active if its last turn calls a step, whatever came before (RS-33)."
 MODULE = "fusee.engine.projection.summary"
-FRAGMENT = "    return _NOTABLE_TAGS.isdisjoint(map(_tag_of, chain.from_iterable(tagged)))"
-INSTEAD = "    return True"
+FRAGMENT = "    if not found:"
+INSTEAD = "    if turns:"
 LEVEL = "model"
 SCENARIO = "lists_show_a_retry_beside_other_steps"
