@@ -12,7 +12,7 @@ from functools import partial
 from types import MethodType
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 
-from msgspec.structs import astuple, replace
+from msgspec.structs import asdict, astuple, replace
 
 from fusee.api import requests
 from fusee.api.archive_report import ArchiveReport
@@ -788,7 +788,9 @@ class LocalDispatcher:
         await self.call_or_refuse(change_queue, self.core, verb, bounds, request.request_id)
         queues = [info for info in describe_queues(self.core) if info.name == bounds.name]
         await self.committed(self.core.log.appended)
-        log_action(f"changed queue {bounds.name!r}: {verb}", request.by, request.reason)
+        given = [f"{name}={value}" for name, value in asdict(bounds).items() if value][1:]
+        text = f"{verb} queue {bounds.name!r}{' to ' if given else ''}{', '.join(given)}"
+        log_action(text, request.by, request.reason)
         return queues
 
     async def _accept_outcomes(self, request: requests.OutcomesRequest) -> None:

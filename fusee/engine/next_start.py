@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from fusee.base.durations import LATEST_US
 from fusee.base.version import __version__
 from fusee.record.encryption.turns import unreadable_in
 from fusee.record.group import STARTS
@@ -50,7 +51,7 @@ def begin_next_run(core: Core, ended: RunState, asked: NextStart) -> Part:
     )
     records: list[AnyRecord]
     if asked.queue is None:
-        deadline_us = asked.timeout_us and start_us + asked.timeout_us
+        deadline_us = asked.timeout_us and min(start_us + asked.timeout_us, LATEST_US)
         records = [started, replace(options, deadline_us=deadline_us)]
     else:
         records = [started, options, Queued(now_us, QueueStage.OUTSIDE, asked.queue)]

@@ -15,6 +15,7 @@ from fusee import Context, Engine, Retry, SearchKey, Signal, WebConfig, workflow
 approved = Signal[bool]("approved")
 customer = SearchKey[str]("Customer")
 gateway = fusee.Limit("payment-gateway", 8)
+invoices = fusee.Queue("invoices", concurrency=20)
 failures: dict[str, int] = {}
 """By SKU, how many further attempts of `charge_card` fail."""
 pace_s = [0.0]

@@ -38,6 +38,8 @@ PAGES = {
     "schedules": "schedules",
     "schedule": "schedule?name=nightly-count",
     "limits": "limits",
+    "queues": "queues",
+    "queue": "queue?name=invoices",
     "cluster": "cluster",
     "bad-query": "?q=status+%3D+'done'",
     "no-match": "?q=nothing",

@@ -216,6 +216,26 @@ def test_a_limit_is_changed_and_restored(served, caplog):
     assert "set limit 'payment-gateway' to 0, with the reason 'INC-3'" in caplog.text
 
 
+def test_a_queue_is_paused_resized_and_restored(served, caplog):
+    caplog.set_level(logging.INFO, "fusee.audit")
+    engine, browser = served
+
+    def send(**fields):
+        return browser.form("queue", name="invoices")(**fields)
+
+    assert "at least one bound" in problem_in(send())
+    assert "Paused" in followed(browser, send(verb="pause"))
+    assert "7 at a time; 2 per 1 min" in followed(
+        browser, send(concurrency="7", rate="2", per="60")
+    )
+    followed(browser, send(verb="resume"))
+    followed(browser, send(verb="reset"))
+
+    (info,) = engine.sync.queues.list()
+    assert (info.concurrency, info.rate, info.is_paused) == (20, None, False)
+    assert "set queue 'invoices' to concurrency=7, rate=2, per_us=60000000" in caplog.text
+
+
 # ---------------------------------------------------------------- the start
 
 
@@ -336,6 +356,7 @@ FORMS = {
     **{f"bulk?do={name}": "operate" for name in ("retry", "pause", "terminate", "delete")},
     "schedule-action?name=n&do=trigger": "operate",
     "limit?name=payment-gateway": "operate",
+    "queue?name=invoices": "operate",
 }
 
 

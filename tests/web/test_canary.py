@@ -40,7 +40,15 @@ def read_api(api: Client, runs) -> set[str]:
 
 
 def read_ui(ui: Client, runs) -> set[str]:
-    paths = ["/", "/overview", "/schedules", "/schedule?name=daily", "/limits", "/cluster"]
+    paths = [
+        "/",
+        "/overview",
+        "/schedules",
+        "/schedule?name=daily",
+        "/limits",
+        "/queues",
+        "/cluster",
+    ]
     for run in runs:
         named = urlencode({"id": run["id"], "run": run["ordinal"]})
         paths += [f"/run?{named}", f"/action?{named}&do=retry", f"/action?{named}&do=reset&to=1"]

@@ -73,6 +73,7 @@ FORMS: dict[str, tuple[PageFunction, FormFunction]] = {
     "/action": (actions.confirmation_page, actions.execute),
     "/start": (start_action.start_form, start_action.start_run),
     "/schedule-action": (operation_actions.schedule_form, operation_actions.change_schedule),
+    "/queue": (operation_actions.queue_form, operation_actions.change_queue),
     "/limit": (operation_actions.limit_form, operation_actions.change_limit),
 }
 """By path, the function that shows a form, and the one that executes it."""

@@ -1,16 +1,23 @@
-"""The actions on schedules and on limits."""
+"""The actions on schedules, limits and queues."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from typing import TYPE_CHECKING, NamedTuple, cast, get_args
 
-from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest
+from fusee.api.requests import (
+    ChangeLimitRequest,
+    ChangeQueueRequest,
+    ListLimitsRequest,
+    ListQueuesRequest,
+    QueueVerb,
+)
 from fusee.base.durations import instant
-from fusee.base.errors import ScheduleNotFound, UnknownLimit
+from fusee.base.errors import ScheduleNotFound, UnknownLimit, UnknownQueue
 from fusee.base.limits import LIMIT_SIZE_MAX
 from fusee.client.schedules import ScheduleClient
 from fusee.sdk.limits import check_period
+from fusee.sdk.queues import checked_rule
 from fusee.sdk.schedules.state import Overlap
 from fusee.search.instants import parse_instant
 from fusee.web.identity import Role
@@ -21,6 +28,7 @@ if TYPE_CHECKING:
     from datetime import datetime
 
     from fusee.engine.permits import LimitInfo
+    from fusee.engine.reports.list_types import QueueInfo
     from fusee.sdk.schedules.messages import ScheduleListRow
     from fusee.web.ui.forms import Form
     from fusee.web.ui.page import Page, PageCall
@@ -127,3 +135,45 @@ async def _limit(call: PageCall) -> LimitInfo:
         if limit.name == name:
             return limit
     raise UnknownLimit(f"there is no limit {name!r}")
+
+
+# ---------------------------------------------------------------- queues
+
+_BOUNDS = "concurrency", "concurrency_per_key", "rate", "burst", "max_waiting"
+
+
+async def queue_form(call: PageCall) -> Page:
+    """Return the form that changes, pauses or resumes a queue."""
+    return forms.form_page("queue.html", forms.new_form(), queue=await _queue(call))
+
+
+async def change_queue(call: PageCall, form: Form) -> Page | str:
+    """Execute the form of a queue. Return the URL of the list, or the refused form."""
+    queue, verb = await _queue(call), form.get("verb", "set")
+    try:
+        if verb not in get_args(QueueVerb):
+            raise ValueError(
+                f"there is no such action; the actions are: {', '.join(get_args(QueueVerb))}"
+            )
+        rule = checked_rule(queue.name)
+        if verb == "set":
+            fields, per = replace(call, parameters=form), form.get("per", "").strip()
+            bounds = {name: fields.number(name, LIMIT_SIZE_MAX) for name in _BOUNDS}
+            rule = checked_rule(
+                queue.name, per=float(per) if per.isdecimal() else per or None, **bounds
+            )
+        await call.target.call(
+            ChangeQueueRequest.checked(cast("QueueVerb", verb), rule, forms.request_id(form))
+        )
+    except Exception as error:
+        return forms.form_page("queue.html", form, error, queue=queue)
+    return link("queues", done="change")
+
+
+async def _queue(call: PageCall) -> QueueInfo:
+    forms.require(call, Role.OPERATE)
+    name = call.parameters.get("name", "")
+    for queue in await call.target.call(ListQueuesRequest()):
+        if queue.name == name:
+            return queue
+    raise UnknownQueue(f"there is no queue {name!r}")
