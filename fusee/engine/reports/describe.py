@@ -410,7 +410,9 @@ def _state(
         steps = [one for one in retried if 0 < due_us <= history.attempts[one.position].due_us]
     if any(one.attempt > 1 for one in steps):
         return OpenState.RETRYING
-    if is_finishing:
+    # A run that is about to continue as new records no stage, so lists do not call it finishing.
+    ending = None if run.program is None else run.program.ending
+    if is_finishing and (ending is None or ending.next_start is None):
         return OpenState.FINISHING
     return OpenState.ACTIVE if steps else OpenState.WAITING
 

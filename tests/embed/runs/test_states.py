@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -349,3 +350,35 @@ async def test_a_wrong_query_about_states_says_what_to_write(query: str, says: s
     async with opened() as engine:
         with pytest.raises(BadQuery, match=says):
             await rows_of(engine, query)
+
+
+@in_loop
+async def test_a_run_that_waits_for_a_step_before_it_continues_is_active_in_both_reports():
+    began, release = asyncio.Event(), asyncio.Event()
+
+    async def stubborn() -> None:
+        began.set()
+        while not release.is_set():
+            with suppress(asyncio.CancelledError):
+                await release.wait()
+
+    @workflow
+    async def relay(ctx: Context, is_last: bool = False) -> None:
+        if is_last:
+            return None
+        step = ctx.step(stubborn)
+        await ctx.wait_for("go")
+        step.cancel()
+        return ctx.continue_as_new(True)
+
+    async with Engine.open(":memory:", workflows=[relay]) as engine:
+        run = await engine.start(relay, "r")
+        await began.wait()
+        await run.signal("go")
+        while not (info := await run.describe()).finishing and info.status == "running":
+            await asyncio.sleep(0)
+
+        states = [info.state, *[row.state async for row in engine.runs()]]
+
+        release.set()
+        assert states == ["active", "active"]
