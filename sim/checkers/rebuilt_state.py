@@ -58,12 +58,14 @@ def compare_runs(
     # An engine that has just opened may have appended the marker, which is then not durable yet.
     live = {_key(run): run for run in table.all() if run.workflow_id != ENCRYPTION_MARKER}
     compared = Comparison(len(live.keys() & rebuilt.keys()))
+    ended_forks = 0
     for key in sorted(set(live) | set(rebuilt)):
         if has_opened and _has_finished_copy(live.get(key), rebuilt.get(key)):
+            ended_forks += live[key].closed_status is not None
             continue
         if key in live or key not in over:
             compared.wrong.extend(_difference(key, live.get(key), rebuilt.get(key)))
-    if table.open_count != other.open_count:
+    if table.open_count + ended_forks != other.open_count:
         compared.wrong.append(f"{table.open_count} runs are open, not {other.open_count}")
     return compared
 
@@ -72,11 +74,13 @@ def _has_finished_copy(
     one: RunState | FinishedRun | None, other: RunState | FinishedRun | None
 ) -> bool:
     """Return whether a run has its durable records, followed by the rest of its copy."""
-    if not (isinstance(one, RunState) and isinstance(other, RunState) and other.is_copy_pending):
+    if one is None or not (isinstance(other, RunState) and other.is_copy_pending):
         return False
     assert other.reset is not None
     turns, durable = records_of(one), records_of(other)
-    return turns[: len(durable)] == durable and len(turns) == 1 + len(other.reset.groups)
+    # An incomplete fork gets its end instead (RE-8).
+    count = len(durable) + 1 if other.reset.source_id else 1 + len(other.reset.groups)
+    return turns[: len(durable)] == durable and len(turns) == count
 
 
 def compare_in_memory(table: RunTable, other: RunTable, over: Container[str] = ()) -> Comparison:

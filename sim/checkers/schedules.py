@@ -59,6 +59,11 @@ def wrong_starts(facts: Facts, may_overlap: Container[str]) -> Iterator[str]:
         yield from checker.add(batch)
 
 
+def is_scheduled(started: Started) -> bool:
+    """Return whether a schedule has started a run's chain. A fork keeps only the attribute."""
+    return SCHEDULE in started.attributes and started.parent is not None
+
+
 def _id_of(run: str) -> str:
     return run.rpartition("/")[0]
 
@@ -95,7 +100,7 @@ class _Checker:
         memos = {
             run: msgspec.json.decode(record.memo, type=ScheduleMemo)
             for run, record in batch
-            if type(record) is Configured and SCHEDULE in self._facts.started[run].attributes
+            if type(record) is Configured and is_scheduled(self._facts.started[run])
         }
         self._lanes |= {_id_of(run): (m.schedule, m.is_backfill) for run, m in memos.items()}
         for run, record in batch:

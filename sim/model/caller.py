@@ -168,6 +168,18 @@ class Caller:
 
         return self._to_run(self._request(verb, workflow_id, ordinal, **options), make)
 
+    def fork(self, source: str, **options: Any) -> Call:
+        """Reset the run "id/ordinal" to a new ID. The reply is the ordinal of the fork."""
+        request = self._request("fork", f"fork-{self._count}", None, source=source, **options)
+
+        async def make(engine: Engine) -> int | None:
+            workflow_id, ordinal = address(source)
+            run = engine.get(self.application.workflow, workflow_id)
+            run.ordinal = ordinal
+            return (await run.reset(new_id=request.workflow_id, **options)).ordinal
+
+        return Call(request, make)
+
     def result(self, workflow_id: str, ordinal: int | None) -> Call:
         """Wait for the result of a run."""
         return self._to_run(self._request("result", workflow_id, ordinal), lambda run: run.result())

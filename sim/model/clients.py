@@ -32,7 +32,7 @@ T = TypeVar("T")
 ACTIONS: Final = {
     "start": 7, "with_start": 2, "signal": 4, "update": 5, "query": 3, "describe": 1, "complete": 3,
     "cancel": 2, "terminate": 0.7, "pause": 1.5, "reset": 2, "retry": 1, "repeat": 1, "aim": 6,
-    "deploy": 0.5, "resize": 0.3, "delete": 0.5, "flood": 1, "list": 3,
+    "deploy": 0.5, "resize": 0.3, "delete": 0.5, "flood": 1, "fork": 1.5, "list": 3,
 }  # fmt: skip
 """The relative frequency of each action."""
 START_OPTIONS: Final = {"delay": 0.15, "timeout": 0.25, "grace": 0.7}
@@ -312,15 +312,22 @@ class Clients:
         await self._send_once(self._caller.control("pause", workflow_id, ordinal))
         self._in_background(resume_after(self._random.choice([0, 0.002, 0.03, 0.5])))
 
-    async def _reset(self, workflow_id: str, ordinal: int | None) -> None:
-        random, ordinal = self._random, self._newest(workflow_id)
-        count = len(self._records_of(f"{workflow_id}/{ordinal}", Scheduled))
-        options = {
+    def _reset_options(self, key: str) -> dict[str, Any]:
+        random, count = self._random, len(self._records_of(key, Scheduled))
+        return {
             "to": random.randint(1, count + 1),
             "reapply": random.choice(["all", "all", "signals", "none"]),
             "repeat_effects": random.random() < 0.85,
         }
+
+    async def _reset(self, workflow_id: str, ordinal: int | None) -> None:
+        ordinal = self._newest(workflow_id)
+        options = self._reset_options(f"{workflow_id}/{ordinal}")
         await self._send_once(self._caller.reset("reset", workflow_id, ordinal, **options))
+
+    async def _fork(self, workflow_id: str, ordinal: int | None) -> None:
+        source = f"{workflow_id}/{ordinal or self._newest(workflow_id)}"
+        await self._send_once(self._caller.fork(source, **self._reset_options(source)))
 
     async def _retry(self, workflow_id: str, ordinal: int | None) -> None:
         """Retry the run that failed or timed out last, if there is one."""
@@ -350,7 +357,7 @@ class Clients:
             ]
             await _join([self._send_once(call) for call in calls])
             if self._random.random() < 0.5:
-                await self.act("reset", workflow_id, ordinal)
+                await self.act(self._random.choice(["reset", "fork"]), workflow_id, ordinal)
 
     async def _deploy(self, workflow_id: str, ordinal: int | None) -> None:
         self._caller.application.is_deployed = True

@@ -35,6 +35,7 @@ FEATURES: Final = (
     "patch",
     "reset",
     "retry",
+    "fork",
     "encryption",
     "on_signal",
 )
@@ -57,7 +58,9 @@ def marks_of(system: SystemModel) -> Iterator[str]:
         yield from ("used:update" for _ in run.updates)
         yield from ("used:on_signal" for op in run.operations.values() if "handled" in op.name)
         yield from ("used:patch" for _ in run.patches)
-        if run.reset is not None:
+        if run.source is not None:
+            yield "used:fork"
+        elif run.reset is not None:
             yield "used:retry" if run.reset.is_retry else "used:reset"
         for op in run.operations.values():
             if op.kind in ("child", "completion"):

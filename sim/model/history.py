@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING
 
+from fusee.engine.journal_copy import NOT_COPIED
 from fusee.record import kinds
 from fusee.record.failure.encode import describe_failure
 from fusee.record.kinds import OpKind, Outcome, Status
@@ -135,7 +136,8 @@ class _Translator:
             case kinds.ChildReopened() | kinds.ParentNotified() | kinds.StepDropped():
                 pass
             case kinds.Reset():
-                yield events.Reset(*head, record.position, record.is_retry, record.reapply)
+                source = record.source_id and f"{record.source_id}/{record.source_ordinal}"
+                yield events.Reset(*head, record.position, record.is_retry, record.reapply, source)
             case kinds.Resumed():
                 yield events.Crashed(*head, record.crashes)
             case kinds.Patched():
@@ -197,4 +199,6 @@ class _Translator:
         reason = "replaced" if record.reason == "replaced by a newer start" else record.reason
         if reason.startswith(("reset as run", "retried as run")):
             reason = "reset"
+        elif reason == NOT_COPIED:
+            reason = "not copied"
         return events.Closed(*head, status.name.lower(), result, reason)

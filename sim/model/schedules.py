@@ -16,10 +16,9 @@ from fusee import Every
 from fusee.base.durations import instant, instant_us
 from fusee.base.errors import FuseeError
 from fusee.record.kinds import ChildScheduled, Configured
-from fusee.record.schedules import SCHEDULE
 from fusee.sdk.schedules.scheduled_start import ScheduleMemo
 from fusee.sdk.schedules.state import Overlap
-from sim.checkers.schedules import wrong_starts
+from sim.checkers.schedules import is_scheduled, wrong_starts
 from sim.model.caller import Call, Caller, address
 from sim.model.semantics.events import Request
 from sim.model.semantics.old_runs import REFUSAL
@@ -193,7 +192,7 @@ def _firings_of(facts: Facts) -> list[Firing]:
     for index, (run, record) in enumerate(records, start=1):
         if type(record) is ChildScheduled and not record.is_lookup:
             decided.setdefault(record.target, index)
-        elif type(record) is Configured and SCHEDULE in facts.started[run].attributes:
+        elif type(record) is Configured and is_scheduled(facts.started[run]):
             memos[run] = msgspec.json.decode(record.memo, type=ScheduleMemo)
     return [
         Firing(

@@ -78,6 +78,8 @@ class Reset(Event):
     position: int
     is_retry: bool
     reapply: str
+    source: str = ""
+    """For a fork, the run of another ID that takes the previous run's place."""
 
 
 @dataclass

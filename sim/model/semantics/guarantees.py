@@ -124,7 +124,9 @@ def check_updates(
     }
     keys: dict[int, set[str]] = defaultdict(set)
     for call in step_calls:
-        if call.label in updates and call.has_effects:
+        # A fork applies the updates of its source again, under its own ID.
+        update = updates.get(call.label)
+        if update and call.has_effects and call.key.startswith(f"{update.workflow_id}/"):
             keys[call.label].add(call.key)
     resets = Counter(
         key.rpartition("/")[0]

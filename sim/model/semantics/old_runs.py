@@ -71,6 +71,7 @@ def check_upgrade(system: SystemModel, level: int, done_index: int, done_us: int
     others = {request.name for request in system.requests if not is_refused(request)}
     for request in filter(is_refused, system.requests):
         is_lacking = (level < FEATURES_LEVEL and _is_later(request)) or _renews(system, request)
+        is_lacking |= request.kind == "fork"  # It needs level 5.
         require(is_lacking, f"level {level} has the feature of {request}")
         require(request.first_index <= done_index, f"{request} comes after the upgrade")
         has_effect = request.name in system.effects and request.name not in others

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from sim.model.interpreter import is_valid
 from sim.model.semantics.chains import chain_of, newest_at, result_at, start_refusal
-from sim.model.semantics.events import Finished, Result, require
+from sim.model.semantics.events import Called, Finished, Result, UpdateAccepted, require
 from sim.model.semantics.resets import RENEWAL_LEVEL, RETRIED
 
 if TYPE_CHECKING:
@@ -37,6 +37,17 @@ def _may_be_suspended(run: RunModel, index: int) -> bool:
     is_suspended = is_delayed or run.control.is_paused(index) or _may_be_held(run, index)
     is_deferring = run.deferring_index is not None and run.deferring_index <= index
     return (is_suspended or is_deferring) and run.status_at(index) == "running"
+
+
+def _is_unsettled(run: RunModel, position: int, index: int) -> bool:
+    """Return whether a run has yet to send a message before a position, or to inherit a signal."""
+    receipts = (
+        op.link or op.end
+        for op in run.operations.values()
+        if op.kind in ("message", "cancel", "child") and op.position < position
+    )
+    inherited = (one for one in run.signals.values() if one not in run.new_signals)
+    return bool(run.inherited) or any(not e or e.index > index for e in (*receipts, *inherited))
 
 
 class ReplyChecker:
@@ -107,6 +118,8 @@ class ReplyChecker:
             yield from self._after_start(request, start, index)
         if request.kind == "start":
             yield from self._start(request, run, index)
+        elif request.kind == "fork":
+            yield from self._fork(request, index)
         elif run is None:
             yield Result(error="RunNotFound")
         else:
@@ -130,7 +143,7 @@ class ReplyChecker:
         elif request.kind == "start":
             yield Result([run.ordinal, True])
         else:
-            yield Result(run.ordinal if request.kind in ("reset", "retry") else None)
+            yield Result(run.ordinal if request.kind in ("reset", "retry", "fork") else None)
 
     def _addressed(self, request: Request, index: int) -> RunModel | None:
         """Return the newest run of the ID, or of the chain that the request names."""
@@ -222,6 +235,24 @@ class ReplyChecker:
             yield Result(error="ResetNotConfirmed")
 
     _retry = _reset
+
+    def _fork(self, request: Request, index: int) -> Iterator[Result]:
+        """Yield the replies to a reset to a new ID that has started no run."""
+        key, to = request.options["source"], request.options["to"]
+        source = self._system.runs.get(key)
+        may_be_deleted = self._system.may_be_deleted(key.rpartition("/")[0], index)
+        if source is None or source.started.index > index or may_be_deleted:
+            yield Result(error="RunNotFound")
+        if source is None:
+            return
+        calls = [one for one in source.events if isinstance(one, Called | UpdateAccepted)]
+        is_copying = source.reset and not (source.copy_end and source.copy_end.index <= index)
+        if is_copying or to > 1 + sum(call.index <= index for call in calls):
+            yield Result(error="ResetRefused")
+        if source.status_at(index) == "running" and _is_unsettled(source, to, index):
+            yield Result(error="ResetRefused")
+        if not request.options["repeat_effects"]:
+            yield Result(error="ResetNotConfirmed")
 
     def _describe(self, request: Request, run: RunModel, index: int) -> Iterator[Result]:
         status, control = run.status_at(index), run.control

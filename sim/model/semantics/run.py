@@ -34,7 +34,7 @@ from sim.model.semantics.events import (
 )
 from sim.model.semantics.old_runs import LaterCalls
 from sim.model.semantics.outcomes import check_completion, check_failed_attempt, check_step
-from sim.model.semantics.resets import check_copied, check_copy
+from sim.model.semantics.resets import check_copied, check_copy, check_fork
 
 if TYPE_CHECKING:
     from sim.model.semantics.events import StepCall
@@ -63,6 +63,8 @@ class RunModel:
         self.closed: Closed | None = None
         self.previous: RunModel | None = None
         """The run that this one continues, or that it was reset from."""
+        self.source: RunModel | None = None
+        """For a fork, the run of another ID that it copies. The two form no chain."""
         self.reset: Reset | None = None
         self.copy_end: CopyEnded | None = None
         self.patches: list[Patched] = []
@@ -115,7 +117,7 @@ class RunModel:
             check_copied(*self._source(), event)
         match event:
             case CopyEnded():
-                check_copy(*self._source(), self)
+                (check_fork if self.source else check_copy)(*self._source(), self)
                 self.copy_end = event
             case Crashed():
                 self.crashes.append(event)
@@ -173,15 +175,23 @@ class RunModel:
         self.reset, self.known = reset, previous.known
         self.control.reset_us = reset.at_us
 
+    def fork_from(self, source: RunModel, reset: Reset) -> None:
+        """Make this run a fork. Nothing changes for its source."""
+        require(self.started.program == source.started.program, "the run has another input")
+        require(not self.started.parent, "a fork has a parent")
+        self.source, self.reset = source, reset
+        self.control.reset_us = reset.at_us
+
     @property
     def has_bug(self) -> bool:
         """Whether the first release would hold the run."""
         return any(instruction["do"] == "bug" for instruction in self.started.program)
 
     def _source(self) -> tuple[RunModel, Reset]:
-        assert self.previous is not None
+        source = self.source or self.previous
+        assert source is not None
         assert self.reset is not None, "only a reset copies events"
-        return self.previous, self.reset
+        return source, self.reset
 
     def key_of(self, position: int) -> str:
         """Return the idempotency key of a step. Only a reset gives new keys to old positions."""

@@ -10,7 +10,7 @@ from sim.model.semantics.chains import chain_of, start_refusal
 from sim.model.semantics.events import Controlled, Event, Reset, Signalled, Started, about, require
 from sim.model.semantics.links import Links
 from sim.model.semantics.outcomes import check_details
-from sim.model.semantics.resets import check_deadline, check_request, is_cause
+from sim.model.semantics.resets import check_deadline, check_fork_request, check_request, is_cause
 from sim.model.semantics.run import RunModel
 from sim.model.semantics.worker_links import WorkerLinks
 
@@ -60,6 +60,9 @@ class SystemModel:
             with about(event):
                 if isinstance(event, Started):
                     self._on_started(event)
+                elif isinstance(event, Reset) and event.source:
+                    require(event.source in self.runs, "the source of the fork does not exist")
+                    self.runs[event.run].fork_from(self.runs[event.source], event)
                 elif isinstance(event, Reset):
                     run = self.runs[event.run]
                     run.reset_from(self.by_id[run.workflow_id][-2], event)
@@ -101,6 +104,8 @@ class SystemModel:
         with about(run.started):
             if run.previous is not None:
                 self._check_successor(run, run.previous)
+            elif run.source is not None:
+                self._check_fork(run, run.source)
             elif self._schedules.has_started(run):
                 self._timeouts_us[run.key] = self._schedules.check_start(run)
             else:
@@ -110,8 +115,10 @@ class SystemModel:
                 self._received.append((run, signal))
             else:
                 self._cause("signal", signal.value, run, signal)
+        first = chain_of(run)[0]  # A fork applies updates that were sent to its source.
+        forked = {getattr(event, "name", "") for event in first.events if event.is_copy}
         for update in run.updates.values():
-            if not update.is_copy:
+            if not update.is_copy and update.name not in forked:
                 self._cause("update", update.name, run, update)
         for event in run.control.events:
             if not event.is_copy:
@@ -215,6 +222,28 @@ class SystemModel:
         is_pending = before.cancellation() and not before.is_cancel_delivered
         require(run.control.cancellation() or not is_pending, "the cancellation is lost")
 
+    def _check_fork(self, run: RunModel, source: RunModel) -> None:
+        """A request makes one fork. Only a copy that was cut short may precede it in its ID."""
+        assert run.reset is not None
+        request = next(
+            (
+                one
+                for one in self.requests
+                if (one.kind, one.workflow_id) == ("fork", run.workflow_id)
+            ),
+            None,
+        )
+        require(request, "no client asked for the fork")
+        assert request is not None
+        earlier = self.by_id[run.workflow_id][: run.ordinal - 1]
+        is_forgotten = self.may_be_deleted(run.workflow_id, run.started.index)
+        require(is_forgotten or not any(one.copy_end for one in earlier), "the ID was in use")
+        check_fork_request(source, run.reset, run, request)
+        self._timeouts_us[run.key] = self._timeouts_us[chain_of(source)[0].key]
+        if run.copy_end is not None:
+            check_deadline(source, run.reset, run, self._timeouts_us[run.key])
+            self.effects[request.name] = run.started
+
     def _check_control(self, run: RunModel, event: Controlled) -> None:
         before = run.previous.control if run.previous and not run.reset else None
         inherited = before.cancellation() if before and not before.is_cancel_delivered else None
@@ -236,6 +265,8 @@ class SystemModel:
         if event.reason in ("replaced", "reset"):
             following = self.runs.get(f"{run.workflow_id}/{run.ordinal + 1}")
             require(following and following.started.index in event.batch, "no run replaces it")
+        elif event.reason == "not copied":
+            require(run.source and not run.copy_end, "only an incomplete fork is given up")
         elif not run.control.first("terminate"):
             is_policy = self._links.is_closed_by_policy(run, event, "terminate")
             is_policy |= self._schedules.has_stopped(run, "terminate", event.reason)

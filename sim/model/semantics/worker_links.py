@@ -25,8 +25,12 @@ class WorkerLinks(Links):
     def window(self, op: Operation, receipt: Event) -> range:
         """See `Links.window`. If a reset has copied the call, the original may have been sent."""
         run = next(run for run, one in self._operations if one is op)
-        while run.reset and op.position < run.reset.position and run.previous:
-            run = run.previous
+        while (
+            run.reset
+            and op.position < run.reset.position
+            and (source := run.source or run.previous)
+        ):
+            run = source
             op = run.operations.get(op.position, op)
         return range(op.called_index, receipt.batch.stop)
 
