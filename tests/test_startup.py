@@ -31,11 +31,13 @@ async def main():
             await asyncio.sleep(0)
         before = set(sys.modules)
         if sys.argv[3:]:
-            from fusee.api.requests import JournalPageRequest, ShowRequest
+            from fusee.api.requests import CodeTypesRequest, JournalPageRequest, ShowRequest
+            from fusee.runtime.admin_target import OwnerTarget
 
             assert [row.id async for row in engine.runs("id = 'first'")] == ["first"]
             await engine.runtime.client.call(JournalPageRequest("first", 1, 0, 10))
             await engine.runtime.client.call(ShowRequest("first", 1, signal_id="s"))
+            await OwnerTarget(engine.runtime).call(CodeTypesRequest())
             assert await engine.queues.list() == []
             await engine.options(debounce="1h").start(hello, "later", "world")
             reader, writer = await asyncio.open_unix_connection(f"{sys.argv[1]}/owner.sock")

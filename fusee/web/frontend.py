@@ -102,9 +102,8 @@ def address_of(setting: str | bool) -> tuple[str, int] | None:
 
 def _both(ui: ASGIApp, api: ASGIApp) -> ASGIApp:
     async def serve(scope: Scope, receive: Receive, send: Send) -> None:
-        path: str = scope.get("path", "")  # A lifespan event has none.
-        # Some servers leave the mount point out of the path.
-        is_api = path.startswith((f"{scope.get('root_path', '')}{PREFIX}/", f"{PREFIX}/"))
+        root = scope.get("root_path", "")
+        is_api = scope.get("path", "").startswith(f"{root}{PREFIX}/")  # A lifespan has no path.
         await (api if is_api else ui)(scope, receive, send)
 
     return serve

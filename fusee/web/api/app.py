@@ -201,7 +201,8 @@ def _base_path(request: Request) -> str:
 async def _answer_document(target: WebTarget, request: Request) -> Response:
     base_path = _base_path(request)
     try:
-        document = openapi_document(base_path, await target.call(CodeTypesRequest()))
+        types = await target.call(CodeTypesRequest())
+        document = openapi_document(base_path, types)
     except FuseeError as error:
         document = openapi_document(base_path)
         document["info"]["description"] = f"The application's types are missing: {error}"

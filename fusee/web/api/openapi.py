@@ -120,7 +120,5 @@ def _parameters(route: ApiRoute) -> list[Schema]:
     ]
     definition = msgspec.json.schema(route.parameters)["$defs"][route.parameters.__name__]
     for name, schema in definition["properties"].items():
-        # A query parameter is never null: a client leaves it out instead.
-        (given, *_) = schema.get("anyOf", [schema])
-        parameters.append({"name": name, "in": "query", "allowEmptyValue": True, "schema": given})
+        parameters.append({"name": name, "in": "query", "allowEmptyValue": True, "schema": schema})
     return [*parameters, _KEY_PARAMETER] if route.takes_key else parameters

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 import msgspec
 
+from fusee.api.requests import NewestRequest
 from fusee.base.durations import seconds
 from fusee.base.limits import WEB_WAIT_S_MAX
 from fusee.base.names import check_id, check_name
@@ -82,6 +83,14 @@ class ApiRoute:
     def variables(self) -> list[str]:
         """The names of the path's variables."""
         return re.findall(r"\{(\w+)\}", self.path)
+
+
+async def ordinal_of(call: ApiCall[Any, Any]) -> int:
+    """Return the parameter `run`, or else the ordinal of the newest run of the ID in the path."""
+    given: int | None = call.parameters.run
+    if given is not None:
+        return given
+    return await call.target.call(NewestRequest(call.workflow_id))
 
 
 def json_of(payload: bytes) -> msgspec.Raw:

@@ -13,7 +13,7 @@ from fusee.base.checksum import hash128
 from fusee.base.errors import ResetRefused, RunNotFound
 from fusee.base.names import check_id, check_name
 from fusee.engine.reset_types import Reapply, ResetResult
-from fusee.web.api.route import RUN, ApiCall, ApiRoute
+from fusee.web.api.route import RUN, ApiCall, ApiRoute, ordinal_of
 from fusee.web.api.schemas import EmptyResponse, Reason, ReasonBody, RunParameters
 from fusee.web.identity import Role
 
@@ -104,10 +104,7 @@ async def reset_run(call: ApiCall[RunParameters, ResetBody]) -> ResetResult:
     )
     if body.new_id is None:
         return await _continue(call, lambda n: msgspec.structs.replace(request, ordinal=n))
-    ordinal = call.parameters.run or await call.target.call(
-        requests.NewestRequest(call.workflow_id)
-    )
-    request = msgspec.structs.replace(request, ordinal=ordinal)
+    request = msgspec.structs.replace(request, ordinal=await ordinal_of(call))
     return await call.target.call(request.into(check_id(body.new_id, what="new ID")))
 
 

@@ -18,7 +18,15 @@ from fusee.client.updates import result_of, send_update
 from fusee.engine.reports.unread_signal import signal_warning
 from fusee.engine.update_index import UpdateReply, UpdateStage
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
-from fusee.web.api.route import IDEMPOTENCY_HEADER, RUN, ApiCall, ApiRoute, json_of, wait_s_of
+from fusee.web.api.route import (
+    IDEMPOTENCY_HEADER,
+    RUN,
+    ApiCall,
+    ApiRoute,
+    json_of,
+    ordinal_of,
+    wait_s_of,
+)
 from fusee.web.api.schemas import (
     RunParameters,
     SignalResponse,
@@ -95,8 +103,7 @@ async def get_update_result(call: ApiCall[WaitParameters, None]) -> ValueRespons
     """
     workflow_id, name, wait_s = call.workflow_id, call.name, wait_s_of(call.parameters.wait)
     update_id = check_id(call.path["update_id"], what="update's ID")
-    ordinal = call.parameters.run or await call.target.call(requests.NewestRequest(workflow_id))
-    request = requests.UpdateResultRequest(workflow_id, ordinal, update_id)
+    request = requests.UpdateResultRequest(workflow_id, await ordinal_of(call), update_id)
     reply = await _within(wait_s, call.target.call(request), name, update_id)
     return ValueResponse(json_of(result_of(workflow_id, name, reply)))
 
