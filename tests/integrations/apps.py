@@ -9,7 +9,6 @@ import functools
 import inspect
 import os
 import time
-from contextlib import contextmanager
 from importlib import import_module
 from itertools import count
 
@@ -32,6 +31,7 @@ else:
 SYNC = FLAVOURS[0]
 ASYNC = ("aiosqlite", "psycopg_async", "asyncpg")
 needs_postgresql = pytest.mark.skipif(not HAS_POSTGRESQL, reason="run `make test-postgresql`")
+on_sqlite = pytest.mark.skipif(HAS_POSTGRESQL, reason="`make test` runs it on SQLite")
 with_each_driver = pytest.mark.parametrize("app", DRIVERS, indirect=True)
 with_one_driver = pytest.mark.parametrize("app", [SYNC], indirect=True)
 _aliases = count()
@@ -77,6 +77,12 @@ def with_driver(url, driver):
     return url.set(drivername=f"{url.get_backend_name()}+{driver}")
 
 
+@functools.lru_cache(maxsize=1)
+def plain_engine(url):
+    """Return an engine for the test's own statements. It keeps no connection."""
+    return sa.create_engine(with_driver(url, SYNC), poolclass=sa.NullPool)
+
+
 def open_app(flavour, url, **options):
     """`options` are those of SQLAlchemy's engine; Django takes only `isolation_level`."""
     return DjangoApp(url, **options) if flavour == "django" else App(flavour, url, **options)
@@ -97,7 +103,7 @@ class App:
         return integration.Database(self.engine, **options)
 
     def create_tables(self):
-        with self._outside() as connection:
+        with plain_engine(self.url).begin() as connection:
             integration.metadata.create_all(connection)
         self.query("CREATE TABLE entries (name TEXT)")
 
@@ -105,16 +111,9 @@ class App:
         if not self.is_async:
             self.engine.dispose()
 
-    @contextmanager
-    def _outside(self):
-        driver = "pysqlite" if self.url.startswith("sqlite") else "psycopg"
-        engine = sa.create_engine(with_driver(self.url, driver), poolclass=sa.NullPool)
-        with engine.begin() as connection:
-            yield connection
-
     def query(self, statement):
         """Execute a statement on a connection of its own, and return its rows."""
-        with self._outside() as connection:
+        with plain_engine(self.url).begin() as connection:
             result = connection.execute(sa.text(statement))
             return [tuple(row) for row in result] if result.returns_rows else None
 
@@ -259,7 +258,7 @@ class DjangoApp(App):
 
 async def until(claim):
     while not claim():
-        await asyncio.sleep(0.005)
+        await asyncio.sleep(0.02)
 
 
 def calling(step, **options):

@@ -16,11 +16,12 @@ from fusee.testing import Faults, Simulator
 from tests.encryption.canaries import KEY
 from tests.integrations.apps import (
     FLAVOURS,
-    HAS_POSTGRESQL,
     SYNC,
     calling,
     django_database,
+    on_sqlite,
     open_app,
+    plain_engine,
     settled,
     with_driver,
     with_one_driver,
@@ -31,7 +32,6 @@ from tests.support.aio import in_loop
 
 with_sqlalchemy = pytest.mark.parametrize("app", FLAVOURS[:2], indirect=True)
 with_django = pytest.mark.parametrize("app", ["django"], indirect=True)
-on_sqlite = pytest.mark.skipif(HAS_POSTGRESQL, reason="this is about SQLite")
 
 
 class Base(DeclarativeBase):
@@ -161,8 +161,7 @@ def test_mistakes_in_a_definition_are_refused():
 
 def schema_of(url):
     """Return the columns and indexes of Fusee's tables."""
-    engine = sa.create_engine(with_driver(url, SYNC), poolclass=sa.NullPool)
-    found = sa.inspect(engine)
+    found = sa.inspect(plain_engine(url))
     return {
         name: (
             [(one["name"], one["type"].python_type, one["nullable"]) for one in columns],

@@ -13,13 +13,12 @@ from fusee.api.requests import NamespaceRequest
 from fusee.integrations.pruning import next_marks
 from tests.archive.helpers import archived, beside, document, new_base, report_when
 from tests.embed.group.test_calls import three
-from tests.integrations.apps import HAS_POSTGRESQL, calling, until, with_one_driver
+from tests.integrations.apps import calling, on_sqlite, until, with_one_driver
 from tests.integrations.test_steps import entering, failure_of
 from tests.support.aio import in_loop
 from tests.worker.deployment import deployed
 
 DAY_US = 86_400_000_000
-on_sqlite = pytest.mark.skipif(HAS_POSTGRESQL, reason="it does not depend on the database")
 
 
 def namespaces(app):
