@@ -177,6 +177,9 @@ sim-fixed: $(DEV)
 	@$(SWARM) --level schedules_cluster --seeds 0:8
 	@$(SWARM) --level model --seeds 30:150
 	@$(SWARM) --level model_cluster --seeds 0:30
+	@$(SWARM) --level database --seeds 4:24
+	@$(SWARM) --level database_cluster --seeds 4:12
+	@$(SWARM) --level database_server --seeds 4:12
 
 # CI does not run this: about one new seed in a few thousand finds a bug unrelated to the change under test.
 sim-groups: $(DEV) ## simulate groups and servers with new seeds for thirty minutes

@@ -71,6 +71,7 @@ nav:
           - examples/shop/README.md
           - examples/flask_expenses/README.md
           - examples/django_signup/README.md
+          - examples/ledger/README.md
           - examples/agent/README.md
           - examples/node_step/README.md
       - docs/from-temporal.md
@@ -96,6 +97,7 @@ nav:
       - docs/errors.md
       - docs/search.md
       - docs/sync.md
+      - docs/database.md
       - docs/agents.md
   - Test:
       - docs/testing.md
@@ -124,6 +126,7 @@ nav:
           - docs/api/workflows.md
           - docs/api/errors.md
           - docs/api/testing.md
+          - docs/api/database.md
       - docs/cli.md
       - docs/configuration.md
       - docs/metrics.md
@@ -150,6 +153,7 @@ nav:
       - docs/internals/children.md
       - docs/internals/log.md
       - docs/internals/schedules.md
+      - docs/internals/database.md
       - docs/internals/store.md
       - docs/internals/formats.md
       - docs/internals/replication.md

@@ -15,6 +15,7 @@ from fusee.base.names import check_id, check_name
 from fusee.embed.calls import StartView
 from fusee.embed.engine import Engine
 from fusee.embed.options import StartOptions
+from fusee.engine.commands.start import unknown_queue
 from fusee.integrations.connection import run_inline
 from fusee.integrations.outbox import Outbox
 from fusee.integrations.relay import Relay
@@ -128,7 +129,11 @@ class BaseDatabase(StartView):
             raise TypeError(
                 f"start takes a function decorated with @fusee.workflow, not {workflow!r}"
             )
-        options = self._options
+        options, sent = self._options, self._options.sent_options
+        if workflow.queue is not None:
+            sent = workflow.queue._as_default(options.run_options)  # pyright: ignore[reportPrivateUsage]
+        if sent is not None and sent.queue is not None and not sent.queue.name:
+            raise unknown_queue("", ())
         return StartRequest(
             _checked_id(workflow_id),
             workflow.name,
@@ -139,7 +144,7 @@ class BaseDatabase(StartView):
             options.policy.reuse,
             options.attributes,
             workflow.retention_s,
-            options=options.sent_options,
+            options=sent,
         )
 
     def _signal_request(

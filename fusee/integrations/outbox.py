@@ -55,12 +55,14 @@ _DELETE = "DELETE FROM fusee_outbox WHERE id IN ({ids}) AND lease = :lease"
 _REPORT = """
     UPDATE fusee_outbox SET lease = '', due_us = :due_us, error = :error, is_refused = :is_refused
     WHERE id = :id AND lease = :lease"""
-_RELEASE = "UPDATE fusee_outbox SET lease = '', due_us = 0 WHERE id IN ({ids}) AND lease = :lease"
+_RELEASE = """
+    UPDATE fusee_outbox SET lease = '', due_us = 0, attempts = attempts - 1
+    WHERE id IN ({ids}) AND lease = :lease"""
 _FIND_LEASED = f"SELECT id {_WAITING} AND lease != '' LIMIT 1"
 
 
 class Row(NamedTuple):
-    """A leased row. `attempts` counts its leases, including this one."""
+    """A leased row. `attempts` counts this lease, and the earlier ones that may have sent it."""
 
     id: int
     workflow_id: str

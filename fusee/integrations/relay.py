@@ -223,11 +223,15 @@ class Relay:
                         return  # Another relay may have the row by now.
                     await self._call(request)
             except errors.EngineStopped:
+                batch.failed[row.id] = Failure("", due_us=0)
                 return
             except Exception as error:
                 batch.failed[row.id] = self._report(row, error)
                 return
             batch.delivered.append(row.id)
+            options = request.options if isinstance(request, requests.StartRequest) else None
+            if options is not None and options.debounce_us:
+                return  # Delete it first: the engine soon forgets one that the next row replaces.
 
     async def _checked_request(self, row: Row) -> requests.Request[Any]:
         request = self._outbox.request_of(row)

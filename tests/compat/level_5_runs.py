@@ -15,6 +15,7 @@ import pytest
 
 import fusee
 from fusee import Context, Cron, RateLimit, Signal, workflow
+from fusee.api.requests import NamespaceRequest
 from fusee.record.kinds import Hung
 from tests.compat import workflows as app
 from tests.compat.level_4_runs import when
@@ -209,6 +210,7 @@ async def record_runs(engine):
         await (await acted.reset(to=1)).pause()
     return {
         "triggered": triggered,
+        "namespace": await engine.runtime.client.call(NamespaceRequest()),
         "dropped": ["dropped"],
         "hung": ["hung"],
         "conditions": ["undecided"],
@@ -284,6 +286,9 @@ async def check_runs_finish(engine, said):
     for name in said.get("forked", ()):
         assert (await engine.get(tolerant, name).describe()).forked_from == "tolerant"
         assert await finish(tolerant, name) == await engine.get(tolerant, "tolerant").result()
+
+    if "namespace" in said:
+        assert await engine.runtime.client.call(NamespaceRequest()) == said["namespace"]
 
     for name in said["hung"]:
         with pytest.raises(fusee.RunHeld, match="step 'call'"):

@@ -3,6 +3,9 @@
 import asyncio
 import inspect
 import logging
+import subprocess
+import sys
+import textwrap
 from contextlib import suppress
 
 import pytest
@@ -13,16 +16,29 @@ from fusee import Context, Engine, SearchKey, Signal
 from fusee.api.requests import StartRequest
 from fusee.integrations.outbox import BATCH_ROWS_MAX, Batch
 from tests.encryption.canaries import KEY, OTHER_KEY, canaries_in, canary
-from tests.integrations.apps import needs_postgresql, until, with_each_driver, with_one_driver
+from tests.integrations.apps import (
+    needs_postgresql,
+    until,
+    with_driver,
+    with_each_driver,
+    with_one_driver,
+)
 from tests.support.aio import in_loop
 
 item = Signal[str]("item")
 customer = SearchKey[str]("customer")
+reports = fusee.Queue("reports", concurrency=1)
+reported = []
 
 
 @fusee.workflow
 async def cart(ctx: Context, owner: str, size: int = 0) -> list[str]:
     return [owner] + [await ctx.wait_for(item) for _ in range(size)]
+
+
+@fusee.workflow(queue=reports)
+async def report(ctx: Context, text: str) -> None:
+    await ctx.step(reported.append, text)
 
 
 @fusee.workflow
@@ -221,37 +237,61 @@ async def test_a_relay_takes_only_the_rows_of_its_own_outbox(app):
             assert await ids_in(engine) == [wanted]
 
 
-OPTIONS = {
-    "on_conflict": "use_existing",
-    "reuse": "reject",
-    "version": "1",
-    "request_id": "mine",
-    "search": [customer.set("anna")],
-    "delay": "1h",
-    "timeout": "2h",
-    "timeout_grace": "3s",
-    "memo": {"ticket": 7},
-}
+OPTIONS = [
+    {"on_conflict": "use_existing", "reuse": "reject", "version": "1", "delay": "1h"},
+    {"search": [customer.set("anna")], "timeout": "2h", "timeout_grace": 3, "memo": {"ticket": 7}},
+    {"queue": reports.key("anna"), "priority": 5, "queue_timeout": "1h"},
+    {"priority": 2, "wait_for_worker": False},
+    {"debounce": "1h", "debounce_max": "2h"},
+    {},
+]
 
 
 @with_one_driver
 @in_loop
 async def test_every_option_gives_the_request_that_the_engine_would_send(app):
-    assert {"self", *OPTIONS} == set(inspect.signature(Engine.options).parameters)
+    names = {"self", "request_id"}.union(*OPTIONS)
+    assert names == set(inspect.signature(Engine.options).parameters)
     sent = []
 
     async def note(handler, request):
         sent.append(replace(request, trace_context={}))
         return await handler(request)
 
-    async with opened() as engine:
+    async with Engine.open(":memory:", workflows=[report]) as engine:
         engine.runtime.local.wrap(note, StartRequest)
-        await app.transact(lambda sql: sql.start(cart, "a", "anna", **OPTIONS))
-        await app.db.relay(engine).drain()
-        await engine.options(**OPTIONS).start(cart, "a", "anna")
+        for name, options in zip("abcdef", OPTIONS, strict=True):
+            given = {"request_id": "mine", **options}
+            await app.transact(lambda sql: sql.start(report, name, "anna", **given))  # noqa: B023
+            await app.db.relay(engine).drain()
+            await engine.options(**given).start(report, name, "anna")
 
-    assert len(sent) == 2
-    assert sent[0] == sent[1]
+    assert (len(sent), rows_of(app)) == (2 * len(OPTIONS), [])
+    assert sent[::2] == sent[1::2]
+
+
+@with_one_driver
+@in_loop
+async def test_starts_wait_in_their_queue_by_priority_and_are_debounced(app):
+    async def write(sql):
+        await sql.start(report, "low", "low")
+        await sql.start(report, "high", "high", priority=5)
+        for text in ("dra", "draf", "draft"):
+            await sql.start(report, "debounced", text, debounce=0.001, priority=-1)
+        await sql.start(report, "misspelt", "a", queue="reprots")
+
+    async with Engine.open(":memory:", workflows=[report]) as engine:
+        reported.clear()
+        await engine.queues.pause("reports")
+        await app.transact(write)
+        await app.db.relay(engine).drain()
+        await engine.queues.resume("reports")
+        await until(lambda: "draft" in reported)
+
+    assert reported == ["high", "low", "draft"]
+    ((name, is_refused, error),) = rows_of(app)
+    assert (name, is_refused) == ("misspelt", False)
+    assert "there is no queue 'reprots'" in error
 
 
 @with_one_driver
@@ -263,6 +303,8 @@ async def test_bad_input_is_refused_before_a_row_is_written(app):
         (lambda sql: sql.start(cart, 7, "a"), TypeError),
         (lambda sql: sql.start("cart", "a", "a"), TypeError),
         (lambda sql: sql.start(cart, "a", "a", reuse="sometimes"), ValueError),
+        (lambda sql: sql.start(cart, "a", "a", priority=1), fusee.UnknownQueue),
+        (lambda sql: sql.start(report, "a", "a", priority=10**9), ValueError),
         (lambda sql: sql.signal("a", item, 5), fusee.EncodeError),
         (lambda sql: sql.signal("a", item, "tea", signal_id=""), ValueError),
     ]:
@@ -331,3 +373,35 @@ def test_synchronous_code_starts_a_relay_that_ends_with_its_engine(app):
     relay.stop()
 
     assert relay._threads is None
+
+
+@with_one_driver
+@pytest.mark.real
+def test_a_forked_process_writes_rows_of_its_own_and_cannot_use_its_parents_relay(app):
+    url = with_driver(app.url, app.flavour).render_as_string(hide_password=False)
+    code = f"""
+        import os, warnings, fusee, sqlalchemy
+        from fusee.integrations.sqlalchemy import Database
+
+        warnings.simplefilter("ignore")
+        sql = sqlalchemy.create_engine({url!r})
+        db = Database(sql)
+        with fusee.Engine.open(":memory:", workflows=[]) as engine:
+            relay = db.relay(engine)
+            if child := os.fork():
+                os.waitpid(child, 0)
+            with sql.begin() as connection:
+                db.signal(connection, "a", "go")
+            if not child:
+                try:
+                    relay.start()
+                except fusee.ForkedEngine:
+                    print("refused", flush=True)
+                relay.stop()
+                os._exit(0)
+    """
+
+    printed = subprocess.check_output([sys.executable, "-c", textwrap.dedent(code)], text=True)
+
+    assert printed == "refused\n"
+    assert app.column("SELECT count(DISTINCT request) FROM fusee_outbox") == [2]

@@ -1,0 +1,1 @@
+"""A ledger of transfers in SQLite, with transactional steps and an outbox."""

@@ -1,0 +1,18 @@
+"""The levels of the application's database are clean, do real work, and repeat exactly."""
+
+import pytest
+
+from sim.levels import database, database_cluster, database_server
+
+
+@pytest.mark.parametrize("level", [database, database_cluster, database_server])
+@pytest.mark.parametrize("seed", [2, 3], ids=["upgraded", "encrypted"])
+def test_a_seed_is_clean(level, seed):
+    outcome = level.run_seed(seed)
+
+    assert outcome.violations == ()
+    assert outcome.counters["steps"] >= level.WORK["steps"]
+
+
+def test_a_seed_repeats_exactly():
+    assert database.run_seed(3) == database.run_seed(3)
