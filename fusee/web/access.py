@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import re
+from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from typing import TYPE_CHECKING
 from urllib.parse import urlsplit
@@ -26,6 +27,7 @@ LOCAL_NAME = "localhost"
 AUTHENTICATION_SETTINGS = "web.token_file, web.client_ca_file or web.proxy_header"
 
 
+@lru_cache(maxsize=256)
 def parse_ip(host: str) -> IPv4Address | IPv6Address | None:
     """Return the IP address that a text spells, or None for a name."""
     try:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from starlette.datastructures import Headers, MutableHeaders
+from starlette.datastructures import Headers
 
 from fusee.base.limits import WEB_BODY_BYTES_MAX, WEB_BODY_S_MAX
 from fusee.web.identity import IDENTITY_KEY, AccessDenied, Role
@@ -29,6 +29,7 @@ SECURITY_HEADERS = {
     "cache-control": "no-store",
 }
 """A response keeps a header of these that it sets itself."""
+_RAW_HEADERS = [(name.encode(), value.encode()) for name, value in SECURITY_HEADERS.items()]
 
 
 CERTIFICATE_KEY = "fusee.certificate_name"
@@ -75,9 +76,9 @@ class RequestGuard:
 
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
-                response_headers = MutableHeaders(scope=message)
-                for name, value in SECURITY_HEADERS.items():
-                    response_headers.setdefault(name, value)
+                own: list[tuple[bytes, bytes]] = list(message.get("headers", ()))
+                names = {name for name, _ in own}
+                message["headers"] = own + [one for one in _RAW_HEADERS if one[0] not in names]
             await send(message)
 
         headers, client = Headers(scope=scope), scope.get("client")

@@ -22,6 +22,8 @@ def parse_json(data: bytes) -> Any:
     except (msgspec.DecodeError, UnicodeError) as error:
         advice = 'write keys and strings in double quotes, as in {"a": [true, null, "text"]}'
         raise ValueError(f"this is not JSON in UTF-8 ({error}); {advice}") from None
+    if data.count(b"[") + data.count(b"{") <= WEB_NESTING_MAX:
+        return value
     level: list[Any] = [value]
     for _ in range(WEB_NESTING_MAX + 1):
         level = [child for one in level for child in _children(one)]

@@ -17,13 +17,13 @@ from fusee.web.api.routes import (
 )
 
 ROUTES = (
+    *steps.ROUTES,  # The router tries them in order, and these are in the path of each step.
     *starts.ROUTES,
     *runs.ROUTES,
     *messages.ROUTES,
     *control.ROUTES,
     *bulk.ROUTES,
     *completions.ROUTES,
-    *steps.ROUTES,
     *schedules.ROUTES,
     *limits.ROUTES,
     *queues.ROUTES,

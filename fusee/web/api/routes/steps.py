@@ -119,10 +119,10 @@ async def _ask(call: ApiCall[Any, Any], body: PollBody, report: StepReport | Non
 
 
 ROUTES = tuple(
-    ApiRoute("POST", path, Role.WORK, handler, StepsResponse, body=body, ends_with_client=True)
-    for path, handler, body in (
-        ("/steps/poll", poll_steps, PollBody),
-        ("/steps/heartbeat", send_step_heartbeat, StepHeartbeatBody),
-        ("/steps/finish", finish_step, FinishBody),
+    ApiRoute("POST", path, Role.WORK, handler, StepsResponse, body=body, ends_with_client=waits)
+    for path, handler, body, waits in (
+        ("/steps/finish", finish_step, FinishBody, False),
+        ("/steps/poll", poll_steps, PollBody, True),
+        ("/steps/heartbeat", send_step_heartbeat, StepHeartbeatBody, False),
     )
 )
