@@ -21,7 +21,7 @@ from cluster.local.ports import free_ports
 from fusee import Context, Engine, step, workflow
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Generator
     from pathlib import Path
 
 TRIALS = 3
@@ -64,7 +64,7 @@ async def fan_out(ctx: Context, count: int) -> None:
 
 
 @contextmanager
-def served(place: Path, workers: int) -> Iterator[Engine]:
+def served(place: Path, workers: int) -> Generator[Engine]:
     """Yield an engine whose step workers have all connected."""
     address = f"127.0.0.1:{free_ports(1)[0]}"
     command = [sys.executable, "-m", "fusee.cli", "work", "bench.remote_steps", "--pool=bench"]

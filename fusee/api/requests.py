@@ -1339,13 +1339,14 @@ _BROKER_TRAITS = Traits(
 )
 
 
-class OffersRequest(Request[bool], frozen=True, tag="offers"):
-    """Tell the broker an owner's next offers. The result is False if it has dropped the session."""
+class OffersRequest(Request[list[OfferEvent] | None], frozen=True, tag="offers"):
+    """Tell the broker an owner's next offers. The result is like that of `OfferEventsRequest`."""
 
     session: Name
     batch: int
     """From 1, which begins the session."""
     offers: list[Offer]
+    seen: int
 
     traits = replace(_BROKER_TRAITS, is_internal=True)
 

@@ -16,9 +16,6 @@ if TYPE_CHECKING:
     from fusee.api.requests import Request
     from fusee.wire.calls import OfferEvent
 
-WAITS_PER_LEASE = 3
-"""A call waits for at most this part of a lease period, so the next one renews in time."""
-
 
 class BrokerService:
     """Executes the requests of owners and step workers during one reign."""
@@ -42,7 +39,7 @@ class BrokerService:
         if self._timer is None:
             self._arm()
         if isinstance(request, OffersRequest):
-            return self._broker.offer(request.session, request.batch, request.offers)
+            return self._broker.offer(request.session, request.batch, request.offers, request.seen)
         if isinstance(request, OfferEventsRequest):
             return await self._events(request.session, request.seen)
         assert isinstance(request, PollStepsRequest), request
@@ -63,7 +60,7 @@ class BrokerService:
         if events != []:
             return events
         try:
-            await self._wait(future)
+            await self._wait_for(future)
         except asyncio.CancelledError:  # The owner has closed, or lost its connection.
             self._broker.end_session(session)
             raise
@@ -74,18 +71,10 @@ class BrokerService:
         poll = self._broker.poll(request.poll, partial(self._answer, future, None))
         try:
             if not future.done():
-                await self._wait(future)
+                await self._wait_for(future)
         finally:
             self._broker.end_poll(poll)
         return StepPollReply(self._lease_s, poll.calls, poll.stop, poll.status)
-
-    async def _wait(self, future: asyncio.Future[None]) -> None:
-        wait_s = self._lease_s / WAITS_PER_LEASE
-        timer = self._loop.call_later(wait_s, self._answer, future, None)
-        try:
-            await self._wait_for(future)
-        finally:
-            timer.cancel()
 
     def _arm(self) -> None:
         self._timer = self._loop.call_later(self._lease_s / TICKS_PER_LEASE, self._tick)

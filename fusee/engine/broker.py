@@ -33,6 +33,8 @@ if TYPE_CHECKING:
     from fusee.wire.calls import FinishStatus, Offer, OfferEventKind, StepPoll
 
 TICKS_PER_LEASE = 6
+WAIT_TICKS = 2
+"""A call waits for at most a third of a lease period, so that the next one renews in time."""
 ORPHAN_TICKS = 3 * TICKS_PER_LEASE
 """How long a running attempt, or its outcome, waits for its run's next owner."""
 ATTEMPTS_MAX = 1_000_000
@@ -56,6 +58,7 @@ class Poll:
     stop: list[str] = field(default_factory=list[str])
     status: FinishStatus = "pending"
     claims: int = 0
+    ticks: int = 0
     has_news: bool = False
     """Whether the answer must not wait for attempts, because one should stop or all polls end."""
 
@@ -67,9 +70,28 @@ class _Session:
     batch: int = 0
     offers: dict[int, _Offered] = field(default_factory=dict[int, "_Offered"])
     events: deque[OfferEvent] = field(default_factory=deque[OfferEvent])
-    seen: int = 0
+    told: int = 0
     on_event: Callable[[], object] | None = None
     silent_ticks: int = 0
+    waited_ticks: int = 0
+
+    def after(self, seen: int) -> list[OfferEvent]:
+        """Drop the events that the owner has seen, and return as many as fit into one answer."""
+        while self.events and self.events[0].index <= seen:
+            self.events.popleft()
+        found: list[OfferEvent] = []
+        size_bytes = 0
+        for event in self.events:
+            size_bytes += len(event.data)
+            if found and (size_bytes > PAYLOAD_BYTES_MAX or len(found) >= EVENTS_MAX):
+                break
+            found.append(event)
+        return found
+
+    def wake(self) -> None:
+        if (on_event := self.on_event) is not None:
+            self.on_event = None
+            on_event()
 
 
 @dataclass(slots=True, eq=False)
@@ -134,7 +156,7 @@ class Broker:
     @property
     def is_idle(self) -> bool:
         """Whether a tick would change nothing."""
-        return not (self._sessions or self._active or self._quiet_ticks)
+        return not (self._sessions or self._polls or self._active or self._quiet_ticks)
 
     def usage(self) -> dict[str, tuple[int, int]]:
         """Return for each pool how many attempts wait for a step worker, and how many run."""
@@ -146,43 +168,45 @@ class Broker:
 
     # ------------------------------------------------------------ owners
 
-    def offer(self, name: str, batch: int, offers: Iterable[Offer]) -> bool:
-        """Take an owner's next batch, once. Return False if its session is not known."""
-        if batch == 1:
-            self._sessions.setdefault(name, _Session())
+    def offer(
+        self, name: str, batch: int, offers: Iterable[Offer], seen: int
+    ) -> list[OfferEvent] | None:
+        """Take an owner's next batch, once. Return None if its session is not known.
+
+        If the owner waits for events, those that the batch causes are returned instead.
+        """
+        if batch == 1 and name not in self._sessions:
+            self._sessions[name] = _Session()
         session = self._sessions.get(name)
         if session is None:
-            return False
-        session.silent_ticks = 0
+            return None
+        on_event, session.on_event, session.silent_ticks = session.on_event, None, 0
         if batch > session.batch:
             session.batch = batch
             for offer in offers:
                 self._take_offer(session, offer)
             self._advance()
-        return True
+        if on_event is None:
+            return []
+        events, session.on_event = session.after(seen), on_event
+        if len(events) < len(session.events):
+            session.wake()
+        return events
 
     def events(
         self, name: str, seen: int, on_event: Callable[[], object] | None = None
     ) -> list[OfferEvent] | None:
         """Return the events after the first `seen`, or None if the session is not known.
 
-        If there are none yet, `on_event` is called at the next one.
+        If there are none yet, `on_event` is called at the next one, or after `WAIT_TICKS`.
         """
         session = self._sessions.get(name)
         if session is None:
             return None
-        session.silent_ticks, session.on_event = 0, on_event
-        while session.seen < seen and session.events:
-            session.events.popleft()
-            session.seen += 1
-        found: list[OfferEvent] = []
-        size_bytes = 0
-        for event in session.events:
-            size_bytes += len(event.data)
-            if found and (size_bytes > PAYLOAD_BYTES_MAX or len(found) >= EVENTS_MAX):
-                break
-            found.append(event)
-        return found
+        events = session.after(seen)
+        session.silent_ticks = session.waited_ticks = 0
+        session.on_event = None if events else on_event
+        return events
 
     def end_session(self, name: str) -> None:
         """Drop the offers of an owner that is gone. Its running attempts wait for the next one."""
@@ -237,12 +261,12 @@ class Broker:
         self, offered: _Offered, kind: OfferEventKind, token: str = "", data: bytes = b""
     ) -> None:
         offer, session = offered.offer, offered.session
+        session.told += 1
+        losses = offered.attempt.losses
         session.events.append(
-            OfferEvent(offer.number, offer.version, kind, offered.attempt.losses, token, data)
+            OfferEvent(session.told, offer.number, offer.version, kind, losses, token, data)
         )
-        if (wake := session.on_event) is not None:
-            session.on_event = None
-            wake()
+        session.wake()
 
     # ------------------------------------------------------------ step workers
 
@@ -324,7 +348,7 @@ class Broker:
     # ------------------------------------------------------------ time
 
     def tick(self) -> None:
-        """Let leases lapse, give up on silent owners, and end the quiet period."""
+        """Let leases lapse, give up on silent owners, and end waits and the quiet period."""
         changed = list(self._active)
         for attempt in changed:
             attempt.orphan_ticks += 1
@@ -340,9 +364,16 @@ class Broker:
             self._update(attempt)
         for name, session in list(self._sessions.items()):
             session.silent_ticks += 1
+            session.waited_ticks += 1
+            if session.waited_ticks >= WAIT_TICKS:
+                session.wake()
             if session.silent_ticks > TICKS_PER_LEASE:
                 self.end_session(name)
         self._advance()
+        for poll in list(self._polls):
+            poll.ticks += 1
+            if poll.ticks >= WAIT_TICKS:
+                self.end_poll(poll)
 
     # ------------------------------------------------------------ consequences
 
@@ -397,7 +428,7 @@ class Broker:
         if is_ready:
             self._ready.setdefault(pool, {}).setdefault(step, OrderedDict())[offered] = None
             self._has_new_ready = True
-        elif offered in (queue := self._ready.get(pool, {}).get(step, {})):
+        elif (queue := self._ready.get(pool, {}).get(step)) and offered in queue:
             del queue[offered]
             if not queue:
                 del self._ready[pool][step]

@@ -477,6 +477,7 @@ class _BrokerLink:
         self._unsent: deque[Offer] = deque()
         self._tasks: list[asyncio.Task[None]] = []
         self._has_unsent: asyncio.Future[None] | None = None
+        self._seen = 0
         self._warned = ""
         self.is_needed = False
         """Whether the broker has any offer. If not, the session ends when it has been silent."""
@@ -494,7 +495,7 @@ class _BrokerLink:
         """End the session, and drop what it has not sent."""
         for task in self._tasks:
             task.cancel()
-        self._tasks = []
+        self._tasks, self._seen = [], 0
         self._unsent.clear()
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
@@ -505,8 +506,10 @@ class _BrokerLink:
             if not self._unsent:
                 self._has_unsent = self._loop.create_future()
                 await self._has_unsent
-            if not await self._call(OffersRequest(session, batch, self._next_batch())):
+            request = OffersRequest(session, batch, self._next_batch(), self._seen)
+            if (events := await self._call(request)) is None:
                 break
+            self._deliver(events)
             if batch == 1:
                 self._spawn(self._receive(session))
         self._begin_again()
@@ -522,14 +525,17 @@ class _BrokerLink:
         return offers
 
     async def _receive(self, session: str) -> None:
-        seen = 0
-        while (events := await self._call(OfferEventsRequest(session, seen))) is not None:
+        while (events := await self._call(OfferEventsRequest(session, self._seen))) is not None:
             if not (events or self.is_needed or self._unsent or self._is_sending):
                 break
-            seen += len(events)
-            for event in events:
-                self._on_event(event)
+            self._deliver(events)
         self._begin_again()
+
+    def _deliver(self, events: list[OfferEvent]) -> None:
+        for event in events:
+            if event.index == self._seen + 1:  # Both kinds of answer may have an event.
+                self._seen += 1
+                self._on_event(event)
 
     @property
     def _is_sending(self) -> bool:

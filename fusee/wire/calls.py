@@ -110,6 +110,8 @@ class Offer(CallStruct, frozen=True):
 class OfferEvent(CallStruct, frozen=True):
     """What the broker tells an owner about an offer."""
 
+    index: int
+    """Its place among the events of its session, from 1."""
     number: int
     version: int
     kind: OfferEventKind

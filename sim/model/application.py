@@ -12,6 +12,8 @@ from sim.model.interpreter import Bug, Interpreter
 from sim.model.semantics.events import StepCall
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.sdk.workflow import Workflow
     from sim.checkers.ledger import Ledger
     from sim.full.service import LoggingService
@@ -146,7 +148,7 @@ class EngineHost:
             limit=_limit(plan["limit"], label),
         )
         others = {"sync": application.work_sync, "remote": application.work_remote}
-        function: Any = others.get(plan["kind"], application.work)
+        function: Callable[..., Any] = others.get(plan["kind"], application.work)
         return ctx.step(function, label, plan, digest)
 
     def sleep(self, time_us: int) -> Any:

@@ -20,10 +20,11 @@ from sim.model.application import POOL, Declined
 from sim.model.semantics.events import StepCall
 
 if TYPE_CHECKING:
-    from collections.abc import Coroutine
+    from collections.abc import Awaitable, Coroutine
     from random import Random
 
     from fusee.api.step_documents import Kind
+    from fusee.embed.engine import Engine
     from fusee.record.encryption.cipher import Cipher
     from sim.model.caller import Caller
 
@@ -72,10 +73,15 @@ class StepWorkers:
     async def _ask(self, **fields: Any) -> StepPollReply:
         """Repeat a request until it is answered, and begin and stop what the answer says."""
         request, gateway = PollStepsRequest(StepPoll("w", [POOL], **fields)), self._caller.gateway
+
+        def make(engine: Engine) -> Awaitable[StepPollReply]:
+            return engine.runtime.client.call(request)
+
+        def seen(*reply: object) -> None:
+            """Ignore the moment of the reply: what was durable then stays so."""
+
         while True:
-            answer = await gateway.attempt(
-                lambda engine: engine.runtime.client.call(request), lambda *seen: None
-            )
+            answer = await gateway.attempt(make, seen)
             if answer is not None and answer[1] is None:
                 break
             if answer is not None and not isinstance(answer[1], UpgradeRequired):

@@ -7,7 +7,7 @@ import pytest
 import fusee
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import STEP_LEASE_S
-from fusee.engine.broker import Broker
+from fusee.engine.broker import TICKS_PER_LEASE, Broker
 from fusee.wire.calls import Offer, StepPoll
 from tests.embed.group.test_calls import three
 from tests.embed.steps.test_pools import embedding, started
@@ -111,16 +111,18 @@ async def test_below_its_format_level_a_remote_step_and_a_poll_are_refused():
             await ScriptedWorker(engine).poll()
 
 
-def test_a_silent_owner_loses_its_offers_and_the_poll_that_waited_for_it_goes_to_another():
+def test_a_silent_owner_loses_its_offers_and_the_next_poll_goes_to_another():
     broker = Broker()
     for owner in ("silent", "alive"):
-        broker.offer(owner, 1, [Offer(1, 1, owner, "gpu", "embed", 0, "ready", is_new=True)])
+        broker.offer(owner, 1, [Offer(1, 1, owner, "gpu", "embed", 0, "ready", is_new=True)], 0)
     poll = broker.poll(StepPoll("w", ["gpu"], slots=2), lambda: None)
     assert broker.usage() == {"gpu": (1, 0)}
 
-    while not (events := broker.events("alive", 0)):
+    for _ in range(TICKS_PER_LEASE + 1):
+        assert broker.events("alive", 0) == []
         broker.tick()
+    broker.poll(poll.asked, lambda: None)
 
-    assert ([event.kind for event in events], poll.claims) == (["claim"], 1)
+    assert [event.kind for event in broker.events("alive", 0)] == ["claim"]
     assert broker.events("silent", 0) is None
-    assert not broker.offer("silent", 2, [])
+    assert broker.offer("silent", 2, [], 0) is None
