@@ -336,6 +336,9 @@ class RemoteAttempts:
 
     def _on_claim(self, remote: _Remote) -> None:
         attempt, offer = remote.attempt, remote.offer
+        if attempt.is_lost:  # It is the start function of a completion that has ended (CP-3).
+            self._close(remote)
+            return
         if not self._host.may_begin():
             self._change(remote, "waiting")  # The broker answers "idle".
             return
@@ -426,7 +429,7 @@ class RemoteAttempts:
                 delayed.__cause__ = failure.error()
                 self._fail(remote, delayed, acknowledged, is_final=False)
                 return
-        except PayloadError as error:
+        except (PayloadError, RecursionError) as error:
             note = f"step '{task.name}' has run in pool '{task.pool}', so it is not run again"
             add_note(error, note)
             self._fail(remote, error, acknowledged, is_final=True)

@@ -374,7 +374,7 @@ async def test_a_server_sees_only_ciphertext_and_serves_only_step_workers_with_t
 def test_the_command_says_what_is_wrong(arguments, text):
     result = CliRunner().invoke(cli, ["work", *arguments])
 
-    assert (result.exit_code != 0, text in result.output) == (True, True), result.output
+    assert (result.exit_code != 0, text in result.stderr) == (True, True), result.stderr
 
 
 @pytest.mark.real

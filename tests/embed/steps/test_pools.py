@@ -61,8 +61,21 @@ async def withdrawing(ctx: Context) -> str:
         return "cancelled"
 
 
+@fusee.step(pool="gpu")
+def ask(completion: fusee.Completion[int]) -> None:
+    raise AssertionError("only a step worker calls this")
+
+
+@workflow
+async def asking(ctx: Context, timeout: float) -> int:
+    try:
+        return await ctx.await_completion("answer", int, ask, timeout=timeout)
+    except TimeoutError:
+        return await ctx.wait_for("never")
+
+
 def opened(directory=":memory:"):
-    return Engine.open(directory, workflows=[embedding, rendering, chain, withdrawing])
+    return Engine.open(directory, workflows=[embedding, rendering, chain, withdrawing, asking])
 
 
 async def failure_of(run):
@@ -349,6 +362,21 @@ async def test_a_pause_does_not_lose_a_cancelled_step_that_waits_for_a_new_broke
         await run.resume()
 
         assert await in_time(run.result()) == "cancelled"
+
+
+@with_manual_time
+async def test_a_step_worker_can_start_a_completion_unless_that_has_timed_out():
+    async with opened() as engine:
+        late, worker = await engine.start(asking, "late", 0.05), ScriptedWorker(engine)
+        while [op.name for op in (await late.describe()).pending] != ["never"]:
+            await asyncio.sleep(0.005)
+        run = await engine.start(asking, "a", 3600)
+
+        token, call = await in_time(worker.take())
+        await worker.finish(token)
+        await engine.complete(call["arguments"]["completion"]["token"], 7)
+
+        assert (call["key"], await run.result()) == ("a/1/1", 7)
 
 
 @with_manual_time
