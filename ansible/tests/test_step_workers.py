@@ -50,3 +50,14 @@ def test_a_missing_variable_stops_the_playbook_before_it_connects(play):
     code, output = play("step_workers", inventory={"fusee_step_workers": {"hosts": hosts}})
 
     assert (code, "missing required arguments: fusee_step_worker_module" in output) == (2, True)
+
+
+def test_a_dry_run_on_this_machine_reaches_the_unit_and_prints_no_secret(play, tmp_path):
+    host = {"ansible_connection": "local", "ansible_python_interpreter": sys.executable}
+    inventory = {"fusee_step_workers": {"hosts": {"g1": host | {"ansible_become": False}}}}
+    (tmp_path / "wheels").mkdir()
+    (tmp_path / "wheels/fusee-1-py3-none-any.whl").touch()
+
+    code, output = play("step_workers", "--check", "--diff", inventory=inventory, **VARIABLES)
+
+    assert (code, "+Type=notify" in output, "a-secret-token" in output) == (0, True, False)

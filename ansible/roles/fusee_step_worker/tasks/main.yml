@@ -83,8 +83,8 @@
 - name: Bring the services up to date
   vars:
     fusee_step_worker_services: >-
-      {{ range(1, fusee_step_worker_processes | int + 1) | map('string')
-         | map('regex_replace', '^(.+)$', 'fusee-work@\1.service') | list }}
+      {{ ['fusee-work@'] | product(range(1, fusee_step_worker_processes | int + 1), ['.service'])
+         | map('join') | list }}
     fusee_step_worker_has_changed: >-
       {{ fusee_step_worker_link is changed or fusee_step_worker_unit is changed
          or fusee_step_worker_credentials is changed }}
