@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
     from fusee.api.requests import Caller, ControlVerb, Request
     from fusee.embed.loop_bridge import LoopBridge
-    from fusee.engine.reports.list_types import BulkResult
+    from fusee.engine.reports.list_types import BulkResult, ListRequest
     from fusee.sdk.messages import SignalSender
     from fusee.sdk.ops.search import SearchChange
 
@@ -60,6 +60,7 @@ class Bulk:
         self._progress = progress
         self.request_id = check_id(request_id, what="request_id")
         """The ID under which the runs record these calls."""
+        self._runs: ListRequest | bulk.Selection
         if isinstance(runs, str):
             self._runs = matching(runs, match)
         elif tuple(match):

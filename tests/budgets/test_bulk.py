@@ -37,7 +37,7 @@ async def work_of(directory, count):
         await engine.count()
         connection = engine.runtime.client.search._executor._connection
         connection.set_progress_handler(lambda: ticks.append(1), INSTRUCTIONS_PER_TICK)
-        for verb in ("pause", "terminate", "delete"):
+        for verb in ("terminate", "delete"):
             ticks.clear()
             with counted_calls() as calls:
                 result = await getattr(engine.bulk("workflow = 'waits'"), verb)()

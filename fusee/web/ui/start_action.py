@@ -66,7 +66,8 @@ async def _start_of(call: PageCall) -> _Start:
     if not workflow and len(types.workflows) == 1:
         (workflow,) = types.workflows
     known = None if "json" in call.parameters else types.workflows.get(workflow)
-    return _Start(types, workflow, known and fields_of(known.input, types.definitions))
+    fields = None if known is None else fields_of(known.input, types.definitions)
+    return _Start(types, workflow, fields)
 
 
 def _request_of(call: PageCall, start: _Start, form: Form) -> StartRequest:

@@ -24,6 +24,7 @@ from fusee import (
 from fusee.api.requests import ResetRequest
 from fusee.record.kinds import ChildScheduled, ChildStarted, Reset
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
+from tests.embed.runs.test_queues import ONE, admitted, end, job, start_all
 from tests.embed.runs.test_reset import bulky_of, checkout_of, note
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import groups_of, opened, records_in
@@ -339,3 +340,17 @@ async def test_a_source_that_has_not_delivered_a_copied_message_is_refused():
         later.core.ready.clear()  # The outbox has not had its turn.
         with pytest.raises(ResetRefused, match="still delivering its message at position 1"):
             await later.engine.get(family, "o").reset(to=3, new_id="f", repeat_effects=True)
+
+
+@in_loop
+async def test_a_fork_of_a_run_that_has_a_slot_waits_in_the_queue_for_its_own():
+    async with opened(job) as world:
+        runs = await start_all(world, ONE, "a")
+
+        fork = await runs["a"].reset(to=2, new_id="f")
+        await world.settle()
+
+        assert ((await fork.describe()).state, admitted(world)) == ("queued", "a")
+        await end(world, runs["a"])
+        await end(world, fork)
+        assert await fork.result() == "end"
