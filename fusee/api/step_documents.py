@@ -87,9 +87,11 @@ def is_encrypted(document: bytes) -> bool:
     return document.startswith(VERSION)
 
 
-def encrypted(cipher: Cipher | None, kind: Kind, token: str, document: bytes) -> bytes:
+def encrypted(
+    cipher: Cipher | None, kind: Kind, token: str, document: bytes, key_id: str | None = None
+) -> bytes:
     """Encrypt a document so that it fits only this token. Without a cipher, return it as it is."""
-    return document if cipher is None else cipher.encrypt(document, _context(kind, token))
+    return document if cipher is None else cipher.encrypt(document, _context(kind, token), key_id)
 
 
 def decrypted(cipher: Cipher | None, kind: Kind, token: str, document: bytes) -> bytes:

@@ -40,6 +40,7 @@ from fusee.base.logging import logger
 from fusee.client.step_connection import PAUSE_S_MIN, Connection
 from fusee.executor.attempt import ObservedStep
 from fusee.executor.heartbeats import CHECKS_PER_TIMEOUT
+from fusee.record.encryption.cipher import key_id_of
 from fusee.record.failure.encode import describe_failure, encode_failure
 from fusee.sdk.current import CURRENT, decode_details, encode_details
 from fusee.telemetry import has_provider
@@ -52,6 +53,8 @@ if TYPE_CHECKING:
     from fusee.record.encryption.cipher import Cipher
     from fusee.sdk.step import StepSpec
 
+    _Encrypt = Callable[[Kind, str, bytes], bytes]
+
 LOGGER = logger("fusee.work")
 BEAT_INTERVAL_S_MAX = 1.0
 UNWIND_S = 1.0
@@ -63,11 +66,11 @@ class _Job(ObservedStep):
     """One attempt on this step worker, and what `current_step()` returns to its function."""
 
     def __init__(
-        self, token: str, call: StepCall, cipher: Cipher | None, on_beat: Callable[[], None]
+        self, token: str, call: StepCall, encrypt: _Encrypt | None, on_beat: Callable[[], None]
     ) -> None:
         self.token = token
         self.call = call
-        self.cipher = cipher
+        self._encrypt = encrypt
         """Set if the call was encrypted. The answers are then encrypted too."""
         self.attempt = call.attempt
         self.deadline = time.monotonic() + call.timeout if call.timeout else None
@@ -105,11 +108,11 @@ class _Job(ObservedStep):
 
     def field(self, kind: Kind, document: bytes) -> dict[str, Any]:
         """Return the part of a request that has a document."""
-        if self.cipher is None:
+        if self._encrypt is None:
             return {"token": self.token, kind: Raw(document or b"null")}
         return {
             "token": self.token,
-            "encrypted": encrypted(self.cipher, kind, self.token, document),
+            "encrypted": self._encrypt(kind, self.token, document),
         }
 
 
@@ -304,8 +307,14 @@ class StepWorker:
         document = decrypted(
             self._cipher, "call", given.token, given.encrypted or bytes(given.call)
         )
-        cipher = self._cipher if given.encrypted else None
-        return _Job(given.token, _read_call(document), cipher, self._has_beats.set)
+        # During a rotation, the run's owner may not have this step worker's first key.
+        encrypt = partial(encrypted, self._cipher, key_id=key_id_of(given.encrypted))
+        return _Job(
+            given.token,
+            _read_call(document),
+            encrypt if given.encrypted else None,
+            self._has_beats.set,
+        )
 
     # ------------------------------------------------------------ one attempt
 

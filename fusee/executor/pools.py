@@ -28,6 +28,7 @@ from fusee.api.requests import OfferEventsRequest, OffersRequest
 from fusee.api.step_documents import (
     ABSENT,
     StepCall,
+    StepFailure,
     StepResult,
     decrypted,
     encrypted,
@@ -406,35 +407,35 @@ class RemoteAttempts:
     def _on_outcome(self, remote: _Remote, token: str, data: bytes) -> None:
         attempt, task = remote.attempt, remote.attempt.task
         assert isinstance(task, AttemptState)
+        try:
+            document = decrypted(self._core.table.codec.cipher, "outcome", token, data)
+        except PayloadError as error:  # It waits in the broker for an owner that can (EN-5).
+            LOGGER.warning("the outcome of step %s cannot be read here: %s", task.key, error)
+            return
         if not remote.is_running:
             self._host.begin_remote(attempt, is_attached=True)
         remote.is_running = False
         # An ended run records nothing, so the step worker must not hear that it has.
         acknowledged = token if task.run.is_open and not attempt.is_lost else ""
         try:
-            result = _result_in(decrypted(self._core.table.codec.cipher, "outcome", token, data))
+            result = _result_in(document)
             _take_details(attempt, payload_in(result.details))
-            if result.partial and not task.cancel_requested:  # It is called again (DR-3).
+            if result.partial and not task.cancel_requested:  # It is called again (RP-8).
                 remote.attempt = self._host.renew(attempt)
                 self._change(remote, "waiting", token)
                 return
-            task.is_partial = result.partial
-            if (failure := result.failure) is None:
-                value = _value_in(attempt, result)
-            elif failure.retry_after is None or failure.non_retryable:
-                self._fail(remote, failure.error(), acknowledged, is_final=failure.non_retryable)
-                return
-            else:
-                delayed = RetryAfter(failure.retry_after, failure.message)
-                delayed.__cause__ = failure.error()
-                self._fail(remote, delayed, acknowledged, is_final=False)
-                return
+            failure = result.failure
+            ended = _value_in(attempt, result) if failure is None else _error_in(failure)
         except (PayloadError, RecursionError) as error:
             note = f"step '{task.name}' has run in pool '{task.pool}', so it is not run again"
             add_note(error, note)
             self._fail(remote, error, acknowledged, is_final=True)
             return
-        self._host.report_value(attempt, value)
+        task.is_partial = result.partial
+        if failure is None:
+            self._host.report_value(attempt, ended)
+        else:
+            self._host.report_error(attempt, ended, is_final=failure.non_retryable)
         self._close(remote, acknowledged)
 
     def _fail(self, remote: _Remote, error: Exception, token: str = "", *, is_final: bool) -> None:
@@ -451,6 +452,14 @@ def _result_in(document: bytes) -> StepResult:
         return _read_result(document)
     except (ValueError, RecursionError) as error:
         raise DecodeError(f"the step worker has sent an invalid outcome: {error}") from None
+
+
+def _error_in(failure: StepFailure) -> Exception:
+    if failure.retry_after is None or failure.non_retryable:
+        return failure.error()
+    delayed = RetryAfter(failure.retry_after, failure.message)
+    delayed.__cause__ = failure.error()
+    return delayed
 
 
 def _value_in(attempt: Attempt, result: StepResult) -> Any:

@@ -13,7 +13,7 @@ from fusee.api.requests import (
     Caller,
     PollStepsRequest,
 )
-from fusee.api.step_documents import decrypted, encrypted, is_encrypted
+from fusee.api.step_documents import Kind, decrypted, encrypted, is_encrypted
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import EngineStopped, KeyMissing
 from fusee.client.actor import ACTOR, attributed
@@ -136,7 +136,7 @@ class EngineTarget:
         if report and report.data and owner.is_confidential and not is_encrypted(report.data):
             if owner.cipher is None:
                 raise KeyMissing(_STEP_KEY_NEEDED)
-            kind = "outcome" if report.is_outcome else "details"
+            kind: Kind = "outcome" if report.is_outcome else "details"
             data = encrypted(owner.cipher, kind, report.token, report.data)
             poll = replace(poll, report=replace(report, data=data))
         if request.has_key or not poll.slots:

@@ -12,12 +12,12 @@ class ScriptedWorker:
     def __init__(self, engine, name="w", pool="gpu"):
         self.engine, self._name, self._pool = engine, name, pool
 
-    async def _ask(self, **fields):
+    async def ask(self, **fields):
         poll = StepPoll(self._name, [self._pool], **fields)
         return await self.engine.runtime.client.call(PollStepsRequest(poll))
 
     async def poll(self, slots=1, running=(), steps=()):
-        return await self._ask(slots=slots, running=list(running), steps=list(steps))
+        return await self.ask(slots=slots, running=list(running), steps=list(steps))
 
     async def take(self):
         """Wait for an attempt, and return its token and its call."""
@@ -28,10 +28,10 @@ class ScriptedWorker:
 
     async def heartbeat(self, token, details=None):
         data = b"" if details is None else json.dumps(details).encode()
-        return await self._ask(report=StepReport(token, False, data))
+        return await self.ask(report=StepReport(token, False, data))
 
     async def send(self, token, slots=0, **outcome):
-        return await self._ask(
+        return await self.ask(
             slots=slots, report=StepReport(token, True, json.dumps(outcome).encode())
         )
 

@@ -24,6 +24,7 @@ from fusee.cli.main import cli
 from fusee.client.step_connection import StepApi
 from fusee.client.step_worker import StepWorker
 from fusee.io.encryption.keys import cipher_of
+from fusee.io.net.dev_certificates import Authority
 from fusee.runtime.config import EngineConfig, WebConfig
 from fusee.sdk.step import pool_steps_in
 from fusee.server import Server
@@ -343,7 +344,7 @@ async def test_a_server_sees_only_ciphertext_and_serves_only_step_workers_with_t
             def work():
                 with working(port) as failures:
                     assert "--key-file" in str(failures.get())
-                with working(port, keys=[KEY]):
+                with working(port, keys=[bytes(range(1, 33)), KEY]):  # It is ahead in a rotation.
                     done.wait()
 
             done = threading.Event()
@@ -375,6 +376,29 @@ def test_the_command_says_what_is_wrong(arguments, text):
     result = CliRunner().invoke(cli, ["work", *arguments])
 
     assert (result.exit_code != 0, text in result.stderr) == (True, True), result.stderr
+
+
+@pytest.mark.real
+def test_the_command_connects_with_a_client_certificate_and_says_when_it_is_ready(tmp_path):
+    authority = Authority.at(tmp_path, "shop")
+    authority.issue(tmp_path, "server", names=["localhost"])
+    server = [tmp_path / name for name in ("server.pem", "server.key", "ca.pem")]
+    authority.issue(tmp_path, "gpu")
+    both = tmp_path / "both.pem"
+    both.write_text((tmp_path / "gpu.pem").read_text() + (tmp_path / "gpu.key").read_text())
+    tls = {"cert_file": server[0], "key_file": server[1], "client_ca_file": server[2]}
+    systemd, name = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM), os.urandom(8).hex()
+    with served(tls) as (engine, client), systemd:
+        systemd.bind(f"\0{name}")
+        command = [sys.executable, "-m", "fusee.cli", "work", __name__, "--pool=shop"]
+        command += [f"--url=https://localhost:{client.port}", f"--ca-file={server[2]}"]
+        variables = environment(NOTIFY_SOCKET=f"@{name}")
+        with subprocess.Popen([*command, f"--cert-file={both}"], env=variables) as child:
+            try:
+                assert systemd.recv(100).startswith(b"READY=1")
+                assert engine.start(doubling, "a", 2).result() == [0, 2]
+            finally:
+                child.terminate()
 
 
 @pytest.mark.real

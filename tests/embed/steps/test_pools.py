@@ -8,8 +8,11 @@ import pytest
 
 import fusee
 from fusee import Context, Engine, Limit, Retry, workflow
+from fusee.api.step_documents import encrypted
 from fusee.base.limits import STEP_LEASE_S
 from fusee.executor import pools
+from fusee.io.encryption.keys import cipher_of
+from fusee.wire.calls import StepReport
 from tests.server.scripted import with_manual_time
 from tests.support.step_workers import ScriptedWorker, in_time, pass_time
 
@@ -377,6 +380,19 @@ async def test_a_step_worker_can_start_a_completion_unless_that_has_timed_out():
         await engine.complete(call["arguments"]["completion"]["token"], 7)
 
         assert (call["key"], await run.result()) == ("a/1/1", 7)
+
+
+@with_manual_time
+async def test_an_outcome_whose_key_is_missing_waits_and_does_not_fail_the_step(caplog):
+    async with opened() as engine:
+        run, worker = await started(engine), ScriptedWorker(engine)
+        token, _ = await worker.take()
+        outcome = encrypted(cipher_of([bytes(range(32))]), "outcome", token, b"{}")
+
+        reply = await in_time(worker.ask(report=StepReport(token, True, outcome)))
+
+        assert (reply.status, (await run.describe()).status) == ("pending", "running")
+        assert "the outcome of step a/1/1 cannot be read here" in caplog.text
 
 
 @with_manual_time
