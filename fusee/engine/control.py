@@ -87,7 +87,9 @@ def arm_control_timer(core: Core, run: RunState) -> None:
     assert run.control is not None
     state = run.control.state
     due_us = state.limit_us
-    if not state.is_paused and state.start_us > core.log.recent_us:
+    # A run that has still to join its queue needs the timer even if its delay has just ended.
+    must_join = state.needs_slot and not state.is_waiting and core.queues is not None
+    if not state.is_paused and (must_join or state.start_us > core.log.recent_us):
         due_us = state.start_us  # The deadline is later.
     if due_us:
         core.arm_timer(run, CONTROL_POSITION, due_us)

@@ -55,7 +55,7 @@ def debounce(
         admitted = start(core, workflow_id, started, StartPolicy(reuse="allow"), following)
         admitted.warning = ""  # Running again is the purpose of a debounced start.
         return admitted
-    state, now_us = state_of(run), started.at_us
+    state, now_us = state_of(run), core.log.now_us()  # Reading the run may advance it (WK-6).
     _check(core, run, state, started)
     is_next = _has_begun(run, state, now_us) or run.facts().version != started.version
     if state.next_start is not None:
@@ -139,7 +139,7 @@ def _next_start(
     elif queue is not None:
         raise no_queues(core, queue.name)
     return NextStart(
-        started.at_us,
+        core.log.recent_us,
         started.request_id,
         started.input,
         start_us,

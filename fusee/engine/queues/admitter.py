@@ -41,7 +41,7 @@ if TYPE_CHECKING:
 ADMISSIONS_MAX = 200
 """How many runs of one queue are admitted at a time. More follow when those are loaded."""
 BUSY_US = 1_000
-"""The pause before the next attempt, while the log or the host has no room."""
+"""The pause before the next attempt, while the log has no room."""
 DAMAGED_US = 5_000_000
 """The pause after the run store could not be read."""
 RATE_AHEAD_US = 1_000_000
@@ -53,7 +53,7 @@ class AdmissionHost(Protocol):
     """What differs between an engine and a server."""
 
     def may_admit(self) -> bool | None:
-        """Return whether runs can be admitted now. False asks for another attempt soon."""
+        """Return whether to admit now. False means after the next turns, None never."""
         ...
 
     def admit(self, waiter: Waiter) -> None:
@@ -325,11 +325,13 @@ class Admitter:
         may_admit = None if core.draining else self._host.may_admit()
         if may_admit is None:
             return
-        if not may_admit or log.is_full or log.pressure is Pressure.STOP_STEPS:
+        if log.is_full or log.pressure is Pressure.STOP_STEPS:
             self._wake_at(log.recent_us + BUSY_US)
-            return
-        for name in list(self._changed):
-            self.admit_from(self.queues[name])
+        elif not may_admit:
+            self._wake_at(log.recent_us)
+        else:
+            for name in list(self._changed):
+                self.admit_from(self.queues[name])
 
     def admit_from(self, queue: QueuePolicy) -> None:
         """Admit the runs of one queue that have room, up to `ADMISSIONS_MAX`."""

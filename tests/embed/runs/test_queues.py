@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from itertools import pairwise
 
 import pytest
 
@@ -24,8 +25,9 @@ from fusee import (
 )
 from fusee.record.group import QUEUED_HEAD, encode_records
 from fusee.record.kinds import Queued, QueueOptions, QueueStage
-from tests.support.aio import in_loop
-from tests.support.memory_worlds import opened, records_in
+from fusee.testing import Faults, Simulator
+from tests.support.aio import in_loop, spin
+from tests.support.memory_worlds import ManualClock, opened, records_in
 
 ONE = Queue("one", concurrency=1)
 TWO = Queue("two", concurrency=2)
@@ -484,3 +486,31 @@ def test_synchronous_code_starts_queued_runs_and_changes_queues():
         engine.queues.resume(ONE)
 
         assert run.result() > 0
+
+
+def test_a_simulation_with_crashes_keeps_the_bound():
+    async def scenario(sim):
+        runs = [await sim.engine.options(priority=n).start(nap, f"nap-{n}") for n in range(3)]
+        ends = sorted([await run.result() for run in runs])
+        assert all(later - earlier >= 10 for earlier, later in pairwise(ends))
+
+    for seed in range(3):
+        Simulator([nap], seed=seed, faults=Faults(crash=0.1)).run(scenario)
+
+
+class TickingClock(ManualClock):
+    def wall_us(self):
+        self.now_us += 1
+        return self.now_us
+
+
+@in_loop
+async def test_a_delay_that_ends_while_its_run_is_being_loaded_still_leads_to_the_queue():
+    async with opened(stamp, clock=TickingClock()) as world:
+        for delay_us in range(1, 40):
+            await world.engine.options(delay=delay_us / 1e6).start(stamp, f"after-{delay_us}")
+            await spin(10)
+            world.advance(1)
+            await world.settle()
+
+        assert len(admitted(world).split()) == 39
