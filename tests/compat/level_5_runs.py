@@ -146,6 +146,7 @@ WORKFLOWS = [
     report,
 ]
 WORKFLOWS += [impatient]
+LINE = fusee.Queue("line", concurrency=1, concurrency_per_key=1)
 CALENDAR = Cron("0 * 29 2 *", "Europe/Berlin", fold="first")
 FIRST, SECOND = (datetime(2024, 2, 29, hour, tzinfo=UTC) for hour in (9, 10))
 SCHEDULES = ("begun-at-4", "begun-at-5")
@@ -204,6 +205,7 @@ async def record_runs(engine):
     await asyncio.sleep(1)
     await timed.retry()
     await engine.get(tolerant, "tolerant").reset(to=2, new_id="forked", repeat_effects=True)
+    await record_queued_runs(engine)
     acted = await engine.start(obeys, "acted")
     with fusee.acting_as("anna", reason="INC-1"):
         await acted.signal("note", 1)
@@ -213,10 +215,33 @@ async def record_runs(engine):
         "namespace": await engine.runtime.client.call(NamespaceRequest()),
         "dropped": ["dropped"],
         "hung": ["hung"],
+        "queued": ["slot", "urgent", "debounced"],
         "conditions": ["undecided"],
         "acted": ["acted"],
         "forked": ["forked"],
     }
+
+
+async def record_queued_runs(engine):
+    """Leave a continued run with a slot, two runs that wait, and a start that follows a run."""
+    queued = engine.options(queue=LINE.key("anna"))
+    await (await queued.start(chain, "slot", [])).signal(app.go, "one")
+    for words in (["old"], ["new"]):
+        await queued.options(debounce=0.001).start(chain, "debounced", words)
+    await queued.options(priority=1, queue_timeout="3650d").start(chain, "urgent", [])
+    await engine.options(debounce=0.001).start(chain, "slot", ["next"])
+    await engine.queues.set(LINE, max_waiting=9)
+
+
+async def check_queued_runs_finish(engine, names):
+    (info,) = await engine.queues.list()
+    assert (info.running, info.max_waiting) == (1, 9)
+    for name, words in zip(names, (["one"], [], ["new"]), strict=True):
+        run = fusee.Run(engine._client(), name, 1, chain.signature.result_codec)
+        await run.signal(app.go, "end")
+        assert await run.result() == words
+    await engine.get(chain, "slot").signal(app.go, "end")
+    assert await engine.get(chain, "slot").result() == ["next"]
 
 
 async def check_schedule_goes_on(engine, name, triggered):
@@ -289,6 +314,9 @@ async def check_runs_finish(engine, said):
 
     if "namespace" in said:
         assert await engine.runtime.client.call(NamespaceRequest()) == said["namespace"]
+
+    if "queued" in said:
+        await check_queued_runs_finish(engine, said["queued"])
 
     for name in said["hung"]:
         with pytest.raises(fusee.RunHeld, match="step 'call'"):

@@ -20,7 +20,8 @@ STORED = {
     "child-input", "child-memo", "child-result", "child-signal", "completion", "completion-error",
     "token-heartbeat", "next-input", "result", "run-error", "cancel-reason", "terminate-reason",
     "pause-reason", "reset-input", "reapplied-signal", "limited-input", "schedule-input",
-    "schedule-note", "reset-reason", "signal-reason",
+    "schedule-note", "reset-reason", "signal-reason", "debounced-input", "next-start",
+    "next-memo",
 }  # fmt: skip
 """The canaries that a directory without encryption holds."""
 SENT = {"query-input", "query-answer", "rejection"}
@@ -147,6 +148,7 @@ async def repeated(ctx: Context, text: str) -> str:
     return text + await ctx.wait_for(go)
 
 
+QUEUE = fusee.Queue("queue", concurrency=1)
 WORKFLOWS = [everything, helper, waiter, failing, repeated, holding]
 
 
@@ -213,6 +215,19 @@ async def exercise(engine) -> None:
     assert await (await first.reset(to=2, repeat_effects=True, reason=why)).result() == result
     fork = await first.reset(to=2, new_id="fork", repeat_effects=True, reason=why)
     assert await fork.result() == result
+
+    await engine.queues.pause(QUEUE)
+    debounced = engine.options(debounce=0.001, queue=QUEUE.key(canary("queue-key")))
+    await debounced.start(repeated, "debounced", "")
+    first = await debounced.start(repeated, "debounced", canary("debounced-input"))
+    await engine.queues.resume(QUEUE)
+    while not await first.journal():
+        await asyncio.sleep(0.001)
+    debounced = debounced.options(memo={"m": canary("next-memo")})
+    following = await debounced.start(repeated, "debounced", canary("next-start"))
+    for run, text in ((first, "debounced-input"), (following, "next-start")):
+        await run.signal(go, "")
+        assert await run.result() == canary(text)
 
     await engine.schedules.put("daily", fusee.Every("1d"), repeated, canary("schedule-input"))
     run_id = await engine.schedules.trigger("daily")
