@@ -175,6 +175,9 @@ sim-fixed: $(DEV)
 	@$(SWARM) --level model_server --seeds 4:16
 	@$(SWARM) --level schedules --seeds 0:30
 	@$(SWARM) --level schedules_cluster --seeds 0:8
+	@$(SWARM) --level queues --seeds 0:12
+	@$(SWARM) --level queues_cluster --seeds 0:3
+	@$(SWARM) --level queues_server --seeds 0:6
 	@$(SWARM) --level model --seeds 30:150
 	@$(SWARM) --level model_cluster --seeds 0:30
 	@$(SWARM) --level database --seeds 4:24

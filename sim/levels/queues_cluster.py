@@ -1,0 +1,52 @@
+"""The queues level on a group: the cluster level with the workload of queues."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from sim.levels import cluster
+from sim.levels.model_cluster import LEFT_OUT
+from sim.levels.schedules_cluster import Options
+from sim.workloads import queues
+from sim.workloads.interpreter import workflows
+from sim.workloads.schedules import keys_of
+
+if TYPE_CHECKING:
+    from fusee.sdk.workflow import Workflow
+    from fusee.testing.world.outcome import SeedOutcome
+    from sim.checkers.ledger import Ledger
+    from sim.workloads.interpreter import Service
+
+NAME: Final = "queues_cluster"
+FAMILIES: Final = (*(one for one in cluster.FAMILIES if one not in LEFT_OUT), *queues.FAMILIES)
+MARKS: Final = ()
+WORK: Final = {"workflows": 15, "reigns": 2}
+LIFE_S: Final = 3
+
+
+class Seed(cluster.Seed):
+    """One seed of this level."""
+
+    def make_workflows(self, service: Service, ledger: Ledger) -> list[Workflow[Any, Any]]:
+        """Return the workflows that the clients start, beside those that the level expects."""
+        return [*queues.WORKFLOWS, *workflows(service)]
+
+    def make_clients(self) -> list[Any]:
+        """Return the clients that use the queues."""
+        ledger, without = self.group.ledger, self.options.without
+        self.workload = queues.QueueClients(self.seed, self.callers, ledger, without, life_s=LIFE_S)
+        return [self.workload]
+
+    def check_workload(self) -> None:
+        """Check the admissions, and the inputs of the debounced runs."""
+        self.workload.check()
+
+
+def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
+    """Run one seed to its verdict."""
+    options = options or Options()
+    without = options.without | LEFT_OUT
+    lived = Seed(seed, cluster.Options(without, options.events_max, keys=keys_of(seed)))
+    outcome = lived.run()
+    lived.group.dismantle()
+    return outcome

@@ -1,0 +1,33 @@
+"""The queues level in server mode: the server level with the workload of queues."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from sim.levels import queues_cluster, server
+from sim.levels.model_server import LEFT_OUT
+from sim.levels.server import Options
+from sim.workloads import queues
+
+if TYPE_CHECKING:
+    from fusee.testing.world.outcome import SeedOutcome
+
+NAME: Final = "queues_server"
+FAMILIES: Final = tuple(sorted({*server.FAMILIES, *queues.FAMILIES} - LEFT_OUT))
+MARKS: Final = ()
+WORK: Final = {"workflows": 15, "grants": 5}
+
+
+class Seed(server.Seed, queues_cluster.Seed):
+    """One seed of this level: the machines of the server level, and the clients of queues."""
+
+    def check_workload(self) -> None:
+        """Check the admissions, and the inputs of the debounced runs."""
+        self.workload.check(has_workers=True)
+
+
+def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
+    """Run one seed to its verdict."""
+    options = options or Options()
+    return Seed(seed, replace(options, without=options.without | LEFT_OUT)).run()

@@ -1,0 +1,215 @@
+"""A workload of queues: clients start runs in them, and stop, pause, retry and debounce those.
+
+The runs sleep, fail, continue as new and start children, and a schedule adds more. An
+operator pauses and resizes the queues. At the end every run must have ended.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Final
+
+import fusee
+import fusee.embed.queues
+import fusee.engine.commands.debounce
+import fusee.engine.queues.runs  # An engine would import these only during a seed.
+import fusee.sdk.schedules.workflow_v1
+from fusee import Context, Every, Queue
+from fusee.base.errors import FuseeError, Overloaded
+from fusee.testing.world.outcome import Stuck
+from fusee.testing.world.seeds import stream
+from sim.checkers.queues import broken_rules
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from fusee.embed.engine import Engine
+    from fusee.sdk.workflow import Workflow
+    from sim.checkers.ledger import Ledger
+
+FAMILIES: Final = (
+    *("burst", "cancel-queued", "change-queue", "debounce", "pause-queued"),
+    *("reset-queued", "retry-queued", "terminate-queued", "trigger-queued"),
+)
+"""The client actions that `--without` can turn off."""
+QUEUES: Final = (
+    Queue("narrow", concurrency=2),
+    Queue("keyed", concurrency=3, concurrency_per_key=1),
+    Queue("paced", rate=20, burst=2, max_waiting=6),
+)
+POLLS_MAX: Final = 1_000
+
+
+async def _job(ctx: Context, seconds: float, endings: list[str]) -> int:
+    """Take some time, and then do what the first of `endings` says."""
+    await ctx.sleep(seconds)
+    if endings[:1] == ["continue"]:
+        return ctx.continue_as_new(seconds, endings[1:])
+    if endings[:1] == ["fail"]:
+        raise RuntimeError("planned")
+    if endings[:1] == ["child"]:
+        with suppress(FuseeError):  # Parents of the first queues wait only for the last one.
+            child_id = f"{ctx.info.id}.{ctx.info.ordinal}"
+            await ctx.options(queue=QUEUES[-1]).child(JOB, child_id, seconds, [])
+    return len(endings)
+
+
+async def _index(ctx: Context, number: int, seconds: float) -> int:
+    await ctx.sleep(seconds)
+    return number
+
+
+JOB: Final = fusee.workflow(name="queued-job")(_job)
+INDEX: Final = fusee.workflow(name="index")(_index)
+NARROW, KEYED, PACED = QUEUES
+WORKFLOWS: Final[list[Workflow[Any, Any]]] = [JOB, INDEX]
+
+
+class QueueClients:
+    """The clients of a seed. `gateway` is a `World`, or the `Callers` of a group."""
+
+    def __init__(
+        self, seed: int, gateway: Any, ledger: Ledger, without: frozenset[str], *, life_s: float
+    ) -> None:
+        """The calls are spread over about `life_s` seconds."""
+        self._random = stream(seed, "queues")
+        self._gateway = gateway
+        self._ledger = ledger
+        self._actions = ["start"] * 6 + [one for one in FAMILIES if one not in without]
+        self._life_s = life_s
+        self._ids: list[str] = []
+        self._count = 0
+        self._last_inputs: dict[str, int] = {}
+        """By ID, the number in the last debounced start that was acknowledged."""
+
+    async def work(self, calls: int) -> None:
+        """Make about so many calls from two clients, and wait until all runs have ended."""
+        await asyncio.gather(*(self._act_often(f"d{n}", calls // 2) for n in range(2)))
+        pause_s = 0.05
+        for _ in range(POLLS_MAX):
+            facts = self._ledger.facts
+            is_open = any(run not in facts.closed for run in facts.started)
+            infos = await self._call(lambda engine: engine.queues.list())
+            if not is_open and isinstance(infos, list):
+                if any(info.waiting or info.running for info in infos):
+                    self._ledger.blame(f"all runs have ended, but the queues are {infos}")
+                return
+            await self._resume_all()
+            for info in infos if isinstance(infos, list) else ():
+                if info.is_paused:  # A call without a reply has taken effect after its repeat.
+                    await self._call(lambda engine, name=info.name: engine.queues.resume(name))
+            await self._call(lambda engine: engine.schedules.delete("s"))
+            await self._gateway.sleep(pause_s)
+            pause_s = min(1.2 * pause_s, self._life_s)
+        raise Stuck(f"runs do not end, and the queues are {infos}")
+
+    def check(self, *, has_workers: bool = False) -> None:
+        """Check the finished seed."""
+        for text in broken_rules(self._ledger.facts, self._last_inputs, has_workers=has_workers):
+            self._ledger.blame(text)
+
+    async def _call(self, make: Callable[[Engine], Awaitable[Any]]) -> Any:
+        """Repeat a call until it has a reply. Return its result, or an error of Fusee."""
+        while (answer := await self._gateway.attempt(make, lambda *_: None)) is None:
+            await self._gateway.sleep(0.01)
+        value, error = answer
+        if error is not None and not isinstance(error, FuseeError):
+            raise error
+        return value if error is None else error
+
+    async def _until_done(self, make: Callable[[Engine], Awaitable[Any]]) -> None:
+        while isinstance(await self._call(make), Overloaded | fusee.UnknownQueue):
+            await self._gateway.sleep(0.1)
+
+    async def _act_often(self, debounced_id: str, calls: int) -> None:
+        for _ in range(calls):
+            await self._gateway.sleep(self._random.random() ** 3 * 4 * self._life_s / calls)
+            action = self._random.choice(self._actions)
+            if action == "debounce":
+                await self._debounce(debounced_id)
+            elif action == "burst":
+                queue = self._random.choice(QUEUES)
+                await asyncio.gather(*(self._start(queue, "a") for _ in range(5)))
+            elif action == "change-queue":
+                await self._change()
+            elif action == "trigger-queued":
+                await self._trigger()
+            elif action == "start" or not self._ids:
+                await self._start(self._random.choice(QUEUES), self._random.choice("abc"))
+            else:
+                await self._control(action.partition("-")[0], debounced_id)
+
+    def _seconds(self) -> float:
+        return self._random.random() ** 2 * self._life_s / 10
+
+    async def _start(self, queue: Queue, key: str) -> None:
+        random = self._random
+        self._count += 1
+        workflow_id = f"q{self._count}"
+        options = {
+            "queue": queue.key(key),
+            "priority": random.choice([0, 0, 0, 1]),
+            "delay": random.choice([None] * 5 + [self._seconds()]),
+            "timeout": random.choice([None] * 5 + [self._seconds() + 0.01]),
+            "queue_timeout": random.choice([None] * 5 + [self._seconds() + 0.01]),
+            "request_id": workflow_id,
+        }
+        endings = random.choices(["end", "continue", "fail", "child"], k=2)
+        seconds = self._seconds()
+        await self._call(lambda e: e.options(**options).start(JOB, workflow_id, seconds, endings))
+        self._ids.append(workflow_id)
+
+    async def _debounce(self, workflow_id: str) -> None:
+        for _ in range(self._random.randint(1, 4)):
+            self._count += 1
+            number, seconds = self._count, self._seconds()
+            options = {
+                "debounce": self._seconds() + 0.001,
+                "queue": self._random.choice([None, NARROW]),
+                "request_id": f"r{number}",
+            }
+
+            def start(engine: Engine, given: Any = (options, number, seconds)) -> Awaitable[Any]:
+                return engine.options(**given[0]).start(INDEX, workflow_id, *given[1:])
+
+            await self._until_done(start)
+            self._last_inputs[workflow_id] = number
+            await self._gateway.sleep(self._seconds())
+
+    async def _control(self, verb: str, debounced_id: str) -> None:
+        workflow_id = self._random.choice([*self._ids[-8:], debounced_id])
+        if verb == "reset":
+            await self._call(lambda e: e.get(JOB, workflow_id).reset(to=1, repeat_effects=True))
+        else:
+            await self._call(lambda engine: getattr(engine.get(JOB, workflow_id), verb)())
+        if verb == "pause":
+            await self._gateway.sleep(self._seconds())
+            await self._resume_all()
+
+    async def _resume_all(self) -> None:
+        """Resume the paused runs. A reset passes a pause on, and a lost call may come late."""
+        rows = await self._call(lambda engine: _listed(engine, "run.state = 'paused'"))
+        for row in rows if isinstance(rows, list) else ():
+            await self._call(lambda engine, one=row.id: engine.get(JOB, one).resume())
+
+    async def _change(self) -> None:
+        queue, size = self._random.choice(QUEUES[:2]), self._random.randint(1, 4)
+        if self._random.random() < 0.5:
+            await self._until_done(lambda engine: engine.queues.set(queue, concurrency=size))
+            return
+        await self._until_done(lambda engine: engine.queues.pause(queue))
+        await self._gateway.sleep(2 * self._seconds())
+        await self._until_done(lambda engine: engine.queues.resume(queue))
+
+    async def _trigger(self) -> None:
+        def put(engine: Engine) -> Awaitable[bool]:
+            schedules = engine.schedules.options(overlap="allow_all", queue=KEYED.key("s"))
+            return schedules.put("s", Every("365d"), JOB, 0.01, [])
+
+        await self._call(put)
+        await self._call(lambda engine: engine.schedules.trigger("s"))
+
+
+async def _listed(engine: Engine, query: str) -> list[Any]:
+    return [row async for row in engine.runs(query)]
