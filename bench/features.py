@@ -1,4 +1,4 @@
-"""Measure what children, schedules, encryption, the web UI, backups and long histories cost.
+"""Measure what children, queues, schedules, encryption, the web UI, backups and histories cost.
 
 Each feature is measured in a process of its own. The exit code is 1 if a row misses its bound.
 """
@@ -21,6 +21,7 @@ from bench.rows import Row, checked, failed_row, progress
 FEATURES = (
     "children",
     "bulk",
+    "queues",
     "schedules",
     "encryption",
     "web_ui",

@@ -25,6 +25,8 @@ from bench.payloads import State
 THREADS = 16
 """Fewer than the 20 connections of DBOS's pool, so that no workflow waits for a connection."""
 
+POLL_S = 0.01
+
 step = DBOS.step()(count_down)
 order_step = DBOS.step()(pay)
 
@@ -85,6 +87,19 @@ class DbosDriver(Driver):
 
     async def run_order(self, number: int, steps: int) -> int:
         return await asyncio.wrap_future(self._threads.submit(order_chain, number, steps))
+
+    async def run_queued(self, numbers: range) -> int:
+        """Run `chain` with one step for each number, through a queue. Return the count of steps."""
+
+        def run_all() -> int:
+            # With the default of a second between polls, the queue would mostly be idle.
+            queue = DBOS.register_queue(
+                "bench", global_concurrency=100, polling_interval_sec=POLL_S
+            )
+            handles = list(self._threads.map(lambda n: queue.enqueue(chain, n, 1), numbers))
+            return sum(handle.get_result(polling_interval_sec=POLL_S) for handle in handles)
+
+        return await asyncio.to_thread(run_all)
 
 
 DRIVER = DbosDriver

@@ -16,7 +16,9 @@ from bench.engines.drivers import Driver
 from bench.engines.servers import Servers
 from bench.engines.step import ORDER, count_down_async, pay_async, recording
 from bench.payloads import State
-from fusee import Cluster, Context, Engine, workflow
+from fusee import Cluster, Context, Engine, Queue, workflow
+
+QUEUE = Queue("bench", concurrency=100)
 
 
 @workflow
@@ -73,6 +75,11 @@ class FuseeDriver(Driver):
 
     async def run_order(self, number: int, steps: int) -> int:
         return await self._engine.run(order_chain, f"order-{number}", number, steps)
+
+    async def run_queued(self, numbers: range) -> int:
+        """Run `chain` with one step for each number, through a queue. Return the count of steps."""
+        queued = self._engine.options(queue=QUEUE)
+        return sum(await asyncio.gather(*(queued.run(chain, f"q-{n}", n, 1) for n in numbers)))
 
 
 DRIVER = FuseeDriver
