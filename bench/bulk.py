@@ -37,6 +37,12 @@ async def order(ctx: Context) -> None:
     await ctx.wait_for("never")
 
 
+@workflow(hold_on=(ConnectionError,))
+async def invoice(ctx: Context) -> None:
+    if outages:
+        raise ConnectionError(outages[0])
+
+
 async def times_s(directory: str, count: int) -> dict[str, float]:
     """Return the time of each call on `count` runs."""
     times: dict[str, float] = {}
@@ -47,7 +53,7 @@ async def times_s(directory: str, count: int) -> dict[str, float]:
         times[name] = time.perf_counter() - began_s
         assert result.done == count, (name, result)
 
-    async with Engine.open(directory, workflows=[order]) as engine:
+    async with Engine.open(directory, workflows=[order, invoice]) as engine:
         outages.append("the bank is down")
         await asyncio.gather(*(engine.start(order, id_of("order", n)) for n in range(count)))
         await until(lambda: not engine.runtime.core.table.open_count)
@@ -59,6 +65,13 @@ async def times_s(directory: str, count: int) -> dict[str, float]:
         await measure_call("pause", orders.pause())
         await measure_call("terminate", orders.terminate())
         await measure_call("delete", engine.bulk("run = 2").delete())
+
+        outages.append("the code has a bug")
+        await asyncio.gather(*(engine.start(invoice, id_of("invoice", n)) for n in range(count)))
+        await until(lambda: not engine.runtime.core.ready)
+        outages.clear()
+        await engine.count()
+        await measure_call("retry_held", engine.bulk("held IS NOT NULL").retry())
     return times
 
 

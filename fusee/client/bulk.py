@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from fusee.search.expressions import Condition
 
 CHECKED_RUNS_MAX = 500
-"""How many runs one query checks again. Its cost also grows with the number of held runs."""
+"""How many runs one query checks again."""
 REQUESTS_MAX = 100
 """How many requests are in flight, and can share a commit."""
 SIGNAL_BYTES_MAX = MIB

@@ -168,8 +168,14 @@ class SearchExecutor:
         with self._read_transaction():
             keys = _Keys(self._connection, declared)
             resolved = self._resolve(search, wanted.query, keys, now_us)
+            start = None
+            if (named := _named_ids(resolved.where)) is not None:
+                # The cost must not depend on other runs: a bulk call asks this often (BK-3).
+                ids = set(named.values)
+                held = {run: reason for run, reason in held.items() if run[0] in ids}
+                start = self._start(named)
             self._held = _held_runs(held)
-            start = self._start(resolved.where)
+            start = start or self._start(resolved.where)
             if (schedules := self._hidden_schedules(resolved)) is not None:
                 resolved = narrowed(resolved, [Not(schedules)])
             found: list[tuple[Any, ...]] = []
@@ -424,6 +430,12 @@ class SearchExecutor:
             summary.error_type or None,
             has_later_run,
         )
+
+
+def _named_ids(condition: Condition | None) -> Among | None:
+    """Return the test `id IN (...)` that every matching run must pass, if there is one."""
+    tests = condition.conditions if isinstance(condition, All) else (condition,)
+    return next((one for one in tests if isinstance(one, Among) and one.field.name == "id"), None)
 
 
 def _tests_held(condition: Condition | None) -> bool:

@@ -132,6 +132,28 @@ async def test_a_repeated_retry_spares_a_chain_that_has_continued_and_failed_aga
 
 
 @in_loop
+async def test_a_retry_releases_the_held_runs_that_are_still_held():
+    bugs = ["one"]
+
+    @workflow(hold_on=(LookupError,))
+    async def buggy(ctx: Context) -> None:
+        if bugs:
+            raise LookupError
+
+    async with Engine.open(":memory:", workflows=[buggy]) as engine:
+        runs = await started(engine, 3, buggy)
+        while await engine.count("held IS NOT NULL") < 3:
+            pass
+        client, template = engine.runtime.client, bulk.retry("n")
+        selection = await bulk.select(client, template, "state = 'held'")
+        await runs[0].terminate()
+        bugs.clear()
+
+        assert await bulk.BulkCall(client, template, selection).run() == BulkResult(3, 2, skipped=1)
+        assert await ended(runs[1:]) == [None, None]
+
+
+@in_loop
 async def test_a_repeated_terminate_spares_a_run_that_has_taken_the_id_meanwhile():
     async with Engine.open(":memory:", workflows=[inbox]) as engine:
         await started(engine, 1)
