@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+SUMMARY_CHARS_MAX = 500
 _TRANSIENT_CODES = (
     "08",  # the connection has failed
     "25006",  # the server is a standby, as during a failover
@@ -127,8 +128,10 @@ def _causes(error: BaseException | None) -> Iterator[BaseException]:
 
 
 def summary_of(error: BaseException) -> str:
-    """Describe a database's error in one line. The later lines may quote values."""
-    return f"{type(error).__name__}: {next(iter(str(error).splitlines()), '')}"
+    """Describe an error in one line that a text column takes. Later lines may quote values."""
+    line = str(error).partition("\n")[0][:SUMMARY_CHARS_MAX]
+    printable = "".join(one if one.isprintable() else "?" for one in line)
+    return f"{type(error).__name__}: {printable}".removesuffix(": ")
 
 
 def to_stored(data: bytes, cipher: Cipher | None, place: str) -> bytes:
@@ -136,9 +139,14 @@ def to_stored(data: bytes, cipher: Cipher | None, place: str) -> bytes:
     return _CLEAR + data if cipher is None else cipher.encrypt(data, place.encode())
 
 
+def is_clear(stored: bytes | memoryview) -> bool:
+    """Return whether the value of a column is not encrypted."""
+    return bytes(stored[:1]) == _CLEAR
+
+
 def from_stored(stored: bytes | memoryview, cipher: Cipher | None, place: str) -> bytes:
     """Reverse `to_stored`. Raises `KeyMissing` or `DecodeError`."""
-    if bytes(stored[:1]) == _CLEAR:
+    if is_clear(stored):
         return bytes(stored[1:])
     try:
         return decrypt(cipher, bytes(stored), place.encode())

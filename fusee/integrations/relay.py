@@ -16,7 +16,7 @@ from fusee.api import requests
 from fusee.base import errors
 from fusee.base.logging import logger
 from fusee.integrations import pruning
-from fusee.integrations.connection import is_transient, run_inline, summary_of
+from fusee.integrations.connection import is_clear, is_transient, run_inline, summary_of
 from fusee.integrations.notifications import listen
 from fusee.integrations.outbox import Batch, Failure
 from fusee.io.host.wakeup import wake_loop
@@ -36,8 +36,13 @@ RETRY_S_MIN, RETRY_S_MAX = 0.25, 30.0
 PRUNE_S = 60.0
 STOP_S = 2.0
 """How long stopping waits for the batch in progress."""
-REFUSALS: Final = (errors.AlreadyRunning, errors.AlreadyFinished, errors.WorkflowError)
-"""These concern the row's run. After any other error, time or a deploy may let the row pass."""
+REFUSALS: Final = (
+    errors.AlreadyRunning,
+    errors.AlreadyFinished,
+    errors.WorkflowError,
+    errors.PayloadTooLarge,
+)
+"""After any other error, time or a deploy may let the row pass."""
 _WITHOUT_DATA: Final = (*REFUSALS, errors.EngineError, errors.UnknownWorkflow, errors.KeyMissing)
 """The messages of these errors quote no payload, so they may be shown despite encryption."""
 
@@ -65,6 +70,7 @@ class Relay:
         self._task: asyncio.Task[None] | None = None
         self._has_news = asyncio.Event()
         self._is_stopping = False
+        self._has_seen_clear = False
 
     # ------------------------------------------------------------ starting and stopping
 
@@ -234,6 +240,10 @@ class Relay:
                 return  # Delete it first: the engine soon forgets one that the next row replaces.
 
     async def _checked_request(self, row: Row) -> requests.Request[Any]:
+        if self._outbox.cipher is not None and is_clear(row.request) and not self._has_seen_clear:
+            self._has_seen_clear = True
+            text = "row %d of fusee_outbox is not encrypted; give Database(key=...) to its writer"
+            LOGGER.warning(text, row.id)
         request = self._outbox.request_of(row)
         if isinstance(request, requests.StartRequest):
             await self._check_start(request)

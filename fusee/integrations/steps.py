@@ -82,7 +82,8 @@ class TransactionalCall:
 
     async def run(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         """Return the step's result, after executing it unless the database has one (DB-4)."""
-        tries, inside = 0, _IS_INSIDE.set(True)
+        tries = 0
+        _IS_INSIDE.set(True)
         try:
             while True:
                 try:
@@ -95,7 +96,7 @@ class TransactionalCall:
                         LOGGER.warning(text, self._attempt.key, tries, summary_of(error))
                 await self._pause(tries)
         finally:
-            _IS_INSIDE.reset(inside)
+            _IS_INSIDE.set(False)  # `reset` would raise if another context closes this coroutine.
 
     async def _transact(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
         attempt, self._is_calling = self._attempt, False

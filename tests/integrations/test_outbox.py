@@ -334,10 +334,12 @@ async def test_with_a_key_the_arguments_are_encrypted(app, caplog):
         await app.database(key=OTHER_KEY).relay(engine).drain()
         assert rows_of(app)[0][2].startswith("KeyMissing")
 
+        await app.transact(lambda sql: sql.start(cart, "b", "from a process without the key"))
         async with app.database(key=[OTHER_KEY, KEY]).relay(engine):
             await until(lambda: not rows_of(app))
         assert await engine.get(cart, "a").result() == [canary("input"), canary("signal")]
     assert canaries_in(caplog.text) == set()
+    assert "row 3 of fusee_outbox is not encrypted" in caplog.text
 
 
 @needs_postgresql

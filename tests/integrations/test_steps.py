@@ -82,7 +82,7 @@ async def test_a_fresh_directory_finds_no_result_of_another(app):
     for number in (1, 2):
         async with Engine.open(":memory:", workflows=[workflow]) as engine:
             assert await engine.run(workflow, "a", "a") == f"a {number}"
-            assert [row.id async for row in engine.runs()] == ["a"]
+            assert ([row.id async for row in engine.runs()], await engine.count()) == (["a"], 1)
 
     assert app.entries() == ["a", "a"]
 
@@ -403,6 +403,36 @@ async def test_a_connection_that_is_lost_in_the_commit_leads_to_a_look_up(app, h
 
     assert cuts
     assert (result, app.entries()) == ("a 1" if has_committed else "a 2", ["a"])
+
+
+@needs_postgresql
+@with_each_driver
+@in_loop
+async def test_a_step_that_is_cancelled_during_its_commit_reports_what_has_happened(app):
+    app.query(
+        "CREATE FUNCTION slowly() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN"
+        " BEGIN PERFORM pg_sleep(0.5); EXCEPTION WHEN query_canceled THEN END; RETURN NULL; END $$"
+    )
+    app.query(
+        "CREATE CONSTRAINT TRIGGER slowly AFTER INSERT ON entries INITIALLY DEFERRED"
+        " FOR EACH ROW EXECUTE FUNCTION slowly()"
+    )
+    step = entering(app, [])
+
+    @fusee.workflow
+    async def order(ctx: Context) -> str:
+        entry = ctx.step(step, "a")
+        await ctx.wait_for("cancel")
+        entry.cancel()
+        return await entry.outcome()
+
+    committing = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
+    async with Engine.open(":memory:", workflows=[order]) as engine:
+        run = await engine.start(order, "a")
+        await until(lambda: app.query(committing) or app.entries())
+        await run.signal("cancel")
+
+        assert (await run.result(), app.entries()) == ("a 1", ["a"])
 
 
 @needs_postgresql
