@@ -109,9 +109,17 @@ class SyncQueues:
         max_waiting: int | None = None,
     ) -> None:
         """Replace some bounds; see `Queues.set`."""
-        name = _name_of(queue)
-        rule = checked_rule(name, concurrency, concurrency_per_key, rate, per, burst, max_waiting)
-        self._bridge.call(lambda: self._queues._change("set", rule))
+        self._bridge.call(
+            lambda: self._queues.set(
+                queue,
+                concurrency=concurrency,
+                concurrency_per_key=concurrency_per_key,
+                rate=rate,
+                per=per,
+                burst=burst,
+                max_waiting=max_waiting,
+            )
+        )
 
     def reset(self, queue: Queue | str) -> None:
         """Undo `set`; see `Queues.reset`."""

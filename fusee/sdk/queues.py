@@ -155,9 +155,9 @@ def with_queue(
     if priority is not None:
         if (
             isinstance(priority, bool)
-            or not isinstance(priority, int)
+            or not isinstance(priority, int)  # pyright: ignore[reportUnnecessaryIsInstance]
             or abs(priority) > PRIORITY_MAX
-        ):  # pyright: ignore[reportUnnecessaryIsInstance]
+        ):
             raise ValueError(
                 f"priority={priority!r}: give a whole number from {-PRIORITY_MAX} to"
                 f" {PRIORITY_MAX}; a higher one goes first"
