@@ -38,19 +38,18 @@ _INSERT = """
         outbox, workflow_id, action, request, created_us, due_us, lease, attempts, error, is_refused
     ) VALUES (:outbox, :workflow_id, :action, :request, :now_us, 0, '', 0, '', false)"""
 _WAITING = "FROM fusee_outbox AS own WHERE outbox = :outbox AND is_refused = false"
-_NO_OTHER = """NOT EXISTS (
-    SELECT 1 FROM fusee_outbox AS other
-    WHERE other.workflow_id = own.workflow_id AND other.outbox = own.outbox AND {})"""
 _FIND_DUE = f"""
-    SELECT id, length(request) {_WAITING} AND {_NO_OTHER.format("other.due_us > :now_us")}
-    ORDER BY id LIMIT {BATCH_ROWS_MAX}"""
+    SELECT id, workflow_id, length(request) {_WAITING} AND :now_us >= (
+        SELECT max(other.due_us) FROM fusee_outbox AS other
+        WHERE other.workflow_id = own.workflow_id AND other.outbox = own.outbox
+    ) ORDER BY id LIMIT {BATCH_ROWS_MAX}"""
+"""With NOT EXISTS instead of `max`, PostgreSQL would read the whole backlog for each batch."""
 _LEASE = """
     UPDATE fusee_outbox SET lease = :lease, due_us = :until_us, attempts = attempts + 1
     WHERE id IN ({ids}) AND due_us <= :now_us AND is_refused = false"""
-_IS_BEFORE = "other.id < own.id AND other.is_refused = false AND other.lease != own.lease"
-_READ_LEASED = f"""
-    SELECT id, workflow_id, action, request, attempts FROM fusee_outbox AS own
-    WHERE id IN ({{ids}}) AND lease = :lease AND {_NO_OTHER.format(_IS_BEFORE)} ORDER BY id"""
+_READ_LEASED = """
+    SELECT id, workflow_id, action, request, attempts FROM fusee_outbox
+    WHERE id IN ({ids}) AND lease = :lease"""
 _DELETE = "DELETE FROM fusee_outbox WHERE id IN ({ids}) AND lease = :lease"
 _REPORT = """
     UPDATE fusee_outbox SET lease = '', due_us = :due_us, error = :error, is_refused = :is_refused
@@ -131,7 +130,7 @@ class Outbox:
         # Its own transaction: SQLite does not wait for a writer's lock after it has read.
         async with self.driver.begin() as connection:
             due = (await connection.execute(_FIND_DUE, outbox=self.name, now_us=now_us)).rows
-        before = accumulate((size for _, size in due), initial=0)
+        before = accumulate((size for *_, size in due), initial=0)
         batch.ids = [row[0] for row, size in zip(due, before, strict=False) if size < BATCH_BYTES]
         if not batch.ids:
             return
@@ -139,7 +138,13 @@ class Outbox:
             lease, times = batch.lease, {"now_us": now_us, "until_us": batch.until_us}
             await connection.execute(_with_ids(_LEASE, batch.ids), lease=lease, **times)
             leased = await connection.execute(_with_ids(_READ_LEASED, batch.ids), lease=lease)
-        batch.rows = [Row(*row) for row in leased.rows]
+        rows = {row[0]: Row(*row) for row in leased.rows}
+        blocked: set[str] = set()
+        for row_id, workflow_id, _ in due:
+            if row_id not in rows:  # Another relay was faster, or the batch is full.
+                blocked.add(workflow_id)
+            elif workflow_id not in blocked:
+                batch.rows.append(rows[row_id])
 
     async def settle(self, batch: Batch) -> None:
         """Delete the delivered rows, note the errors of others, and release the rest."""

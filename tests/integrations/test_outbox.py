@@ -9,6 +9,7 @@ import textwrap
 from contextlib import suppress
 
 import pytest
+import sqlalchemy as sa
 from msgspec.structs import replace
 
 import fusee
@@ -18,6 +19,7 @@ from fusee.integrations.outbox import BATCH_ROWS_MAX, Batch
 from tests.encryption.canaries import KEY, OTHER_KEY, canaries_in, canary
 from tests.integrations.apps import (
     needs_postgresql,
+    on_sqlite,
     until,
     with_driver,
     with_each_driver,
@@ -162,6 +164,28 @@ async def test_a_leased_row_holds_back_only_its_own_id_until_the_lease_lapses(ap
     dead.delivered = dead.ids
     await outbox.settle(dead)
     assert rows_of(app) == [("c", False, "")]
+
+
+@on_sqlite
+@with_one_driver
+@in_loop
+async def test_a_batch_costs_the_same_behind_any_backlog_of_one_id(app):
+    steps, costs = [], []
+    count = lambda connection, _: connection.set_progress_handler(lambda: steps.append(1), 100)  # noqa: E731
+    sa.event.listen(app.engine, "connect", count)
+    await app.transact(lambda sql: sql.signal("a", item, "tea"))
+    columns = "outbox, workflow_id, action, request, 0, 0, '', 0, '', false"
+
+    for doublings in (7, 5):
+        for _ in range(doublings):
+            app.query(f"INSERT INTO fusee_outbox SELECT NULL, {columns} FROM fusee_outbox")
+        steps.clear()
+        await app.db._outbox.lease(batch := Batch("lease", until_us=2), now_us=1)
+        await app.db._outbox.settle(batch)
+        costs.append(len(steps))
+
+    assert len(batch.rows) == BATCH_ROWS_MAX
+    assert 0 < costs[1] < 1.2 * costs[0]
 
 
 @needs_postgresql
