@@ -90,9 +90,15 @@ class _Moment:
         if actions.count(kinds.Action.PAUSE) > actions.count(kinds.Action.RESUME):
             return {"paused"}
         start_us = max((options.start_us for options in self._all(kinds.Configured)), default=0)
+        moves = [one for one in self._all(kinds.Debounced) if type(one) is kinds.Debounced]
+        start_us = moves[-1].start_us if moves else start_us
+        needs_slot = any(not place.has_slot for place in self._all(kinds.Queued)[-1:])
         is_cancelled = kinds.Action.CANCEL in actions or kinds.Action.TIME_OUT in actions
         if not is_cancelled and all(record.at_us < start_us for record in self._records):
-            return {"delayed", "waiting"} if is_live else {"delayed"}
+            afterwards = "queued" if needs_slot else "waiting"
+            return {"delayed", afterwards} if is_live else {"delayed"}
+        if needs_slot:
+            return {"queued"}
         certain = self._certain(is_live=is_live)
         states = {self._state(certain | {one}) for one in self._pending} | {self._state(certain)}
         if is_live and states != {"retrying"} and self._all(kinds.Started)[0].format_level < 5:

@@ -20,6 +20,7 @@ from fusee.base.errors import FuseeError, Overloaded
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.seeds import stream
 from sim.checkers.queues import broken_rules
+from sim.checkers.run_states import misreported
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from sim.checkers.ledger import Ledger
 
 FAMILIES: Final = (
-    *("burst", "cancel-queued", "change-queue", "debounce", "pause-queued"),
+    *("burst", "cancel-queued", "change-queue", "debounce", "list-queued", "pause-queued"),
     *("reset-queued", "retry-queued", "terminate-queued", "trigger-queued"),
 )
 """The client actions that `--without` can turn off."""
@@ -133,6 +134,8 @@ class QueueClients:
                 await asyncio.gather(*(self._start(queue, "a") for _ in range(5)))
             elif action == "change-queue":
                 await self._change()
+            elif action == "list-queued":
+                await self._check_list()
             elif action == "trigger-queued":
                 await self._trigger()
             elif action == "start" or not self._ids:
@@ -192,6 +195,19 @@ class QueueClients:
         rows = await self._call(lambda engine: _listed(engine, "run.state = 'paused'"))
         for row in rows if isinstance(rows, list) else ():
             await self._call(lambda engine, one=row.id: engine.get(JOB, one).resume())
+
+    async def _check_list(self) -> None:
+        """List the open runs. Each row must report what its run is doing."""
+        ledger = self._ledger
+        batch_count = len(ledger.facts.batches)
+
+        def on_reply(_: object, rows: Any, error: BaseException | None) -> None:
+            for row in rows or ():
+                for text in misreported(ledger.facts, batch_count, row):
+                    ledger.blame(text)
+
+        query = "workflow IN ('queued-job', 'index') AND status = 'running'"
+        await self._gateway.attempt(lambda engine: _listed(engine, query), on_reply)
 
     async def _change(self) -> None:
         queue, size = self._random.choice(QUEUES[:2]), self._random.randint(1, 4)
