@@ -43,7 +43,10 @@ def play(play: QueuedHarness) -> None:
         waiting = next(f"w{n}" for n in count() if shard_of(f"w{n}", SHARD_COUNT) in second.shards)
         await play.start(play.group.client, waiting, [])
         play.cut(second)
-        await play.result(play.group.client, waiting)
+        try:
+            await asyncio.wait_for(play.result(play.group.client, waiting), 60)
+        except TimeoutError:
+            raise ScenarioFailed("the run was not admitted on its next worker") from None
         play.mend()
         for text in broken_rules(play.group.ledger.facts, {}, has_workers=True):
             raise ScenarioFailed(text)
