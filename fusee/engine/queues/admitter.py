@@ -132,6 +132,7 @@ class Admitter:
             for workflow_id, ordinal, key in stored.slots(name):
                 if (workflow_id, ordinal) not in known:
                     self._occupy(queue, (workflow_id, ordinal), key)
+            self._note_change(queue)  # No other event may come for a queue that has room.
         for run_key, record in sorted(current, key=lambda one: one[1].order):
             if record.stage == QueueStage.WAITING:
                 self.note(run_key, record)

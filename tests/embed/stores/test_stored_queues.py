@@ -149,3 +149,17 @@ async def test_opening_and_admitting_take_no_more_steps_of_sqlite_with_a_larger_
     small = await count_steps(tmp_path / "small", 5, 2)
 
     assert await count_steps(tmp_path / "large", 40, 15) < 1.2 * small
+
+
+@in_loop
+async def test_a_backlog_goes_on_after_a_restart_at_which_no_run_had_a_slot(tmp_path):
+    paced = Queue("paced", rate=1, per="1s")
+    async with Engine.open(tmp_path, workflows=[task], queues=[paced]) as engine:
+        await engine.options(queue=paced).run(task, "first")
+        await engine.options(queue=paced).start(task, "second")
+        await leave_memory(engine)
+
+    async with Engine.open(tmp_path, workflows=[task], queues=[paced]) as engine:
+        await engine.get(task, "second").result("20s")
+
+    assert order[-1] == "second"
