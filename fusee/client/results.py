@@ -11,9 +11,8 @@ from fusee.base.errors import (
     WorkflowCancelled,
     WorkflowFailed,
     WorkflowTerminated,
-    WorkflowTimedOut,
 )
-from fusee.engine.control import QUEUE_TIMEOUT_REASON
+from fusee.engine.control import timed_out
 from fusee.engine.core import WARNING
 from fusee.record.failure.encode import decode_failure
 from fusee.record.failure.recorded import text_of
@@ -68,8 +67,7 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
         case Status.CANCELLED:
             raise WorkflowCancelled(f"run {key} was cancelled{why}", closed.reason)
         case Status.TIMED_OUT:
-            is_queued = closed.reason == QUEUE_TIMEOUT_REASON
-            raise WorkflowTimedOut(f"run {key} reached its time limit{why if is_queued else ''}")
+            raise timed_out(key, closed)
         case _:
             raise AssertionError(f"run {key} ended as {closed.status}")
 

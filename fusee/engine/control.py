@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 from msgspec.structs import replace
 
+from fusee.base.errors import WorkflowTimedOut
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import RunControl, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
@@ -37,6 +38,12 @@ if TYPE_CHECKING:
 
 TIMEOUT_REASON = "the run reached its time limit"
 QUEUE_TIMEOUT_REASON = "the run got no slot of its queue within its queue_timeout"
+
+
+def timed_out(key: str, closed: Closed) -> WorkflowTimedOut:
+    """Return the error for those who await a run that has ended as timed out."""
+    why = f": {closed.reason}" if closed.reason == QUEUE_TIMEOUT_REASON else ""
+    return WorkflowTimedOut(f"run {key} reached its time limit{why}")
 
 
 def state_of(run: RunState) -> ControlState:

@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from fusee.base.errors import WorkflowCancelled, WorkflowTerminated, WorkflowTimedOut
+from fusee.base.errors import WorkflowCancelled, WorkflowTerminated
+from fusee.engine.control import timed_out
 from fusee.engine.encryption import check_readable
 from fusee.engine.outbox.links import links_of
 from fusee.engine.program import OpResult
@@ -54,7 +55,7 @@ def result_of(core: Core, position: int, child: RunState | FinishedRun) -> Compl
         case Status.TERMINATED:
             error = WorkflowTerminated(f"run {key} was terminated{why}", closed.reason)
         case Status.TIMED_OUT:
-            error = WorkflowTimedOut(f"run {key} reached its time limit")
+            error = timed_out(key, closed)
         case status:
             raise AssertionError(f"run {key} has no result: it is {status.name}")
     return refusal(core, position, error)

@@ -279,6 +279,18 @@ async def test_a_delayed_run_joins_its_queue_when_its_delay_ends():
 
 
 @in_loop
+async def test_a_parent_learns_that_its_child_got_no_slot():
+    @fusee.workflow
+    async def impatient(ctx: Context) -> None:
+        await ctx.options(queue_timeout="1s").child(stamp, "child")
+
+    async with opened(impatient, stamp) as world:
+        await world.engine.queues.pause(ONE)
+        with pytest.raises(WorkflowFailed, match="within its queue_timeout"):
+            await world.finish(world.engine.run(impatient, "parent"))
+
+
+@in_loop
 async def test_the_timeout_counts_from_the_admission_and_the_queue_timeout_bounds_the_wait():
     async with opened(job) as world:
         runs = await start_all(world, ONE, "a")
