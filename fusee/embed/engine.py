@@ -34,6 +34,7 @@ from fusee.embed.loop_bridge import NOT_OPEN, LoopBridge
 from fusee.embed.options import StartOptions
 from fusee.embed.run_handle import Run
 from fusee.embed.sync import OpenableEngine, SyncEngine
+from fusee.engine.commands.start import unknown_queue
 from fusee.io.encryption.keys import KeySource
 from fusee.io.host.environment import Environment
 from fusee.io.host.wakeup import Wake, wake_loop
@@ -556,7 +557,9 @@ class Engine(OpenableEngine):
             request = with_message(request, message)
         client, codec = runtime.client, signature.result_codec
         if not options.waits_for_worker:
-            client = self._client()
+            client, queue = self._client(), options.run_options.queue
+            if queue and not (queue.name or definition.queue or options.version):
+                raise unknown_queue("", ())  # The stored call would block its ID for ever.
         try:
             began = await client.call(request)
         except (AlreadyRunning, AlreadyFinished) as error:
@@ -565,7 +568,7 @@ class Engine(OpenableEngine):
         except OutcomeUnknown as error:
             error.request_id = request_id
             raise
-        if began.is_next:
+        if began.is_next or (not began.ordinal and options.run_options.debounce_us):
             return Run(client, workflow_id, None, codec, after=began.ordinal)
         return Run(
             client,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast, get_args, overload
 
@@ -20,10 +21,11 @@ from fusee.api.requests import (
     UpdateRequest,
 )
 from fusee.base.durations import seconds
+from fusee.base.errors import RunNotFound
 from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_name
 from fusee.client.actor import ACTOR, attributed
-from fusee.client.results import outcome_of
+from fusee.client.results import outcome_of, within
 from fusee.client.updates import send_update
 from fusee.embed.update_handle import UpdateHandle, payload_of, reply_within
 from fusee.engine.reset_types import Reapply
@@ -77,7 +79,10 @@ class Run(Generic[R]):
         after: int | None = None,
     ) -> None:
         self._after = after
-        """For a debounced start whose run does not exist yet, the run that it will follow."""
+        """For a debounced start whose run does not exist yet, the run that it will follow.
+
+        It is 0 if the server has stored the start, so that this run is not known.
+        """
         self._client = client
         self._codec = codec
         self.id = workflow_id
@@ -113,12 +118,23 @@ class Run(Generic[R]):
             TimeoutError: `timeout` has passed. The run itself continues.
         """
         timeout_s = None if timeout is None else seconds(timeout)
+        if self._after == 0:
+            return await within(self._result_of_stored_debounce(), timeout_s, self.id)
         if self._after is not None:
             request = ResultRequest(self.id, self._after, timeout_s, is_next=True)
             return cast(
                 "R", outcome_of(self.id, (await self._client.call(request))[1], self._codec)
             )
         ordinal, closed = await self._client.call(ResultRequest(self.id, self.ordinal, timeout_s))
+        value: R = outcome_of(f"{self.id}/{ordinal}", closed, self._codec)
+        return value
+
+    async def _result_of_stored_debounce(self) -> R:
+        """Wait for the newest run, and for any that its end starts, which then has the input."""
+        newest = ResultRequest(self.id, None)
+        ordinal, closed = await self._client.call(newest)
+        with suppress(RunNotFound):  # The run was deleted, and none has followed it.
+            ordinal, closed = await self._client.call(newest)
         value: R = outcome_of(f"{self.id}/{ordinal}", closed, self._codec)
         return value
 

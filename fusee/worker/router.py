@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from fusee.api.encryption import REASON_DROPPED
 from fusee.api.envelopes import Unread
-from fusee.api.requests import OutcomesRequest
+from fusee.api.requests import ListStoredCallsRequest, OutcomesRequest
 from fusee.base.errors import KeyMissing, NoQuorum, OutcomeUnknown, PayloadTooLarge
 from fusee.base.limits import (
     FORWARDED_CALL_BYTES_MAX,
@@ -203,9 +203,14 @@ class ClientRouter(WorkerRouter):
 
     def call(self, request: Request[T]) -> Coroutine[Any, Any, T]:
         """See `Caller.call`."""
-        if STORES.get():
-            return store_call(super().call, self._local.core, self._local.entropy, request)
-        return super().call(request)
+        return self._store(request) if STORES.get() else super().call(request)
+
+    async def _store(self, request: Request[T]) -> T:
+        if self._link.heartbeats is None:
+            # Wait for a session: the server's state decides how the call is encoded and encrypted.
+            await super().call(ListStoredCallsRequest(limit=1))
+        reply: T = await store_call(super().call, self._local.core, self._local.entropy, request)
+        return reply
 
 
 async def _send_without_key(request: Request[Any], send: Send) -> Any:

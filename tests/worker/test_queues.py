@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import os
 
 import pytest
 
-from fusee import Overloaded
-from tests.embed.runs.test_debounce import slow
-from tests.embed.runs.test_queues import SHORT, TWO, go, job, use_of
+from fusee import Overloaded, UnknownQueue
+from tests.embed.runs.test_debounce import SINGLE, index, slow
+from tests.embed.runs.test_queues import SHORT, SLOW, TWO, go, job, stamp, use_of
 from tests.server.scripted import with_manual_time
+from tests.support.aio import spin
 from tests.worker.deployment import deployed, id_of, in_time
 
 
@@ -86,3 +88,68 @@ async def test_a_server_without_workers_lists_queues_and_stops_their_runs(tmp_pa
         await site.workers(1, job, slow)
         await in_time(until_use(client, TWO, (2, 0)))
         assert (await client.get(job, "d").describe()).status == "cancelled"
+
+
+@with_manual_time
+async def test_a_backlog_goes_on_after_a_restart_at_which_no_run_had_a_slot(tmp_path):
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, stamp)
+        runs = [await worker.options(queue=SLOW).start(stamp, name) for name in "abc"]
+        await in_time(until_use(worker, SLOW, (0, 1)))
+
+        await site.stop_server()
+        await site.start_server()
+
+        await in_time(runs[-1].result())
+
+
+@with_manual_time
+async def test_a_client_that_has_not_connected_yet_stores_a_start_encrypted_and_whole(tmp_path):
+    secret, keys = "card-4242-4242", [os.urandom(32)]
+    async with deployed(tmp_path) as site:
+        await site.stop_server()
+        later = (await site.join(keys=keys)).options(wait_for_worker=False)
+        starts = asyncio.gather(
+            later.start(index, "plain", secret),
+            later.options(queue=SINGLE).start(index, "queued", secret),
+        )
+        await spin(10)
+
+        await site.start_server()
+        runs = await in_time(starts)
+
+        files = [path for path in tmp_path.rglob("*") if path.is_file()]
+        assert not any(secret.encode() in path.read_bytes() for path in files)
+        await site.workers(1, index, keys=keys)
+        assert [(await in_time(run.result()))[0] for run in runs] == [secret] * 2
+
+
+@with_manual_time
+async def test_the_result_of_a_stored_debounced_start_is_not_that_of_an_older_input(tmp_path):
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, slow)
+        older = await worker.start(slow, "doc", "older")
+        later = (await site.join()).options(wait_for_worker=False, debounce="1s")
+        run = await later.start(slow, "doc", "newer")
+        result = asyncio.ensure_future(run.result())
+        await run.describe()
+        await spin(50)
+
+        await older.signal(go, "end")
+        assert await older.result() == "older"
+        await run.signal(go, "end")
+
+        assert await in_time(result) == "newer"
+        assert await in_time(run.result("1m")) == "newer"
+
+
+@with_manual_time
+async def test_a_priority_without_a_queue_is_refused_before_it_is_stored(tmp_path):
+    async with deployed(tmp_path) as site:
+        later = (await site.join()).options(wait_for_worker=False, priority=1)
+
+        with pytest.raises(UnknownQueue, match="need a queue"):
+            await later.start(job, "without")
+        await later.start(stamp, "with")
+
+        assert site.server.coordinator.reign.stored.count == 1
