@@ -332,3 +332,26 @@ async def check_runs_finish(engine, said):
 
     for name in SCHEDULES:
         await check_schedule_goes_on(engine, name, said["triggered"][name])
+
+
+async def record_stored_calls(url, key):
+    """Leave a signal that was delivered, one that was refused, and three calls that wait."""
+    async with fusee.Engine.open(url, key=key) as client:
+        later = client.options(wait_for_worker=False)
+        async with fusee.Engine.open(url, workflows=WORKFLOWS, key=key):
+            await later.get(cart, "stored").signal(add, 9)
+            await (await later.signal_with_start(cart, "stored", add, 1)).signal(add, 2)
+            await later.get(cart, "stored").describe()
+        await later.get(cart, "stored").signal(add, 3)
+        await later.options(queue=LINE).start(obeys, "stored-start")
+        await later.get(obeys, "stored-start").signal(app.go, "stored")
+
+
+async def check_stored_calls_finish(url, key):
+    async with (
+        fusee.Engine.open(url, key=key) as client,
+        fusee.Engine.open(url, workflows=WORKFLOWS, key=key),
+    ):
+        assert await client.get(obeys, "stored-start").result() == "stored"
+        await client.get(cart, "stored").signal(app.go, "go")
+        assert await client.get(cart, "stored").result() == [1, 0, 2, 3]

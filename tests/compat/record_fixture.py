@@ -6,7 +6,8 @@ A fixture holds a standalone directory that was closed, one that was killed, the
 group that was killed, an export, and what that commit said of each run. It is never rewritten.
 From format version 4 on, it also holds the runs of `level_4_runs`: in a killed directory, in an
 encrypted one, and in the backup of the latter. From version 5 on, it holds the runs of
-`level_5_runs`: in a killed directory, in its backup, and in an encrypted one that was closed.
+`level_5_runs`: in a killed directory, in its backup, and in an encrypted one that was closed. It
+also holds a server's directory with stored calls.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from pathlib import Path
 import msgspec
 
 from fusee import Cluster, Engine
+from fusee.server import Server
 from tests.compat import level_4_runs, level_5_runs
 from tests.compat import workflows as app
 
@@ -107,6 +109,11 @@ async def write(kind, place):
     if kind in ("level-5", "encrypted-5"):
         await write_level_5(kind, place)
         return
+    if kind == "server-5":
+        async with Server.open(place / kind):
+            url = f"fusee+unix://{place / kind}/server.sock"
+            await level_5_runs.record_stored_calls(url, level_4_runs.KEY)
+        return
     if kind in ("level-4", "encrypted"):
         await write_level_4(kind, place)
         return
@@ -155,13 +162,14 @@ def record(version, commit):
                 "closed",
                 "encrypted",
                 "encrypted-5",
+                "server-5",
                 "killed",
                 "group",
                 "level-4",
                 "level-5",
             )
         ]
-        assert [writer.wait() for writer in writers] == [0] * 3 + [-signal.SIGKILL] * 4
+        assert [writer.wait() for writer in writers] == [0] * 4 + [-signal.SIGKILL] * 4
         export = ["export", place / "export", "--dir", place / "closed"]
         subprocess.run([sys.executable, "-m", "fusee.cli", *export], cwd=code, check=True)
         FIXTURES.mkdir(exist_ok=True)

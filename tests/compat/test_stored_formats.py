@@ -17,6 +17,7 @@ import pytest
 from fusee import Cluster, Engine, RunNotFound, WorkflowFailed
 from fusee.base.addresses import split_address
 from fusee.base.format_levels import NEWEST_LEVEL
+from fusee.server import Server
 from fusee.testing import Replayer
 from tests.compat import level_4_runs, level_5_runs
 from tests.compat import workflows as app
@@ -146,7 +147,7 @@ def from_version(first):
 def test_each_format_level_has_a_fixture():
     names = [f"format-{level}.tar.xz" for level in range(1, NEWEST_LEVEL + 1)]
 
-    assert sorted(path.name for path in FIXTURES.glob("format-*")) == names
+    assert sorted(path.name for path in FIXTURES.glob("format-?.*")) == names
 
 
 @from_version(4)
@@ -177,6 +178,14 @@ async def test_the_runs_of_level_5_finish(stored, kind):
         if is_restored:
             await asyncio.to_thread(fusee_command, "backup", "resume", "--dir", stored / kind)
         await level_5_runs.check_runs_finish(engine, said)
+
+
+@pytest.mark.parametrize("stored", [FIXTURES / "format-5.tar.xz"], indirect=True, ids=["format-5"])
+@in_loop
+async def test_the_stored_calls_of_level_5_are_executed(stored):
+    async with Server.open(stored / "server-5"):
+        url = f"fusee+unix://{stored}/server-5/server.sock"
+        await level_5_runs.check_stored_calls_finish(url, level_4_runs.KEY)
 
 
 def test_an_export_replays_with_its_code_and_with_no_other(stored):

@@ -239,3 +239,11 @@ async def test_an_engine_warns_of_the_calls_that_a_server_has_left(tmp_path, cap
         await spin(5)
 
     assert "that no worker has executed" in caplog.text
+
+
+@with_manual_time
+async def test_a_server_below_level_5_stores_no_call(tmp_path, monkeypatch):
+    monkeypatch.setattr("fusee.worker.backend.NEWEST_LEVEL", 4)
+    async with deployed(tmp_path) as site:
+        with pytest.raises(fusee.UpgradeRequired, match="wait_for_worker=False needs format level"):
+            await send(await site.join(), "run", "a")
