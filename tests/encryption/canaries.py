@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import re
 from contextlib import suppress
 
@@ -10,6 +11,10 @@ import pytest
 
 import fusee
 from fusee import Context, Query, Reject, Retry, Signal, Update, current_step, workflow
+from fusee.api.step_documents import decrypted, encrypted, is_encrypted
+from fusee.io.encryption.keys import cipher_of
+from fusee.wire.calls import StepReport
+from tests.support.step_workers import ScriptedWorker
 
 KEY, OTHER_KEY = bytes(range(32)), bytes(range(1, 33))
 
@@ -21,7 +26,8 @@ STORED = {
     "token-heartbeat", "next-input", "result", "run-error", "cancel-reason", "terminate-reason",
     "pause-reason", "reset-input", "reapplied-signal", "limited-input", "schedule-input",
     "schedule-note", "reset-reason", "signal-reason", "debounced-input", "next-start",
-    "next-memo",
+    "next-memo", "remote-input", "remote-details", "remote-error", "remote-traceback",
+    "remote-result",
 }  # fmt: skip
 """The canaries that a directory without encryption holds."""
 SENT = {"query-input", "query-answer", "rejection"}
@@ -148,8 +154,16 @@ async def repeated(ctx: Context, text: str) -> str:
     return text + await ctx.wait_for(go)
 
 
+render = fusee.remote_step[str, str]("render", pool="gpu", retry=Retry(2, initial=0.001))
+
+
+@workflow
+async def rendering(ctx: Context) -> str:
+    return await ctx.step(render, canary("remote-input"))
+
+
 QUEUE = fusee.Queue("queue", concurrency=1)
-WORKFLOWS = [everything, helper, waiter, failing, repeated, holding]
+WORKFLOWS = [everything, helper, waiter, failing, repeated, rendering, holding]
 
 
 async def next_token() -> str:
@@ -162,6 +176,19 @@ async def until_held(run) -> fusee.RunInfo:
     while (info := await run.describe()).held is None:
         await asyncio.sleep(0.001)
     return info
+
+
+async def run_remotely(engine, outcome: dict) -> dict:
+    """Act as a step worker that has the key for one attempt, and return the attempt's call."""
+    worker = ScriptedWorker(engine)
+    while not (calls := (await worker.poll()).calls):
+        pass
+    ((token, call),) = calls
+    cipher = cipher_of([KEY]) if is_encrypted(call) else None
+    for kind, value in (("details", canary("remote-details")), ("outcome", outcome)):
+        data = encrypted(cipher, kind, token, json.dumps(value).encode())
+        await worker.ask(report=StepReport(token, kind == "outcome", data))
+    return json.loads(decrypted(cipher, "call", token, call))
 
 
 async def exercise(engine) -> None:
@@ -228,6 +255,13 @@ async def exercise(engine) -> None:
     for run, text in ((first, "debounced-input"), (following, "next-start")):
         await run.signal(go, "")
         assert await run.result() == canary(text)
+
+    run = await engine.start(rendering, "rendering")
+    failure = {"message": canary("remote-error"), "traceback": canary("remote-traceback")}
+    await run_remotely(engine, {"failure": failure})
+    call = await run_remotely(engine, {"value": canary("remote-result")})
+    assert (call["input"], call["details"]) == (canary("remote-input"), canary("remote-details"))
+    assert await run.result() == canary("remote-result")
 
     await engine.schedules.put("daily", fusee.Every("1d"), repeated, canary("schedule-input"))
     run_id = await engine.schedules.trigger("daily")
