@@ -32,6 +32,15 @@ output_option = click.option(
     help="The output format.",
 )
 
+LOG_FORMAT = "%(asctime)s %(levelname)s %(message)s"
+log_level_option = click.option(
+    "--log-level",
+    type=click.Choice(["debug", "info", "warning", "error"], case_sensitive=False),
+    default="info",
+    show_default=True,
+    help="The lowest level that is logged, unless your code sets up logging itself.",
+)
+
 
 class _Directory(click.Path):
     """The type of `--dir`. Workers read the same setting, so on their hosts it holds a URL."""

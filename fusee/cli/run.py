@@ -16,6 +16,7 @@ from fusee.cli.app_loader import load_workflows, split_target
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
 from fusee.cli.host_config import config_option, loaded_config
+from fusee.cli.options import LOG_FORMAT, log_level_option
 from fusee.cli.supervisor import (
     FD_OPTION,
     end_with_supervisor,
@@ -29,7 +30,6 @@ from fusee.node.node_thread import new_loop
 from fusee.telemetry.export import exporting
 
 LOGGER = logger("fusee")
-_LOG_FORMAT = "%(asctime)s %(levelname)s %(message)s"
 
 
 @click.command()
@@ -48,13 +48,7 @@ _LOG_FORMAT = "%(asctime)s %(levelname)s %(message)s"
     " the following ports.",
 )
 @click.option(FD_OPTION, type=int, hidden=True, help="The socket to the supervising process.")
-@click.option(
-    "--log-level",
-    type=click.Choice(["debug", "info", "warning", "error"], case_sensitive=False),
-    default="info",
-    show_default=True,
-    help="The lowest level that is logged, unless MODULE sets up logging itself.",
-)
+@log_level_option
 @click.pass_context
 def run(
     ctx: click.Context,
@@ -81,14 +75,14 @@ def run(
         from fusee.cli.run_workers import run_workers
 
         split_target(target)
-        _set_up_logging(log_level, _LOG_FORMAT, loaded.warnings)
+        _set_up_logging(log_level, LOG_FORMAT, loaded.warnings)
         ctx.exit(run_workers(loaded, [target, f"--log-level={log_level}"], workers, worker_health))
     if supervisor_fd is not None:
         end_with_supervisor()
         os.set_inheritable(supervisor_fd, False)
     workflows = load_workflows(target)
     if supervisor_fd is None:
-        _set_up_logging(log_level, _LOG_FORMAT, loaded.warnings)
+        _set_up_logging(log_level, LOG_FORMAT, loaded.warnings)
     else:  # All workers write to one stream, and the supervisor has logged the warnings.
         name = str(loaded.config.worker.name).replace("%", "%%")
         _set_up_logging(log_level, f"%(asctime)s %(levelname)s {name}: %(message)s", ())

@@ -17,6 +17,7 @@ from fusee.base.logging import logger
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
 from fusee.cli.host_config import config_option, loaded_config
+from fusee.cli.options import LOG_FORMAT, log_level_option
 from fusee.embed.arguments import cluster_of
 from fusee.node.node_thread import new_loop
 from fusee.server import Server
@@ -38,13 +39,7 @@ LOGGER = logger("fusee")
     metavar="HOST:PORT",
     help="Also accept workers over TCP at this address. [default: the setting server.listen]",
 )
-@click.option(
-    "--log-level",
-    type=click.Choice(["debug", "info", "warning", "error"], case_sensitive=False),
-    default="info",
-    show_default=True,
-    help="The lowest level that is logged.",
-)
+@log_level_option
 @click.pass_context
 def server(ctx: click.Context, directory: Path | None, listen: str | None, log_level: str) -> None:
     """Serve a data directory to workers and clients, until SIGTERM.
@@ -55,7 +50,7 @@ def server(ctx: click.Context, directory: Path | None, listen: str | None, log_l
     """
     loaded = loaded_config()
     cluster = cluster_of(loaded)
-    logging.basicConfig(level=log_level.upper(), format="%(asctime)s %(levelname)s %(message)s")
+    logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
     for warning in loaded.warnings:
         LOGGER.warning("%s", warning)
     config = replace(

@@ -24,6 +24,7 @@ from fusee.base.text import decode_text, stripped
 from fusee.cli.app_loader import load_module
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.key_option import command_cipher, key_option
+from fusee.cli.options import LOG_FORMAT, log_level_option
 from fusee.client.step_connection import StepApi
 from fusee.client.step_worker import StepWorker
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
@@ -85,13 +86,7 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
     metavar="DURATION",
     help="How long running steps may go on after SIGTERM.",
 )
-@click.option(
-    "--log-level",
-    type=click.Choice(["debug", "info", "warning", "error"], case_sensitive=False),
-    default="info",
-    show_default=True,
-    help="The lowest level that is logged, unless MODULE sets up logging itself.",
-)
+@log_level_option
 def work(
     *,
     modules: tuple[str, ...],
@@ -116,7 +111,7 @@ def work(
         raise click.BadParameter(str(error), param_hint="--drain") from None
     api = StepApi(urls, _token_in(token_file), _tls_of(ca_file, cert_file))
     steps = _steps_of(modules, pools)
-    logging.basicConfig(level=log_level.upper(), format="%(asctime)s %(levelname)s %(message)s")
+    logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
     ends: SimpleQueue[Exception | None] = SimpleQueue()
 
     def on_signal(number: int, frame: object) -> None:
