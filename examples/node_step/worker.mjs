@@ -38,7 +38,7 @@ async function post(route, fields) {
       return answer;
     }
     if (response.status < 500 && ![408, 409, 429].includes(response.status)) {
-      throw new Error(answer.error.message);
+      throw Object.assign(new Error(answer.error.message), { status: response.status });
     }
   }
 }
@@ -49,9 +49,27 @@ async function outcomeOf(token, call, signal) {
     const context = { key: call.key, details: call.details, signal, heartbeat };
     return { value: await steps[call.step](call.input, context) };
   } catch (error) {
-    const non_retryable = error instanceof RangeError; // Bad input stays bad.
-    return { failure: { type: error.name, message: error.message, traceback: error.stack, non_retryable } };
+    return { failure: failureOf(error, error instanceof RangeError) }; // Bad input stays bad.
   }
+}
+
+function failureOf(thrown, non_retryable) {
+  const { name, message, stack } = thrown instanceof Error ? thrown : new Error(String(thrown));
+  return { type: name, message: message.toWellFormed(), traceback: stack?.toWellFormed(), non_retryable };
+}
+
+// Send an outcome until it is decided. One that cannot be sent fails the step.
+async function finish(token, outcome) {
+  const send = async (outcome) => {
+    let answer;
+    do answer = await post("finish", { token, outcome, ...wants });
+    while (answer.status === "pending");
+    return answer;
+  };
+  return send(outcome).catch((error) => {
+    if (![400, 413, undefined].includes(error.status)) throw error; // undefined: it has no JSON form.
+    return send({ failure: failureOf(error, true), partial: outcome.partial });
+  });
 }
 
 // Run one attempt after the other. The answer to a finish may bring the next.
@@ -63,9 +81,7 @@ async function fillSlot() {
     const stop = new AbortController();
     running.set(token, stop);
     const outcome = { ...(await outcomeOf(token, call, stop.signal)), partial: stop.signal.aborted };
-    let answer;
-    do answer = await post("finish", { token, outcome, ...wants });
-    while (answer.status === "pending");
+    const answer = await finish(token, outcome);
     running.delete(token);
     next = answer.attempts[0];
   }

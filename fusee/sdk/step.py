@@ -333,7 +333,8 @@ class StepSpec:
     def __init__(self, fn: Callable[..., Any], *, is_legacy: bool = False) -> None:
         self.fn = fn
         own_name = check_name(name_of(fn), what="step name")
-        self.is_async = _is_async(fn)
+        self.is_elsewhere = isinstance(fn, remote_step)
+        self.is_async = self.is_elsewhere or _is_async(fn)  # So that its stub may wait.
         self.is_transactional = getattr(_innermost(fn), TRANSACTIONAL, None) is True
         declared = _resolve_declaration(fn)
         options = _legacy_options(fn) if is_legacy else declared.options
@@ -342,7 +343,6 @@ class StepSpec:
         if self.in_process:
             _check_importable(fn)  # A decorator above `@step` may have made it async.
         self.pool = declared.pool
-        self.is_elsewhere = isinstance(fn, remote_step)
         if self.pool:
             _check_sendable(fn)
             if self.is_transactional:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import re
 from typing import Any, cast
 
 import msgspec
@@ -10,6 +11,9 @@ import msgspec
 from fusee.base.format_levels import call_at_level
 from fusee.base.limits import WEB_NESTING_MAX
 from fusee.record.codec.payload import codec_for
+
+_ESCAPE = re.compile(rb"\\(?:ud[89ab]..\\ud[c-f]..|(ud[89a-f]..)|.)", re.IGNORECASE)
+"""An escape in a string. The group is a surrogate without its other half."""
 
 
 def parse_json(data: bytes) -> Any:
@@ -21,6 +25,8 @@ def parse_json(data: bytes) -> Any:
         raise ValueError(too_deep) from None
     except (msgspec.DecodeError, UnicodeError) as error:
         advice = 'write keys and strings in double quotes, as in {"a": [true, null, "text"]}'
+        if any(escape[1] for escape in _ESCAPE.finditer(data)):
+            advice = "a string has half of a surrogate pair; in JavaScript, use toWellFormed()"
         raise ValueError(f"this is not JSON in UTF-8 ({error}); {advice}") from None
     if data.count(b"[") + data.count(b"{") <= WEB_NESTING_MAX:
         return value

@@ -1,7 +1,9 @@
 """The example whose step runs in Node, and that step in a user's test."""
 
+import asyncio
 import os
 import shutil
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -35,6 +37,42 @@ def test_node_runs_the_step_and_its_error_reaches_the_workflow():
     assert alan.startswith("not rendered: RangeError: Invalid currency")
 
 
+evaluate = fusee.remote_step[str, str]("evaluate", pool="node")
+
+
+@fusee.workflow
+async def evaluating(ctx: fusee.Context, code: str) -> str:
+    try:
+        return await ctx.step(evaluate, code)
+    except fusee.StepFailed as error:
+        return str(error)
+
+
+@pytest.mark.real
+def test_the_node_worker_survives_outcomes_that_it_cannot_send(tmp_path):
+    source = (Path(__file__).parents[2] / "examples/node_step/worker.mjs").read_text()
+    script, address = tmp_path / "worker.mjs", f"127.0.0.1:{free_ports(1)[0]}"
+    script.write_text(source.replace("const steps = {", "const steps = { evaluate: eval,"))
+    expected = {
+        "throw 'only a text'": "only a text",
+        "throw new Error('cut: ' + '😀'[0])": "cut: \ufffd",
+        "'😀'[0]": "half of a surrogate pair",
+        "1n": "BigInt",
+        "'x'.repeat(5e6)": "the body is over",
+        "'alive'": "alive",
+    }
+    command, variables = ["node", script, f"http://{address}"], {"PATH": path_with_node()}
+    with (
+        fusee.Engine.open(":memory:", workflows=[evaluating], api=address) as engine,
+        subprocess.Popen(command, env=variables) as node,
+    ):
+        try:
+            for number, (code, text) in enumerate(expected.items()):
+                assert text in engine.sync.run(evaluating, str(number), code)
+        finally:
+            node.kill()
+
+
 @fusee.step(pool="gpu")
 def double(number: int) -> int:
     return 2 * number
@@ -60,6 +98,17 @@ def test_a_test_stubs_a_remote_step_like_any_other(is_cold):
     result = result_in(sim, bill, INVOICES[0])
 
     assert (result, [call.args for call in stub.effects()]) == ("for Ada", [(INVOICES[0],)])
+
+
+def test_the_stub_of_a_remote_step_may_wait_and_so_miss_its_heartbeat():
+    async def slow(invoice):
+        await asyncio.sleep(3_600)
+
+    sim = Simulator([bill])
+    sim.stub(render, slow)
+
+    with pytest.raises(fusee.WorkflowFailed, match="sent no heartbeat"):
+        result_in(sim, bill, INVOICES[0])
 
 
 def test_without_a_stub_a_step_of_a_pool_runs_here_and_one_without_code_says_so():
