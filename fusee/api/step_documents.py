@@ -18,6 +18,8 @@ from fusee.record.failure.recorded import TRACEBACK_MARK
 Kind = Literal["call", "details", "outcome"]
 NULL = Raw(b"null")
 ABSENT = Raw()
+GIVEN_BACK = b'{"partial":true}'
+"""The outcome of an attempt that a step worker has not begun. It needs no encryption (RP-7)."""
 
 
 class StepCall(msgspec.Struct, omit_defaults=True):
@@ -40,12 +42,12 @@ class StepCall(msgspec.Struct, omit_defaults=True):
 
 
 class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True):
-    """The error of an attempt."""
+    """The error of an attempt. Many languages write null for a field that is not set."""
 
     message: str
-    type: str = "Error"
-    traceback: str = ""
-    non_retryable: bool = False
+    type: str | None = None
+    traceback: str | None = None
+    non_retryable: bool | None = None
     retry_after: Annotated[float, Meta(ge=0, le=LATEST_US / 1e6)] | None = None
     cause: "StepFailure | None" = None
     exception: Raw = ABSENT
@@ -53,9 +55,9 @@ class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True
 
     def error(self) -> Exception:
         """Return the exception that the workflow gets. Raises `DecodeError`."""
-        if self.exception:
-            return decode_failure(bytes(self.exception))
-        error = StepFailed(self.message, self.type)
+        if recorded := payload_in(self.exception):
+            return decode_failure(recorded)
+        error = StepFailed(self.message, self.type or "Error")
         if self.traceback:
             error.add_note(TRACEBACK_MARK + self.traceback)
         if self.cause is not None:
@@ -69,7 +71,7 @@ class StepResult(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True)
     value: Raw = ABSENT
     failure: StepFailure | None = None
     details: Raw = ABSENT
-    partial: bool = False
+    partial: bool | None = None
     """The function may have stopped early, because it was asked to or its process is closing."""
 
     def __post_init__(self) -> None:

@@ -26,6 +26,7 @@ TIMEOUT_S_MIN, FIRST_TIMEOUT_S = 2.0, 60.0
 _PREFIX = "/api/v1"
 _BAD_BODY = (400, 413, 422)
 _TRANSIENT = (408, 409, 429)
+_NO_TOKEN = "a valid token is needed: give --token-file a file that has only the token"
 
 
 class GivenAttempt(msgspec.Struct):
@@ -143,8 +144,8 @@ class Connection:
         try:
             answer = _read_answer(text)
         except ValueError:
-            refusal = f"{address.url} answers with status {status}: {_message_in(text)}"
-            raise ConfigError(refusal) from None
+            reason = _NO_TOKEN if status == 401 else _message_in(text)
+            raise ConfigError(f"{address.url} answers with status {status}: {reason}") from None
         if api.trouble:
             LOGGER.info("%s answers", address.url)
         # An answer takes up to a third of a lease period. That leaves time for another address.

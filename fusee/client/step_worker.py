@@ -28,18 +28,22 @@ from msgspec import Raw
 
 from fusee.api.step_documents import (
     ABSENT,
+    GIVEN_BACK,
+    NULL,
     StepCall,
     StepFailure,
     StepResult,
     decrypted,
     encrypted,
 )
-from fusee.base.errors import EncodeError, FuseeError, PayloadError, StepCancelled
+from fusee.base.errors import EncodeError, FuseeError, KeyMissing, PayloadError, StepCancelled
 from fusee.base.exceptions import add_note
+from fusee.base.limits import MIB
 from fusee.base.logging import logger
 from fusee.client.step_connection import PAUSE_S_MIN, Connection
 from fusee.executor.attempt import ObservedStep
 from fusee.executor.heartbeats import CHECKS_PER_TIMEOUT
+from fusee.record.codec.payload import too_large
 from fusee.record.encryption.cipher import key_id_of
 from fusee.record.failure.encode import describe_failure, encode_failure
 from fusee.sdk.current import CURRENT, decode_details, encode_details
@@ -59,6 +63,8 @@ LOGGER = logger("fusee.work")
 BEAT_INTERVAL_S_MAX = 1.0
 UNWIND_S = 1.0
 """How long a closing step worker waits for functions that it has cut off, and then for the API."""
+ENCRYPTED_RESULT_BYTES_MAX = 3 * MIB
+"""The base64 of a larger result does not fit into a request."""
 _read_call = msgspec.json.Decoder(StepCall).decode
 
 
@@ -70,7 +76,7 @@ class _Job(ObservedStep):
     ) -> None:
         self.token = token
         self.call = call
-        self._encrypt = encrypt
+        self.encrypt = encrypt
         """Set if the call was encrypted. The answers are then encrypted too."""
         self.attempt = call.attempt
         self.deadline = time.monotonic() + call.timeout if call.timeout else None
@@ -108,12 +114,9 @@ class _Job(ObservedStep):
 
     def field(self, kind: Kind, document: bytes) -> dict[str, Any]:
         """Return the part of a request that has a document."""
-        if self._encrypt is None:
+        if self.encrypt is None:
             return {"token": self.token, kind: Raw(document or b"null")}
-        return {
-            "token": self.token,
-            "encrypted": self._encrypt(kind, self.token, document),
-        }
+        return {"token": self.token, "encrypted": self.encrypt(kind, self.token, document)}
 
 
 class StepWorker:
@@ -181,7 +184,8 @@ class StepWorker:
         self._threads[poller].end()
         if not self._wait_idle(drain_s):
             for job in list(self._jobs.values()):
-                LOGGER.warning("step %s was cut off by closing; it runs again", job.key)
+                how = "has no answer to its outcome" if job.has_ended else "was cut off by closing"
+                LOGGER.warning("step %s %s; it may run again", job.key, how)
                 job.request_stop()
             if not self._wait_idle(UNWIND_S):
                 self._give_back()
@@ -304,22 +308,25 @@ class StepWorker:
         return jobs
 
     def _job_of(self, given: GivenAttempt) -> _Job:
-        document = decrypted(
-            self._cipher, "call", given.token, given.encrypted or bytes(given.call)
-        )
+        token, on_beat = given.token, self._has_beats.set
+        if not given.encrypted:
+            return _Job(token, _read_call(given.call), None, on_beat)
+        try:
+            document = decrypted(self._cipher, "call", token, given.encrypted)
+        except KeyMissing as error:  # Give it back: a lapsed lease would count against the step.
+            self._is_closing = True
+            self._on_failure(error)
+            return _Job(token, StepCall("", "", token, 0), None, on_beat)
         # During a rotation, the run's owner may not have this step worker's first key.
         encrypt = partial(encrypted, self._cipher, key_id=key_id_of(given.encrypted))
-        return _Job(
-            given.token,
-            _read_call(document),
-            encrypt if given.encrypted else None,
-            self._has_beats.set,
-        )
+        return _Job(token, _read_call(document), encrypt, on_beat)
 
     # ------------------------------------------------------------ one attempt
 
     def _run(self, job: _Job) -> bytes:
         """Call the function of an attempt, and return its outcome."""
+        if self._is_closing or job.is_stop_requested:
+            return GIVEN_BACK
         call = job.call
         CURRENT.set(job)
         if self._is_traced and call.trace:
@@ -327,13 +334,12 @@ class StepWorker:
 
             context.attach(propagate.extract(call.trace))
         try:
-            if self._is_closing or job.is_stop_requested:
-                job.saw_stop = True
-                raise StepCancelled(f"step '{call.step}' was cancelled before it ran")
             spec = self._steps.get((call.pool, call.step))
             if spec is None:
                 raise LookupError(f"the step worker has no step '{call.step}' in '{call.pool}'")
-            args, kwargs = spec.signature.decode_step_call(_arguments_of(spec, call), {})
+            arguments = _arguments_of(spec, call)
+            spec.signature.check_names(arguments)  # The workflow's code may be newer than this.
+            args, kwargs = spec.signature.decode_step_call(arguments, {})
             value = spec.fn(*args, **kwargs)
             if inspect.isawaitable(value):
                 ending = asyncio.run_coroutine_threadsafe(self._await(job, value), self._loop)
@@ -343,7 +349,11 @@ class StepWorker:
         except BaseException as error:
             return _outcome_of(job, error=error)
         try:
-            return _outcome_of(job, spec.result.encode(value))
+            payload = spec.result.encode(value)
+            if job.encrypt and len(payload) > ENCRYPTED_RESULT_BYTES_MAX:
+                where = f"the encrypted result of step '{call.step}'"
+                raise too_large(len(payload), ENCRYPTED_RESULT_BYTES_MAX, where)
+            return _outcome_of(job, payload)
         except PayloadError as error:
             return _unrecorded(job, error)
 
@@ -402,7 +412,7 @@ def _outcome_of(job: _Job, payload: bytes = b"", *, error: BaseException | None 
         kind, text = describe_failure(recorded)
         failure = StepFailure(text, kind, exception=Raw(recorded))
     details = Raw(job.sent_details) if job.sent_details else ABSENT
-    value = Raw(payload) if payload else ABSENT
+    value = Raw(payload) if payload else NULL
     return msgspec.json.encode(StepResult(value, failure, details, job.saw_stop))
 
 

@@ -27,6 +27,7 @@ from msgspec.structs import replace
 from fusee.api.requests import OfferEventsRequest, OffersRequest
 from fusee.api.step_documents import (
     ABSENT,
+    GIVEN_BACK,
     StepCall,
     StepFailure,
     StepResult,
@@ -420,7 +421,7 @@ class RemoteAttempts:
         try:
             result = _result_in(document)
             _take_details(attempt, payload_in(result.details))
-            if result.partial and not task.cancel_requested:  # It is called again (RP-8).
+            if document == GIVEN_BACK or (result.partial and not task.cancel_requested):  # RP-8
                 remote.attempt = self._host.renew(attempt)
                 self._change(remote, "waiting", token)
                 return
@@ -431,11 +432,11 @@ class RemoteAttempts:
             add_note(error, note)
             self._fail(remote, error, acknowledged, is_final=True)
             return
-        task.is_partial = result.partial
+        task.is_partial = bool(result.partial)
         if failure is None:
             self._host.report_value(attempt, ended)
         else:
-            self._host.report_error(attempt, ended, is_final=failure.non_retryable)
+            self._host.report_error(attempt, ended, is_final=bool(failure.non_retryable))
         self._close(remote, acknowledged)
 
     def _fail(self, remote: _Remote, error: Exception, token: str = "", *, is_final: bool) -> None:

@@ -13,7 +13,7 @@ from fusee.api.requests import (
     Caller,
     PollStepsRequest,
 )
-from fusee.api.step_documents import Kind, decrypted, encrypted, is_encrypted
+from fusee.api.step_documents import GIVEN_BACK, Kind, decrypted, encrypted, is_encrypted
 from fusee.base.addresses import join_address, split_address
 from fusee.base.errors import EngineStopped, KeyMissing
 from fusee.client.actor import ACTOR, attributed
@@ -133,7 +133,8 @@ class EngineTarget:
     async def _poll_steps(self, owner: OwnerTarget, request: PollStepsRequest) -> StepPollReply:
         """Encrypt and decrypt for a step worker that has no key (RP-7)."""
         poll, report = request.poll, request.poll.report
-        if report and report.data and owner.is_confidential and not is_encrypted(report.data):
+        has_data = report is not None and report.data not in (b"", GIVEN_BACK)
+        if report and has_data and owner.is_confidential and not is_encrypted(report.data):
             if owner.cipher is None:
                 raise KeyMissing(_STEP_KEY_NEEDED)
             kind: Kind = "outcome" if report.is_outcome else "details"

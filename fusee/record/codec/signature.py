@@ -256,6 +256,13 @@ class CallSignature:
         """Return how a call of a step passes its arguments."""
         return {p.key: _is_by_position(p, kwargs) for p, _ in self._place(args, kwargs)}
 
+    def check_names(self, data: bytes) -> None:
+        """Raise `TypeError` if a step's call has an argument that `decode_step_call` would drop."""
+        known = {param.key for param in self._recordable()}
+        for name in self._members(data):
+            if name not in known:
+                raise TypeError(f"there is no parameter {name!r}; {self.where} is {self.text}")
+
     def decode_step_call(
         self, data: bytes | memoryview, layout: Layout
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:

@@ -8,7 +8,7 @@ import pytest
 
 import fusee
 from fusee import Context, Engine, Limit, Retry, workflow
-from fusee.api.step_documents import encrypted
+from fusee.api.step_documents import GIVEN_BACK, encrypted
 from fusee.base.limits import STEP_LEASE_S
 from fusee.executor import pools
 from fusee.io.encryption.keys import cipher_of
@@ -282,6 +282,33 @@ async def test_a_cancelled_step_is_asked_to_stop_and_its_real_outcome_counts():
         assert await worker.keep(token) == [token]
         assert await worker.finish(token, value=[0.5], partial=True) == "recorded"
         assert await run.result() == "[0.5]"
+
+
+@with_manual_time
+async def test_a_cancelled_step_that_is_given_back_has_no_value():
+    async with opened() as engine:
+        run, worker = await engine.start(withdrawing, "a"), ScriptedWorker(engine)
+        token, _ = await worker.take()
+        await run.signal("stop", None)
+        await worker.keep(token)
+
+        await worker.ask(report=StepReport(token, True, GIVEN_BACK))
+
+        assert await run.result() == "cancelled"
+
+
+@with_manual_time
+async def test_null_in_an_optional_field_of_an_outcome_means_that_it_is_absent():
+    async with opened() as engine:
+        run, worker = await started(engine), ScriptedWorker(engine)
+        token, _ = await worker.take()
+        unset = ["type", "traceback", "non_retryable", "retry_after", "cause", "exception"]
+        failure = {"message": "no GPU", **dict.fromkeys(unset)}
+
+        await worker.finish(token, value=None, failure=failure, details=None, partial=None)
+
+        error = await failure_of(run)
+        assert (type(error), error.type, str(error)) == (fusee.StepFailed, "Error", "no GPU")
 
 
 @with_manual_time
