@@ -1,7 +1,12 @@
 """Read the file of the tokens that authenticate web clients, and follow its changes.
 
     0f3a...                                      a token with every role
+    [named]
     name=anna roles=read,operate token=9c1e...   a named token
+
+Release 0.2.0 takes any line of 16 characters for a token, so the text of a line cannot mark it as
+named. The header is shorter: no file of that release has it, and that release refuses a file with
+it.
 
 The token comes last, so that a line which is cut short never has more roles than the whole line.
 """
@@ -39,6 +44,9 @@ _FIELDS = re.compile(
     re.IGNORECASE,
 )
 _COMMENT = re.compile(r"\s+#")
+_HEADER = re.compile(r"\[[\w ]{0,13}\]")
+_NAMED = "[named]"
+_BASE64 = re.compile(r"[A-Za-z0-9+/]+={0,2}")
 
 
 class Token(NamedTuple):
@@ -122,31 +130,36 @@ class TokenFile:
             return [], [f"{self._origin} has no token; {_ADVICE}"]
         tokens: dict[bytes, Token] = {}
         problems: list[str] = []
+        is_named = False
         for number, line in enumerate(lines, start=1):
             if not line or line.startswith("#"):
                 continue
-            origin = f"{self._origin}, line {number}"
+            origin, text = f"{self._origin}, line {number}", _COMMENT.split(line, maxsplit=1)[0]
             try:
-                if _HAS_FIELDS.search(_COMMENT.split(line, maxsplit=1)[0]):
-                    token = _named_token(line, origin)
+                if _HEADER.fullmatch(text):
+                    is_named = True  # Also after a typo, or the next lines would get every role.
+                    if text.lower() != _NAMED:
+                        problems.append(f"{origin}: the only header is {_NAMED}")
+                elif is_named:
+                    token = _named_token(text, origin)
                     if tokens.pop(token.secret, token) != token:
                         problems.append(f"{origin}: an earlier line has the same token; remove one")
                     tokens[token.secret] = token
-                    continue
-                for text in _texts_in(line, origin, warns=warns):
-                    token = Token(text.encode(), f"token on line {number}", ALL_ROLES)
-                    if tokens.setdefault(token.secret, token).roles != ALL_ROLES:
-                        problems.append(f"{origin}: an earlier line has the same token; remove one")
+                else:
+                    for secret in map(str.encode, _texts_in(line, origin, warns=warns)):
+                        tokens.setdefault(
+                            secret, Token(secret, f"token on line {number}", ALL_ROLES)
+                        )
             except ConfigError as error:
                 problems.append(str(error))
         return list(tokens.values()), problems
 
 
-def _named_token(line: str, origin: str) -> Token:
-    fields = _FIELDS.fullmatch(_COMMENT.split(line, maxsplit=1)[0])
+def _named_token(text: str, origin: str) -> Token:
+    fields = _FIELDS.fullmatch(text)
     if fields is None:
         example = "name=anna roles=read,operate token=TOKEN"
-        raise ConfigError(f"{origin}: write a named token in this order: {example}")
+        raise ConfigError(f"{origin}: below {_NAMED}, write each token in this order: {example}")
     _check_length(fields["token"], origin)
     roles = parse_roles(re.findall(r"\w+", fields["roles"]), origin) if fields["roles"] else None
     return Token(fields["token"].encode(), storable_name(fields["name"].strip("\"'")), roles)
@@ -158,19 +171,30 @@ def _texts_in(line: str, origin: str, *, warns: bool) -> set[str]:
     A token may be a phrase with " #" in it, so the whole line is valid too. It contains the token,
     and is therefore no easier to guess.
     """
-    if line.startswith("//"):
+    token = _COMMENT.split(line, maxsplit=1)[0]
+    # Base64 may begin with //. It comes in groups of four, which // before a token upsets.
+    if token.startswith("//") and not (len(token) % 4 == 0 and _BASE64.fullmatch(token)):
         raise ConfigError(
             f"{origin}: a line cannot begin with //; begin a comment with #, or use another token"
         )
-    token = _COMMENT.split(line, maxsplit=1)[0]
     if len(token) < TOKEN_LENGTH_MIN:
         token = re.split(r"\s+#(?:\s|$)", line, maxsplit=1)[0]  # As in "my #1 secret phrase".
+    if len(token) < TOKEN_LENGTH_MIN:
+        token = line
     _check_length(token, origin)
-    if warns and (len(token.split()) > 1 or token[0] in "\"'"):
+    if warns and _HAS_FIELDS.search(token):
         LOGGER.warning(
-            "%s: the spaces or quotes on this line are part of a valid token; if the line has a"
-            " comment, begin that with #",
+            "%s: this whole line is a token with every role; if it is meant to give a name or"
+            " roles, move it below a line %s",
             origin,
+            _NAMED,
+        )
+    elif warns and (len(token.split()) > 1 or token[0] in "\"'"):
+        LOGGER.warning(
+            "%s: the spaces or quotes on this line are part of a valid token; a comment begins"
+            " with #, on its own line or after a token of at least %d characters",
+            origin,
+            TOKEN_LENGTH_MIN,
         )
     return {token, line}
 

@@ -363,7 +363,8 @@ FORMS = {
 def test_each_form_is_offered_shown_and_executed_only_with_its_role(tmp_path):
     tokens, csrf = tmp_path / "tokens", "0" * 64
     roles = {"call": "read,call", "operate": "read,operate"}
-    tokens.write_text("\n".join(f"name={n} roles={r} token={SECRET}{n}" for n, r in roles.items()))
+    lines = [f"name={name} roles={given} token={SECRET}{name}" for name, given in roles.items()]
+    tokens.write_text("\n".join(["[named]", *lines]))
     with shop.served_ui(web=WebConfig(actions=True, token_file=tokens)) as (engine, port):
         browser, body = Browser(port), urlencode({"csrf": csrf, "request": "1"}).encode()
         shop.start_waiting(engine, "a")

@@ -74,7 +74,7 @@ def test_a_repeated_pause_does_not_undo_a_later_resume():
 
 def test_a_signal_records_its_sender_and_a_query_needs_the_role_read(tmp_path):
     tokens = tmp_path / "tokens"
-    tokens.write_text(f"name=shop roles=call token={SECRET}call\n{SECRET}all")
+    tokens.write_text(f"{SECRET}all\n[named]\nname=shop roles=call token={SECRET}call")
     with served_api(web=WebConfig(token_file=tokens)) as api:
         api.start_cart("a", **bearer("call"))
 

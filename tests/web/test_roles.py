@@ -29,7 +29,7 @@ def api(tmp_path_factory):
         f"name=not-{role} roles={','.join(ALL_ROLES - {role})} token={SECRET}not-{role}"
         for role in Role
     ]
-    tokens.write_text("\n".join([*lines, f"{SECRET}old"]))
+    tokens.write_text("\n".join([f"{SECRET}old", "[named]", *lines]))
     with served_api(web=WebConfig(token_file=tokens)) as client:
         yield client
 
@@ -87,8 +87,7 @@ def test_an_action_is_recorded_with_the_name_of_its_token(api):
     api.post("/runs/named/signals/other", 1, **bearer("call"))
     api.post("/runs/named/resume", **bearer("old"))
 
-    old = f"token on line {2 * len(Role) + 1}"
-    expected = [("pause", "operate-only", "INC-1"), ("resume", old, "")]
+    expected = [("pause", "operate-only", "INC-1"), ("resume", "token on line 1", "")]
     assert actors(api, "named", **bearer("read")) == expected
 
 
@@ -138,7 +137,7 @@ def test_the_user_of_a_proxy_has_the_roles_of_the_table(user, roles, name, expec
 
 
 def test_a_table_limits_named_tokens_and_leaves_old_ones_their_access(tmp_path):
-    (tmp_path / "tokens").write_text(f"{SECRET}old\nname=anna token={SECRET}anna\n")
+    (tmp_path / "tokens").write_text(f"{SECRET}old\n[named]\nname=anna token={SECRET}anna\n")
     web = WebConfig(token_file=tmp_path / "tokens", roles={"*": ["read"]})
     policy = AccessPolicy(web, is_mounted=False)
 

@@ -246,7 +246,7 @@ def test_a_value_that_the_api_refuses_fails_the_step():
 def test_only_the_role_work_may_poll_and_it_may_do_nothing_else(tmp_path):
     tokens = tmp_path / "tokens"
     tokens.write_text(
-        f"name=app roles=read,call token={'c' * 20}\nname=gpu roles=work token={'w' * 20}"
+        f"[named]\nname=app roles=read,call token={'c' * 20}\nname=gpu roles=work token={'w' * 20}"
     )
     with served({"token_file": tokens}) as (engine, client):
         with working(client.port, token="c" * 20) as failures:

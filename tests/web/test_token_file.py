@@ -7,7 +7,7 @@ import os
 import pytest
 
 from fusee import ConfigError
-from fusee.web.identity import Role
+from fusee.web.identity import ALL_ROLES, Role
 from fusee.web.token_file import REMINDER_S, SETTLE_S, TokenFile
 
 TOKEN = "0123456789abcdef0123"
@@ -37,7 +37,14 @@ def test_a_comment_sign_inside_a_token_belongs_to_it(tmp_path, token):
 
 
 @pytest.mark.parametrize(
-    "line", ["my #1 secret phrase", "; tokens of the operators", f'"{TOKEN}"', f"{TOKEN} // job"]
+    "line",
+    [
+        "my #1 secret phrase",
+        "short  # for the nightly job",
+        "; tokens of the operators",
+        f'"{TOKEN}"',
+        f"{TOKEN} // job",
+    ],
 )
 def test_a_token_with_spaces_or_quotes_is_valid_and_reported(tmp_path, caplog, line):
     assert tokens_of(tmp_path, f"\n{line}") == {line}
@@ -49,13 +56,37 @@ def test_a_token_with_spaces_or_quotes_is_valid_and_reported(tmp_path, caplog, l
     ("text", "message"),
     [
         (f"{TOKEN}\n  // tokens of the operators", "line 2: a line cannot begin with //"),
-        ("short  # for the nightly job", "line 1: a token needs at least 16"),
+        (f"//{TOKEN}", "line 1: a line cannot begin with //"),
+        ("short # job", "line 1: a token needs at least 16"),
         ("# only a comment, which is long", "has no token"),
     ],
 )
 def test_a_line_that_is_no_token_is_refused(tmp_path, text, message):
     with pytest.raises(ConfigError, match=message):
         tokens_of(tmp_path, text)
+
+
+@pytest.mark.parametrize(
+    ("line", "is_reported"),
+    [
+        (f"{TOKEN}name=", False),
+        (f"//{TOKEN}A=", False),
+        (f"//{TOKEN}AB # the nightly job", False),
+        (f"[{TOKEN}]", False),
+        (f"name={TOKEN}", True),
+        (f"{TOKEN} roles=read", True),
+        ("my name = a long phrase", True),
+        (f"name=anna roles=read token={TOKEN}", True),
+    ],
+)
+def test_a_line_of_an_earlier_release_keeps_every_role(tmp_path, caplog, line, is_reported):
+    (tmp_path / "tokens").write_text(line)
+
+    file = TokenFile(tmp_path / "tokens")
+
+    assert file.find(line.encode()).roles == ALL_ROLES
+    assert file.find(TOKEN.encode()) is None
+    assert ("move it below a line [named]" in caplog.text) == is_reported
 
 
 @pytest.mark.parametrize(
@@ -71,7 +102,7 @@ def test_a_line_that_is_no_token_is_refused(tmp_path, text, message):
     ],
 )
 def test_a_line_may_give_a_name_and_roles(tmp_path, line, name, roles):
-    (tmp_path / "tokens").write_text(line)
+    (tmp_path / "tokens").write_text(f"[Named]  # people\n{line}")
 
     assert TokenFile(tmp_path / "tokens").tokens == [(TOKEN.encode(), name, roles)]
 
@@ -84,19 +115,20 @@ def test_a_line_may_give_a_name_and_roles(tmp_path, line, name, roles):
         (f"token={TOKEN} name=anna", "in this order"),
         (f"name=anna rols=read token={TOKEN}", "in this order"),
         (f"name=anna roles=admin token={TOKEN}", "unknown role; the roles are read, call"),
-        (f"name=anna roles=read token={TOKEN}\n{TOKEN}", "line 2: an earlier line has the same"),
-        (f"{TOKEN}\nname=anna roles=read token={TOKEN}", "line 2: an earlier line has the same"),
+        (f"nmae=anna token={TOKEN}", "in this order"),
+        (TOKEN, "in this order"),
+        (f"name=anna roles=read token={TOKEN}", "line 3: an earlier line has the same"),
     ],
 )
 def test_a_mistake_in_a_named_line_is_refused_without_quoting_it(tmp_path, text, message):
     with pytest.raises(ConfigError, match=message) as raised:
-        tokens_of(tmp_path, text)
+        tokens_of(tmp_path, f"{TOKEN}\n[named]\n{text}")
 
     assert TOKEN not in str(raised.value)
 
 
-ANNA = f"name=anna-with-a-long-name roles=read token={TOKEN}a\n"
-BEN = f"name=ben roles=call token={TOKEN}b\n"
+ANNA = f"[named]\nname=anna-with-a-long-name roles=read token={TOKEN}a\n"
+BEN = f"[named]\nname=ben roles=call token={TOKEN}b\n"
 
 
 class Followed:
@@ -122,7 +154,7 @@ def test_the_first_request_after_a_change_sees_it(tmp_path, caplog):
     followed.write(BEN)
     assert followed.valid() == "b"
     assert "no longer valid: anna" in caplog.text
-    followed.write(f"# {BEN}")
+    followed.write(BEN.replace("name=", "# name="))
     assert followed.valid() == ""
     assert TOKEN not in caplog.text
 
@@ -167,4 +199,14 @@ def test_a_mistake_in_one_line_does_not_keep_a_removed_token_valid(tmp_path, cap
     followed.write(BEN + "name=carl roles=reed token=" + "c" * 20)
 
     assert followed.valid() == "b"
-    assert "line 2: unknown role" in caplog.text
+    assert "line 3: unknown role" in caplog.text
+
+
+def test_a_typo_in_the_header_gives_no_line_every_role(tmp_path, caplog):
+    followed = Followed(tmp_path / "tokens", ANNA)
+
+    followed.write(BEN.replace("[named]", "[names]"))
+
+    assert followed.valid() == "b"
+    assert [token.roles for token in followed.file.tokens] == [{Role.CALL}]
+    assert "line 1: the only header is [named]" in caplog.text
