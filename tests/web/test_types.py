@@ -196,6 +196,14 @@ def test_the_document_has_a_typed_path_for_each_name_and_keeps_its_own_schemas()
     assert msgspec.json.encode(openapi_document("/")) == untyped
 
 
+def test_the_document_has_no_boolean_items_which_a_generator_refuses():
+    document = openapi_document("/")
+
+    pair = document["components"]["schemas"]["RunInfo"]["properties"]["key_ordinals"]["items"]
+    assert (len(pair["prefixItems"]), pair["maxItems"]) == (2, 2)
+    assert b'"items":false' not in msgspec.json.encode(document)
+
+
 @workflow
 async def counted(ctx: Context, item: Item) -> None: ...
 

@@ -58,7 +58,7 @@ def openapi_document(base_path: str, types: CodeTypes | None = None) -> Schema:
 def _paths_and_schemas() -> tuple[Schema, Schema]:
     types = [ErrorResponse, *(one for r in ROUTES for one in (r.body, r.response) if one)]
     references, schemas = msgspec.json.schema_components(types, ref_template=COMPONENTS + "{name}")
-    _open_free_objects(schemas)
+    _adapt_to_generators(schemas)
     schema_of = dict(zip(types, references, strict=True))
     paths: Schema = {}
     for route in ROUTES:
@@ -66,16 +66,22 @@ def _paths_and_schemas() -> tuple[Schema, Schema]:
     return paths, schemas
 
 
-def _open_free_objects(node: object) -> None:
-    """State that a `dict[str, Any]` takes any key. Generators read a bare "object" as empty."""
+def _adapt_to_generators(node: object) -> None:
+    """Replace the forms that generators of clients misread by equivalent ones.
+
+    They read a bare "object" as empty, and openapi-python-client refuses the `items: false` of a
+    tuple, which its `maxItems` implies.
+    """
     if isinstance(node, dict):
         schema = cast("Schema", node)
         if schema.get("type") == "object" and "properties" not in schema:
             schema.setdefault("additionalProperties", True)
+        if schema.get("items") is False:
+            del schema["items"]
         node = list(schema.values())
     if isinstance(node, list):
         for child in cast("list[object]", node):
-            _open_free_objects(child)
+            _adapt_to_generators(child)
 
 
 def _operation(route: ApiRoute, schema_of: dict[Any, Schema]) -> Schema:
