@@ -65,6 +65,8 @@ class Bulk:
             self._runs = matching(runs, match)
         elif tuple(match):
             raise TypeError("match= narrows a query; with a list of runs, leave it out")
+        elif hasattr(runs, "__aiter__") and not hasattr(runs, "__iter__"):
+            raise TypeError("pass the query itself, or a list: [row async for row in rows]")
         else:
             self._runs = bulk.selection_of(map(_ref_of, runs))
 

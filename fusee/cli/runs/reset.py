@@ -173,7 +173,9 @@ def retry(
             workflow_id, number = _named_run(target, name, ordinal)
             send(replace(template, workflow_id=workflow_id, ordinal=number, member=number))
         else:
-            hint = f"; to resume, repeat the command with --id {unique}, and none is retried twice"
+            hint = (
+                f"; to resume without retrying a run twice, repeat the command with --id {unique}"
+            )
             options = BulkOptions(query, pause_s, is_agreed)
             for_each(target, options, "retry them", template, send, hint)
     except BaseException:

@@ -94,7 +94,7 @@ def signal(
         f"send them signal {name!r}",
         SignalRequest("", None, name, payload, unique),
         send,
-        f"; to resume, repeat the command with --id {unique}, and no run gets the signal twice",
+        f"; to resume without signalling a run twice, repeat the command with --id {unique}",
     ).done
     if output == JSON:
         print_json({"signalled": done, "id": unique})
@@ -121,8 +121,8 @@ def _print_signalled(value_differs: bool, unique: str, output: str) -> None:
 def _send(target: Target, request: SignalRequest, *, warns: bool) -> bool:
     """Send a signal, and return its result. With `warns`, warn if the run leaves it unread."""
     advice = (
-        f"the signal may or may not be durable. Repeat it with --id {request.signal_id}: the run"
-        " will receive it only once"
+        "the signal may or may not be durable, and a run takes each ID only once. Repeat it"
+        f" with --id {request.signal_id}"
     )
     value_differs = target.call(request, advice=advice)
     if warns and (warning := _warning_about(target, request)):

@@ -73,5 +73,5 @@ def _send(
         f"no process has {target.directory} open, and an update is handled by the workflow's"
         f" code: start your application, and repeat the command with --id {update_id}"
     )
-    advice = f"repeat the command with --id {update_id}, and the run handles the update only once"
+    advice = f"so that the run handles it only once, repeat the command with --id {update_id}"
     return target.call(request, no_engine=no_engine, advice=advice)

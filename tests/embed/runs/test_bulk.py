@@ -232,6 +232,8 @@ async def test_bad_input_is_refused_before_any_run_has_changed():
                 await engine.bulk(query).terminate()
         with pytest.raises(TypeError, match="names no run"):
             engine.bulk([("r0", 1)])
+        with pytest.raises(TypeError, match="pass the query itself"):
+            engine.bulk(engine.runs("run > 0"))
         with pytest.raises(TypeError, match="narrows a query"):
             engine.bulk(["r0"], match=[team.set("a")])
         assert await engine.count("status = 'running'") == 1
