@@ -1318,6 +1318,8 @@ class ChangeStoredCallRequest(Request[bool], frozen=True, tag="change-stored-cal
     number: Ordinal
     is_refused: bool
     retries: bool = False
+    by: By = ""
+    reason: Reason = ""
 
     traits = replace(_STORED_CALLS, feature="a change of a stored call")
 

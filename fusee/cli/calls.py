@@ -9,7 +9,7 @@ import click
 from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest
 from fusee.base.limits import ORDINAL_MAX, PAGE_RUNS_MAX
 from fusee.cli.exit_codes import CommandFailed, ExitCode
-from fusee.cli.options import output_option
+from fusee.cli.options import output_option, reason_option
 from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv, timestamp
 from fusee.cli.target.caller import Target, target_options
 
@@ -59,6 +59,7 @@ def list_(refused: bool, limit: int, target: Target, output: str) -> None:
 
 @calls.command("retry")
 @_numbers
+@reason_option
 @target_options
 def retry(numbers: tuple[int, ...], target: Target) -> None:
     """Have the refused calls with these NUMBERS wait again, under their first request IDs."""
@@ -70,6 +71,7 @@ def retry(numbers: tuple[int, ...], target: Target) -> None:
 @calls.command("discard")
 @_numbers
 @_refused
+@reason_option
 @target_options
 def discard(numbers: tuple[int, ...], refused: bool, target: Target) -> None:
     """Delete the waiting calls with these NUMBERS. One that a worker has may still take effect."""

@@ -6,6 +6,7 @@ them for an action that leaves no run.
 
 from __future__ import annotations
 
+import logging
 import os
 import sys
 from contextlib import contextmanager
@@ -35,8 +36,8 @@ def acting_as(name: str, reason: str = "") -> Generator[None]:
             await run.retry()
 
     `describe()` shows both for each cancellation, termination, pause, resume, reset, retry and
-    signal. Deletions and changes of schedules and limits are logged with them. Without such a
-    block, the name is `user@host` of this process, and a signal has none.
+    signal. Deletions and changes of schedules, queues and limits are logged with them. Without
+    such a block, the name is `user@host` of this process, and a signal has none.
 
     Args:
         name: Who acts, in at most 256 bytes. It is stored without encryption.
@@ -80,6 +81,11 @@ def process_user() -> str:
 
 
 def log_action(text: str, by: str, reason: str) -> None:
-    """Log a durable action that leaves no run to show it. `text` continues "NAME has ..."."""
+    """Log a durable action that leaves no run to show it. `text` continues "NAME has ...".
+
+    The line is the only record, so it is a warning, which Python prints even if the application has
+    not set up logging. A program's routine calls have its own name and no reason, and stay quiet.
+    """
+    level = logging.INFO if by == _default_name() and not reason else logging.WARNING
     why = f", with the reason {reason!r}" if reason else ""
-    logger("fusee.audit").info("%r has %s%s", by or "an unnamed client", text, why)
+    logger("fusee.audit").log(level, "audit: %r has %s%s", by or "an unnamed client", text, why)

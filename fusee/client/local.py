@@ -738,6 +738,8 @@ class LocalDispatcher:
         """Log a committed change of a limit, and return the limit's new state."""
         name, size = request.name, request.size
         text = f"reset limit {name!r}" if size is None else f"set limit {name!r} to {size}"
+        given = {"per_us": request.per_us, "burst": request.burst}
+        text += "".join(f", {option}={value}" for option, value in given.items() if value)
         log_action(text, request.by, request.reason)
         return [info for info in permits_of(self.core).describe() if info.name == name]
 
@@ -789,7 +791,8 @@ class LocalDispatcher:
         queues = [info for info in describe_queues(self.core) if info.name == bounds.name]
         await self.committed(self.core.log.appended)
         given = [f"{name}={value}" for name, value in asdict(bounds).items() if value][1:]
-        text = f"{verb} queue {bounds.name!r}{' to ' if given else ''}{', '.join(given)}"
+        done = {"pause": "paused", "resume": "resumed"}.get(verb, verb)
+        text = f"{done} queue {bounds.name!r}{' to ' if given else ''}{', '.join(given)}"
         log_action(text, request.by, request.reason)
         return queues
 

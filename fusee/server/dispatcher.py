@@ -18,6 +18,7 @@ from fusee.api.code_types import CodeTypes
 from fusee.api.encryption import KEY_NEEDED, without_key
 from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
+from fusee.client.actor import log_action
 from fusee.client.forwarding import value_of
 from fusee.engine.commands.namespace import namespace_groups, read_namespace
 from fusee.engine.commands.restore_pause import PAUSE_ID, end_pause, means_paused, resume_groups
@@ -278,6 +279,10 @@ class ServerHandlers:
         exists = self._local.guarded((await self._stored_calls(request)).change, request)
         await self._local.committed(self._core.log.appended)
         await self._local.confirmed()
+        if exists:
+            done = "retried" if request.retries else "discarded"
+            kind = "refused" if request.is_refused else "waiting"
+            log_action(f"{done} {kind} call {request.number}", request.by, request.reason)
         return exists
 
     async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:

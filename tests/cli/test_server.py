@@ -161,7 +161,8 @@ def test_the_status_of_a_stopped_server_says_to_start_it(fusee, tmp_path):
 
 @pytest.mark.real
 def test_operators_list_retry_and_discard_stored_calls(fusee, start_fusee, tmp_path):
-    wait_for_line(start_fusee("server", "--dir", tmp_path), "as a standalone server at")
+    server = start_fusee("server", "--dir", tmp_path)
+    wait_for_line(server, "as a standalone server at")
     url = f"fusee+unix://{tmp_path}/server.sock"
 
     def calls(*arguments):
@@ -176,13 +177,15 @@ def test_operators_list_retry_and_discard_stored_calls(fusee, start_fusee, tmp_p
         later.get(double, "a").signal("early")
         runs = [later.start(double, name, 21) for name in ("a", "unwanted")]
         assert listed("--limit", 2) == [(3, "unwanted", "start"), (2, "a", "start")]
-        assert [calls("discard", 3).exit_code for _ in range(2)] == [0, 9]
+        assert [calls("discard", 3, "--reason", "spam").exit_code for _ in range(2)] == [0, 9]
+        wait_for_line(server, "has discarded waiting call 3, with the reason 'spam'")
 
         with Engine.open(url, workflows=[double]):
             assert runs[0].result() == 42
             assert listed("--refused") == [(1, "a", "signal")]
             assert "RunNotFound" in calls("list", "--refused").stdout
             assert calls("retry", 1).exit_code == 0
+            wait_for_line(server, "has retried refused call 1")
             runs[0].describe()
 
             assert "WorkflowFinished" in calls("list", "--refused").stdout

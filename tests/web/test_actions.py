@@ -234,6 +234,7 @@ def test_a_queue_is_paused_resized_and_restored(served, caplog):
     (info,) = engine.sync.queues.list()
     assert (info.concurrency, info.rate, info.is_paused) == (20, None, False)
     assert "set queue 'invoices' to concurrency=7, rate=2, per_us=60000000" in caplog.text
+    assert "has paused queue 'invoices'" in caplog.text
 
 
 # ---------------------------------------------------------------- the start

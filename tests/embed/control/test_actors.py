@@ -125,3 +125,22 @@ async def test_the_reason_for_retrying_a_held_run_is_encrypted(tmp_path):
         ]
     files = [path for path in tmp_path.rglob("*") if path.is_file()]
     assert not any(b"a secret reason" in path.read_bytes() for path in files)
+
+
+@pytest.mark.parametrize(
+    ("actor", "line"),
+    [
+        (("anna",), "audit: 'anna' has deleted run 'a/1'"),
+        ((process_user(), "old"), f"audit: {process_user()!r} has deleted run 'a/1', with the"),
+        ((process_user(),), None),
+    ],
+    ids=["name", "reason", "routine"],
+)
+@in_loop
+async def test_an_operators_deletion_is_logged_at_the_default_level(caplog, actor, line):
+    async with Engine.open(":memory:", workflows=[obeys]) as engine:
+        await (await engine.start(obeys, "a")).terminate()
+        with acting_as(*actor):
+            await engine.delete("a")
+
+    assert line in caplog.text if line else "audit" not in caplog.text
