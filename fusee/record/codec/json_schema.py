@@ -10,6 +10,7 @@ import re
 from datetime import date, datetime, time, timedelta
 from decimal import Decimal
 from enum import Flag
+from importlib import import_module
 from typing import TYPE_CHECKING, Any, cast
 from uuid import UUID
 
@@ -120,7 +121,7 @@ class SchemaBuilder:
             plan.cls.model_json_schema if isinstance(plan, ModelPlan) else plan.adapter.json_schema
         )
         try:
-            schema: Schema = write(by_alias=plan.by_alias)
+            schema: Schema = write(by_alias=plan.by_alias, schema_generator=_pydantic_generator())
         except Exception:  # The model has a type for which pydantic knows no schema.
             return {}
         nested: dict[str, Schema] = schema.pop("$defs", {})
@@ -139,6 +140,16 @@ class SchemaBuilder:
         if isinstance(plan, ModelPlan):
             self._names[key] = renamed[0]["$ref"].removeprefix(DEFINITIONS)
         return cast("Schema", renamed[0])
+
+
+def _pydantic_generator() -> Any:
+    """Return a generator that marks a `Decimal`, which otherwise looks like `float | str`."""
+    base: Any = import_module("pydantic.json_schema").GenerateJsonSchema
+
+    def decimal_schema(self: object, schema: object) -> Schema:
+        return {**base.decimal_schema(self, schema), "format": "decimal"}
+
+    return type("DecimalMarker", (base,), {"decimal_schema": decimal_schema})
 
 
 def _array(items: Sequence[Schema], optional_count: int) -> Schema:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Literal, NamedTuple
 
 import msgspec
 
-from fusee.web.values import parse_json
+from fusee.web.ui.forms import typed_json
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping, Sequence
@@ -102,7 +102,7 @@ def _field(path: tuple[str, ...], schema: Schema, *, is_required: bool, is_nulla
     hint, example = "JSON", _JSON_EXAMPLES.get(str(typed), "")
     if values:
         kind, hint = "choice", ""
-    elif typed == "string":
+    elif typed == "string" or form == "decimal":
         kind, hint, example = "string", form or "text", _EXAMPLES.get(form, "")
     elif typed == "integer":
         kind, hint = "integer", "whole number"
@@ -148,7 +148,7 @@ def _value_of(field: Field, text: str) -> Any:
     if not text:
         raise ValueError("this needs a value")
     if field.kind in ("choice", "json"):
-        return parse_json(text.encode())
+        return typed_json(text)
     try:
         number = int(text) if field.kind == "integer" else float(text)
         if field.kind == "integer" or math.isfinite(number):

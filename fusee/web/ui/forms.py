@@ -5,6 +5,7 @@ Each form has a random request ID, so a form that is sent twice takes effect onc
 
 from __future__ import annotations
 
+import json
 import secrets
 from typing import TYPE_CHECKING, Any
 
@@ -41,10 +42,31 @@ def request_id(form: Form) -> str:
     return check_id(form.get("request", ""), what="form's request ID")
 
 
+def typed_json(text: str) -> Any:
+    """Return the value of JSON that a person has typed. Raises `ValueError`.
+
+    A number with a fraction becomes a float. It may be meant for a `Decimal`, so it is refused
+    if the float would lose some of its digits.
+    """
+    value = parse_json(text.encode())
+    json.loads(text.removeprefix("\N{BOM}"), parse_float=_check_digits)
+    return value
+
+
+def _check_digits(number: str) -> None:
+    digits = number.lower().partition("e")[0].replace(".", "").strip("-0")
+    kept = repr(float(number))
+    if digits != kept.partition("e")[0].replace(".", "").strip("-0"):
+        raise ValueError(
+            f"the number {number[:40]} would be rounded to {kept}; put a decimal in double quotes,"
+            " or round it yourself"
+        )
+
+
 def signal_in(call: PageCall, form: Form) -> tuple[str, bytes]:
     """Return the name and the payload of the signal in a form. Raises `ValueError`."""
     text = form.get("value", "").strip()
-    payload = payload_of(parse_json(text.encode()) if text else None, call.target.format_level)
+    payload = payload_of(typed_json(text) if text else None, call.target.format_level)
     return check_name(form.get("name", "").strip(), what="signal's name"), payload
 
 

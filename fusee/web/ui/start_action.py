@@ -17,7 +17,7 @@ from fusee.web.ui import forms
 from fusee.web.ui.argument_fields import arguments_in, fields_of
 from fusee.web.ui.formats import link
 from fusee.web.ui.page import Page
-from fusee.web.values import parse_json, payload_of
+from fusee.web.values import payload_of
 
 if TYPE_CHECKING:
     from fusee.web.ui.argument_fields import Field
@@ -74,7 +74,7 @@ def _request_of(call: PageCall, start: _Start, form: Form) -> StartRequest:
     arguments: Any
     if start.fields is not None:
         arguments = arguments_in(form, start.fields)
-    elif not isinstance(arguments := parse_json(form.get("json", "{}").encode()), dict):
+    elif not isinstance(arguments := forms.typed_json(form.get("json", "{}")), dict):
         raise ValueError('write the arguments as one object, such as {"name": "value"}')
     level, options = call.target.format_level, None
     if level >= FormatLevel.RUN_CONTROL:  # A start has no actor of its own.
