@@ -133,6 +133,19 @@ async def test_each_group_links_to_its_runs_until_they_have_later_ones():
 
 
 @in_loop
+async def test_a_retrying_run_that_is_paused_stays_in_sight():
+    async with Engine.open(":memory:", workflows=[job]) as engine:
+        await run_jobs(engine)
+        browser = browser_of(engine)
+        before = await asyncio.to_thread(browser.text, "overview")
+        await engine.get(job, "retry").pause()
+        after = await asyncio.to_thread(browser.text, "overview")
+
+    assert 'id="paused"' not in before
+    assert '<a href="./?state=paused">1 paused run</a>' in after
+
+
+@in_loop
 async def test_with_encryption_the_problems_are_grouped_by_step(tmp_path):
     web = fusee.EngineConfig(web=WebConfig(decrypt=True))
     async with Engine.open(tmp_path, workflows=[job], key=bytes(range(32)), config=web) as engine:

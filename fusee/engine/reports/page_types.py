@@ -130,3 +130,5 @@ class Overview(msgspec.Struct, frozen=True):
     """If so, no group has an error."""
     knows_holds: bool = True
     """False for a closed directory, because only an engine knows which runs are held."""
+    paused: int = 0
+    """The number of paused runs. They are in no group, even if a step of theirs is failing."""

@@ -159,6 +159,7 @@ class RollupReader:
             counts,
             problems,
             is_encrypted,
+            paused=_by_kind(self._states, self.workflows())[OpenState.PAUSED],
         )
 
     def _activity(self, names: list[str], period: Period, begin: int) -> list[WorkflowActivity]:
