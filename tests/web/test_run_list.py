@@ -55,9 +55,12 @@ def test_the_search_field_finds_an_id_as_it_is_typed(browser, workflow_id):
         ("O'H", "O'Hara"),
         ("a=", "a=b"),
         ("x y", None),
+        ("order 17/1 ", "order 17"),
+        ("a=b/1", "a=b"),
+        ("order 17/2", None),
     ],
 )
-def test_other_text_is_the_beginning_of_an_id(browser, typed, found):
+def test_other_text_is_the_beginning_of_an_id_or_names_a_run(browser, typed, found):
     assert ids(browser, q=typed) == ([found] if found else [])
 
 

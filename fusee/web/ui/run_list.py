@@ -29,6 +29,7 @@ _QUERY_SYNTAX = re.compile(
     r"[=<>≠≤≥]|\s(IN|IS|BETWEEN|STARTS|CONTAINS|BY)\b|\s['\"‘“„]", re.IGNORECASE
 )
 """A text with any of this was meant as a query, unless an ID begins with it."""
+_RUN_NAME = re.compile(rf"(.{{1,{ID_BYTES_MAX}}})/([1-9][0-9]{{0,9}})")
 
 
 class Meaning(NamedTuple):
@@ -82,6 +83,7 @@ async def list_page(call: PageCall) -> Page:
 async def _meaning_of(call: PageCall, typed: str) -> Meaning:
     """Take a text for an ID, else for a query, else for the beginning of an ID.
 
+    The last choice is a run as logs and errors name it, such as `order-7/1`.
     An ID may begin or end with spaces, so they are dropped only if no ID has them.
     """
     texts = [one for one in dict.fromkeys((typed, typed.strip())) if len(one) <= ID_BYTES_MAX]
@@ -92,6 +94,10 @@ async def _meaning_of(call: PageCall, typed: str) -> Meaning:
         for text in texts:
             if await _newest(call, _begins_with(text)):
                 return Meaning(_begins_with(text))
+        if named := _RUN_NAME.fullmatch(typed.strip()):
+            query = f"{equals('id', named[1])} AND run = {named[2]}"
+            if await _newest(call, query):
+                return Meaning(query)
         if not _QUERY_SYNTAX.search(typed):
             return Meaning(_begins_with(typed.strip()))
     return Meaning(typed)
