@@ -152,7 +152,7 @@ class WebConfig(_Table):
     """The `[web]` table of a configuration: who may use the web UI and the HTTP API, and how."""
 
     actions: bool = _setting(
-        types.BOOLEAN, "Let users of the web UI signal, cancel, terminate, reset and retry.", False
+        types.BOOLEAN, "Let users of the web UI take the actions that their roles allow.", False
     )
     decrypt: bool = _setting(
         types.BOOLEAN, "Show encrypted values in the web UI and the HTTP API.", False

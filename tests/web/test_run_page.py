@@ -145,6 +145,48 @@ def test_children_show_their_status(served):
     assert "stuck Retrying ConnectionError: no route" in children
 
 
+def test_a_retrying_run_says_first_what_fails_and_when_it_goes_on(served):
+    run = served.engine.start(incident.batch, "next attempt", 2, 2, True)
+    until(lambda: run.describe().state == "retrying")
+    page = served.page("next attempt")
+    now = served.ui.get(html.unescape(re.search(r'"attempt-now" href="\./(.*?)"', page)[1]))
+    run.pause()
+
+    notice = text_of(page, "retrying")
+    assert re.match(r"load has failed once KeyError: 'amount' The next attempt is due in ", notice)
+    assert 'id="attempt-2-last"' in page
+    assert "runs again with the same key" in text_of(now.data.decode(), "plan")
+    assert '<span class="tag">attempt 2</span>' in page
+    assert "until the run is resumed" in text_of(served.page("next attempt"), "retrying")
+    assert "needs no retry" in served.ui.text("bulk", do="retry", query="id = 'next attempt'")
+
+
+def test_a_row_of_the_timeline_leads_to_a_reset_and_a_fork(served):
+    served.end(incident.plain, "rows", False)
+    links = re.findall(r'href="\./([^"]*)">\w+ from here', served.page("rows"))
+
+    reset, fork = (served.ui.get(html.unescape(link)) for link in links)
+
+    assert "From position 1, 1 operation" in text_of(reset.data.decode(), "plan")
+    assert fork.status == 200
+    assert b'<input name="to" value="1"' in fork.data
+
+
+def test_an_older_signal_of_the_wrong_type_is_explained_after_a_restart(tmp_path):
+    with serve(tmp_path) as served:
+        served.waiting("parked")
+        served.api.post("/runs/parked/signals/paid", "yes")
+        served.api.post("/runs/parked/signals/payed", True)
+        form = served.ui.form(id="parked", do="signal").page
+    with serve(tmp_path) as served:
+        until(lambda: served.engine.get(incident.order, "parked").describe().state == "waiting")
+        unread = text_of(served.page("parked"), "unread")
+
+    assert text_of(form, "waits").startswith("The run waits for paid")
+    assert "paid1The value does not have the type" in unread
+    assert "payed1No wait has received it" in unread
+
+
 def test_a_condition_is_shown_with_its_line(served):
     run = served.engine.start(incident.approval, "approval")
     until(lambda: run.describe().conditions)

@@ -106,6 +106,8 @@ async def confirmation_page(call: PageCall) -> Page:
     if action.name not in ("reset", "fork") or not call.parameters.get("to"):
         return _page(action, info, forms.new_form())
     form = forms.new_form(**{n: call.parameters.get(n, "") for n in ("to", "reapply", "new_id")})
+    if action.name == "fork" and "new_id" not in call.parameters:  # From a row of the timeline.
+        return _page(action, info, form)
     try:
         plan = await call.target.call(_reset_request(call, action, info, form, is_dry_run=True))
     except Exception as error:
