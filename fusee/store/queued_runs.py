@@ -110,7 +110,7 @@ def write(
 
 def delete(connection: sqlite3.Connection, rows: Sequence[RunRow]) -> None:
     """Follow a deletion of runs."""
-    _delete(connection, [row.number for row in rows])
+    _delete(connection, [row.number for row in rows if not row.status])
 
 
 def _delete(connection: sqlite3.Connection, numbers: Sequence[int]) -> None:

@@ -235,7 +235,8 @@ def _values(run: RunRow, summary: Summary) -> tuple[Value, ...]:
 
 def delete(connection: sqlite3.Connection, runs: Sequence[RunRow]) -> None:
     """Delete the summaries of runs that are being deleted."""
-    connection.execute(_DELETE, _json([row.number for row in runs]))
+    if numbers := [row.number for row in runs if row.status in _SUMMARIZED]:
+        connection.execute(_DELETE, _json(numbers))
 
 
 def update_predecessors(connection: sqlite3.Connection, runs: Sequence[RunRow]) -> None:

@@ -109,6 +109,13 @@ class ScheduledOfFormat1(Record, frozen=True, tag=2):
     flags: int = 0
 
 
+class ParkedOfFormat1(Record, frozen=True, tag=9):
+    """The record of a parked run, with the fields that the first release wrote."""
+
+    at_us: int
+    due_us: int = 0
+
+
 def test_the_content_id_is_the_same_on_every_machine(monkeypatch) -> None:
     """Another one here wants another `SCHEMA_VERSION`: replicas of two builds compare theirs.
 
@@ -116,6 +123,7 @@ def test_the_content_id_is_the_same_on_every_machine(monkeypatch) -> None:
     """
     monkeypatch.setattr("sim.store.run_log.Started", StartedOfFormat1)
     monkeypatch.setattr("sim.store.run_log.Scheduled", ScheduledOfFormat1)
+    monkeypatch.setattr("sim.store.run_log.Parked", ParkedOfFormat1)
     log = RunLog()
     for name in ("a", "é", "\U0001f375"):
         log.start(name, retention_s=3600)

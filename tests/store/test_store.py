@@ -154,8 +154,12 @@ def test_large_runs_come_a_few_at_a_time_and_all_of_them(store: Store, log: RunL
     assert [run.workflow_id for run in RunTable(SHARD_COUNT, index).all()] == [*"abcd"]
 
 
-def test_a_parked_run_costs_at_most_400_bytes_on_disk(tmp_path: Path, log: RunLog) -> None:
+def test_a_parked_run_costs_at_most_380_bytes_on_disk(tmp_path: Path, log: RunLog) -> None:
     runs, month_us = 4000, 30 * 86_400_000_000
+    empty = Store(FileLocation(tmp_path))
+    empty.index.close()
+    empty.database.close()
+    empty_bytes = (tmp_path / FILE).stat().st_size
     store = Store(FileLocation(tmp_path))
     random = Random("ids")
     ids = [f"order-{random.randrange(10**12):012}" for _ in range(runs)]
@@ -175,4 +179,4 @@ def test_a_parked_run_costs_at_most_400_bytes_on_disk(tmp_path: Path, log: RunLo
     store.index.close()
     store.database.close()
 
-    assert (tmp_path / FILE).stat().st_size / runs < 400
+    assert ((tmp_path / FILE).stat().st_size - empty_bytes) / runs < 380
