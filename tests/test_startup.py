@@ -40,6 +40,8 @@ async def main():
             await OwnerTarget(engine.runtime).call(CodeTypesRequest())
             assert await engine.queues.list() == []
             await engine.options(debounce="1h").start(hello, "later", "world")
+            await engine.get(hello, "first").reset(to=1, new_id="fork", repeat_effects=True)
+            await engine.bulk("id = 'later'").cancel()
             reader, writer = await asyncio.open_unix_connection(f"{sys.argv[1]}/owner.sock")
             writer.write(b"This is not a frame.")
             assert b"not a frame" in await reader.read()

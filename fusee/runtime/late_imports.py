@@ -40,6 +40,9 @@ LATE_MODULES = (
     "fusee.record.failure.report",
     "fusee.engine.reports.journal_reader",
     "fusee.client.code_types",
+    "fusee.engine.commands.fork",
+    "fusee.client.bulk",
+    "fusee.embed.bulk",
     "fusee.engine.reports.unread_signal",
 )
 """Each comes after those that it imports, so that no single import holds up the loop for long."""
