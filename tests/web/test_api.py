@@ -148,7 +148,7 @@ def start(**fields):
         ("POST", "/runs", "{'id': 1}", 400, "double quotes"),
         ("POST", "/runs", b"\xff\xfe", 400, "UTF-8"),
         ("POST", "/runs", "", 400, "missing required field `id`"),
-        ("POST", "/runs", start(imput={}), 400, "its fields are: id, input, version"),
+        ("POST", "/runs", start(imput={}), 400, "its fields are: id, workflow, "),
         ("POST", "/runs", start(id=" "), 400, "workflow ID"),
         ("POST", "/runs", start(timeout="soon"), 400, "soon"),
         ("POST", "/runs", start(delay=1e300), 400, ""),

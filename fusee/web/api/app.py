@@ -185,7 +185,8 @@ def _body(route: ApiRoute, data: bytes) -> Any:
     try:
         return msgspec.convert({} if value is None else value, route.body)
     except msgspec.ValidationError as error:
-        known = ", ".join(route.body.__struct_fields__)
+        fields = sorted(msgspec.structs.fields(route.body), key=lambda one: not one.required)
+        known = ", ".join(field.name for field in fields)
         raise ValueError(f"invalid body: {error}; its fields are: {known}") from None
 
 
