@@ -1350,7 +1350,7 @@ class OffersRequest(Request[list[OfferEvent] | None], frozen=True, tag="offers")
     offers: list[Offer]
     seen: int
 
-    traits = replace(_BROKER_TRAITS, is_internal=True)
+    traits = replace(_BROKER_TRAITS, is_internal=True, clear_fields=("offers",))
 
 
 class OfferEventsRequest(Request[list[OfferEvent] | None], frozen=True, tag="offer-events"):
@@ -1369,7 +1369,7 @@ class PollStepsRequest(Request[StepPollReply], frozen=True, tag="poll-steps"):
     has_key: bool = False
     """The step worker decrypts calls itself. Otherwise the process that it asks does."""
 
-    traits = _BROKER_TRAITS
+    traits = replace(_BROKER_TRAITS, clear_fields=("poll",))
 
 
 REQUESTS: tuple[type[Request[Any]], ...] = tuple(cast("Any", Request).__subclasses__())

@@ -9,7 +9,13 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from fusee.admin.health.checks import Certificate, Vitals
 from fusee.admin.health.pages import page_of
-from fusee.base.measurements import ArchiveMeasurements, DiskUsage, LimitUsage, Measurements
+from fusee.base.measurements import (
+    ArchiveMeasurements,
+    DiskUsage,
+    LimitUsage,
+    Measurements,
+    QueueUsage,
+)
 from fusee.base.worker_report import WorkerInfo, WorkerReport
 from tests.node.groups import Group
 from tests.node.status_views import vitals
@@ -82,6 +88,7 @@ def knowing_everything() -> Vitals:
     measurements.held_runs = {("checkout", "no-code"): 1}
     measurements.retrying_runs = {("checkout", "20+"): 1}
     measurements.is_encrypted, measurements.key_ids = True, ("6e128348",)
+    measurements.queues = {"reports": QueueUsage(20, 10.0, False, 3, 50, 7, 1.5)}
     measurements.pools = {"gpu": (4, 2)}
     measurements.limits = {
         "crawl": LimitUsage(20, None, 20, 3, 50, 1.5),

@@ -40,7 +40,12 @@ def test_the_example_of_the_page_is_a_valid_file(tmp_path):
 
 
 def test_each_setting_is_an_argument_of_the_same_name():
-    of_open = set(inspect.signature(Engine.open).parameters) - {"workflows", "limits", "config"}
+    of_open = set(inspect.signature(Engine.open).parameters) - {
+        "workflows",
+        "limits",
+        "queues",
+        "config",
+    }
     renamed = {"path": "dir", "key": "encryption_key_file"}
     of_cluster = inspect.signature(Cluster).parameters
 

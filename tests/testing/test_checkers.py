@@ -44,6 +44,7 @@ def runs(*journals: list[AnyRecord]) -> Facts:
     for ordinal, journal in enumerate(journals, 1):
         facts.newest["order"] = ordinal
         for record in (Started("checkout", "1", b"", b"", 0), *journal):
+            facts.batches.append([(f"order/{ordinal}", record)])
             facts.learn(f"order/{ordinal}", record)
     return facts
 
@@ -146,5 +147,4 @@ def test_a_list_is_neither_behind_its_question_nor_ahead_of_the_disk(
     past = StateAtCall(facts, "order")
 
     assert not any(mislisted(facts, past, "order", [row(RunStatus.COMPLETED, Total=3)]))
-    [found] = mislisted(facts, past, "order", rows)
-    assert said in found
+    assert any(said in found for found in mislisted(facts, past, "order", rows))

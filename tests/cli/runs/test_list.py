@@ -157,7 +157,7 @@ def test_watching_a_run_ends_with_it_and_says_how(fusee, shop_dir):
 
     assert lines_of(completed) == ["order-2/1  completed"]
     assert failed.exit_code == 1
-    assert "hopeless/1  failed  tests.support.dev_shop:Declined: as always" in failed.stdout
+    assert "hopeless/1  failed  Declined: as always" in failed.stdout
     assert alone.exit_code == 4
     assert "no run makes progress" in alone.stderr
 
