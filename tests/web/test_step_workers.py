@@ -23,6 +23,7 @@ from fusee import Context, Engine, Retry, workflow
 from fusee.cli.main import cli
 from fusee.client.step_connection import StepApi
 from fusee.client.step_worker import StepWorker
+from fusee.executor.pools import LOSSES_MAX
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.net.dev_certificates import Authority
 from fusee.runtime.config import EngineConfig, WebConfig
@@ -102,6 +103,11 @@ def current_span() -> str:
     return f"{context.trace_id} {context.span_id}"
 
 
+@fusee.step(pool="shop")
+def fill(size: int) -> str:
+    return "x" * size
+
+
 double = fusee.remote_step[int, int]("double", pool="shop")
 
 
@@ -146,7 +152,16 @@ async def beating(ctx: Context) -> None:
     await ctx.step(beat)
 
 
-WORKFLOWS = [tracing, beating, taxing, stopping, resuming, nesting, doubling]
+@workflow
+async def filling(ctx: Context, size: int, options: dict) -> str:
+    @fusee.step(pool="shop", name="fill")
+    def newer_fill(size: int, dry_run: bool = False) -> str:
+        raise AssertionError("no step worker has this code yet")
+
+    return await ctx.step(newer_fill, size, **options)
+
+
+WORKFLOWS = [filling, tracing, beating, taxing, stopping, resuming, nesting, doubling]
 PATIENT = {"step_lease": "10m"}
 
 
@@ -240,6 +255,15 @@ def test_a_value_that_the_api_refuses_fails_the_step():
         engine.start(nesting, "a").result()
 
 
+def test_an_argument_that_the_step_workers_function_lacks_is_not_dropped():
+    with served() as (engine, client), working(client.port):
+        assert engine.run(filling, "a", 1, {}) == "x"
+        with pytest.raises(
+            fusee.WorkflowFailed, match="TypeError: there is no parameter 'dry_run'"
+        ):
+            engine.run(filling, "b", 1, {"dry_run": True})
+
+
 # ---------------------------------------------------------------- the routes
 
 
@@ -249,6 +273,8 @@ def test_only_the_role_work_may_poll_and_it_may_do_nothing_else(tmp_path):
         f"[named]\nname=app roles=read,call token={'c' * 20}\nname=gpu roles=work token={'w' * 20}"
     )
     with served({"token_file": tokens}) as (engine, client):
+        with working(client.port) as failures:
+            assert "--token-file" in str(failures.get())
         with working(client.port, token="c" * 20) as failures:
             assert "needs the role 'work'" in str(failures.get())
         with working(client.port, token="w" * 20):
@@ -326,6 +352,13 @@ def test_a_step_worker_without_the_key_needs_a_process_that_may_decrypt():
         assert engine.start(taxing, "a", SECRET, 1).result().label == f"a/1/1 {SECRET}"
 
 
+def test_an_encrypted_result_may_have_3_mib():
+    with served(key=KEY) as (engine, client), working(client.port, keys=[KEY]):
+        assert len(engine.run(filling, "a", 3 * 2**20 - 2, {})) == 3 * 2**20 - 2
+        with pytest.raises(fusee.WorkflowFailed, match="PayloadTooLarge: the encrypted result"):
+            engine.run(filling, "b", 3 * 2**20, {})
+
+
 @in_loop
 async def test_a_server_sees_only_ciphertext_and_serves_only_step_workers_with_the_key(tmp_path):
     (port,), seen = free_ports(1), []
@@ -344,6 +377,9 @@ async def test_a_server_sees_only_ciphertext_and_serves_only_step_workers_with_t
             def work():
                 with working(port) as failures:
                     assert "--key-file" in str(failures.get())
+                for _ in range(LOSSES_MAX):  # Each gives the attempt back, so none counts as lost.
+                    with working(port, keys=[bytes(range(1, 33))]) as failures:
+                        assert isinstance(failures.get(), fusee.KeyMissing)
                 with working(port, keys=[bytes(range(1, 33)), KEY]):  # It is ahead in a rotation.
                     done.wait()
 
