@@ -148,6 +148,10 @@ class Relay:
             if self._task is None:
                 self._close_thread()
 
+    def drain_sync(self) -> None:
+        """Call `drain` from synchronous code."""
+        self._bridge.call(self.drain)
+
     async def _repeat(self, job: Callable[[], Awaitable[None]]) -> None:
         """Repeat a job until the relay or the engine stops."""
         failures = 0

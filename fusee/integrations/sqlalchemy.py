@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import functools
 import inspect
+import sqlite3
+import threading
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, TypeVar, Unpack, overload
 
 import sqlalchemy as sa
-from sqlalchemy import exc
+from sqlalchemy import event, exc
 from sqlalchemy.orm import Session
 
+from fusee.base.errors import ConfigError
 from fusee.integrations.connection import Connection, Driver, Result, check_dialect, run_inline
 from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
@@ -68,12 +71,14 @@ class Database(BaseDatabase):
     """The application's PostgreSQL or SQLite database, reached through SQLAlchemy.
 
     It opens no connection and starts no thread until it is used, so it may be created before a
-    fork.
+    fork. On SQLite, it makes the engine begin a transaction before a savepoint, which the driver
+    would otherwise commit at its release.
 
     Args:
         engine: SQLAlchemy's `Engine` or `AsyncEngine`. Steps get its isolation level.
         sessions: Creates the session of a step, such as a `sessionmaker` or SQLModel's `Session`.
-            The default is SQLAlchemy's `Session` or `AsyncSession`.
+            It must use the `bind` that it is given. The default is SQLAlchemy's `Session` or
+            `AsyncSession`.
         key: Encrypts the arguments in the outbox. Pass what `Engine.open` gets.
         outbox: A name for this application's rows, if several applications with engines of their
             own share the tables.
@@ -146,7 +151,7 @@ class Database(BaseDatabase):
 
         Raises:
             PayloadMismatch: The arguments do not match the workflow's signature.
-            ConfigError: The database lacks Fusee's tables.
+            ConfigError: The database lacks Fusee's tables, or the session is in autocommit mode.
         """
         _check_session(session)
         return self._add(session, self._start_request(workflow, workflow_id, args, kwargs))
@@ -194,14 +199,26 @@ class Database(BaseDatabase):
 
         Raises:
             EncodeError: The value does not have the signal's type.
-            ConfigError: The database lacks Fusee's tables.
+            ConfigError: The database lacks Fusee's tables, or the session is in autocommit mode.
         """
         _check_session(session)
         return self._add(session, self._signal_request(workflow_id, signal, value, signal_id))
 
     def _add(self, session: Any, request: OutboxRequest) -> Coroutine[Any, Any, None] | None:
-        adding = self._outbox.add(_Connection(session), request)
+        adding = self._write_to_outbox(session, request)
         return adding if inspect.iscoroutinefunction(session.execute) else run_inline(adding)
+
+    async def _write_to_outbox(self, session: Any, request: OutboxRequest) -> None:
+        is_session = hasattr(session, "get_bind")
+        connection = await _result(session.connection()) if is_session else session
+        if not connection.in_transaction():  # A listener may send BEGIN now.
+            await _result(connection.begin())
+        if _commits_each_statement(getattr(connection, "sync_connection", connection)):
+            raise ConfigError(
+                "db.start and db.signal commit with your other writes, but this connection commits"
+                " each statement; use one that is not in autocommit mode"
+            )
+        await self._outbox.add(_Connection(session), request)
 
 
 def _check_session(session: object) -> None:
@@ -212,6 +229,27 @@ def _check_session(session: object) -> None:
 async def _result(returned: Any) -> Any:
     """Await what a method of an async class returns. The synchronous classes have the same ones."""
     return await returned if inspect.isawaitable(returned) else returned
+
+
+def _commits_each_statement(connection: sa.Connection) -> bool:
+    """Return whether the driver is in autocommit mode, and has no open transaction."""
+    pooled: Any = connection.connection
+    if connection.dialect.name != "sqlite":
+        return getattr(pooled.dbapi_connection, "autocommit", False) is True
+    raw = getattr(pooled.driver_connection, "_conn", pooled.driver_connection)  # Unwrap aiosqlite.
+    if raw.in_transaction:
+        return False
+    try:
+        return raw.isolation_level is None or getattr(raw, "autocommit", False) is True
+    except sqlite3.ProgrammingError:  # Only the connection's own thread may read `autocommit`.
+        return False
+
+
+def _begin_before_savepoint(connection: sa.Connection, _name: str | None) -> None:
+    """SQLite's drivers begin only before a write, so a first savepoint would commit (DB-9)."""
+    raw: Any = connection.connection.driver_connection
+    if not (raw.in_transaction or _commits_each_statement(connection)):
+        connection.exec_driver_sql(f"BEGIN {raw.isolation_level}")
 
 
 class _Driver(Driver):
@@ -227,10 +265,28 @@ class _Driver(Driver):
 
             sessions = AsyncSession
         self._engine = engine
-        self._sessions = sessions or Session
+        # A `scoped_session` takes arguments only once in each thread.
+        self._sessions = getattr(sessions, "session_factory", sessions or Session)
+        self._thread = threading.current_thread()
+        if not self.is_postgresql:
+            target = getattr(engine, "sync_engine", engine)
+            if not event.contains(target, "savepoint", _begin_before_savepoint):
+                event.listen(target, "savepoint", _begin_before_savepoint)
+
+    def _check_pool(self) -> None:
+        """Refuse a pool that cannot isolate transactions. In the simulator, none overlap."""
+        pool = self._engine.pool
+        is_alone = not self.is_async and threading.current_thread() is self._thread
+        if isinstance(pool, sa.StaticPool | sa.SingletonThreadPool) and not is_alone:
+            raise ConfigError(
+                "each transaction of a step or a relay needs a connection of its own to the same"
+                f" database, which a {type(pool).__name__} does not give; use the default pool,"
+                " and for SQLite a file instead of memory"
+            )
 
     @asynccontextmanager
     async def begin(self) -> AsyncGenerator[Connection]:
+        self._check_pool()
         connection = await _result(self._engine.connect())
         try:
             await _result(connection.begin())
@@ -273,9 +329,21 @@ class _Connection(Connection):
         session = self._sessions(
             bind=self._connection, join_transaction_mode="create_savepoint", expire_on_commit=False
         )
+        inner = getattr(session, "sync_session", session)
+        event.listen(inner, "after_begin", self._check_connection)
         try:
             value = await _result(function(session, *args, **kwargs))
             await _result(session.commit())
         finally:
             await _result(session.close())
         return value
+
+    def _check_connection(self, _session: Any, _transaction: Any, used: sa.Connection) -> None:
+        """Refuse a session that reaches this database outside the step's transaction (DB-9)."""
+        own = getattr(self._connection, "sync_connection", self._connection)
+        if used is not own and used.engine.url == own.engine.url:
+            raise ConfigError(
+                "the step's session has opened a connection of its own, whose writes would not be"
+                " part of the step's transaction; give Database(sessions=...) a class that uses"
+                " its `bind`, without `binds` or a `get_bind` of its own"
+            )

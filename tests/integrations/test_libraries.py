@@ -3,11 +3,12 @@
 import asyncio
 import subprocess
 import sys
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 import sqlalchemy as sa
-from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, sessionmaker
+from sqlalchemy.ext.asyncio import async_sessionmaker, create_async_engine
+from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column, scoped_session, sessionmaker
 
 import fusee
 from fusee import Context, Engine
@@ -15,6 +16,7 @@ from fusee.integrations.sqlalchemy import Database, metadata
 from fusee.testing import Faults, Simulator
 from tests.encryption.canaries import KEY
 from tests.integrations.apps import (
+    DRIVERS,
     FLAVOURS,
     SYNC,
     calling,
@@ -31,6 +33,9 @@ from tests.support import children
 from tests.support.aio import in_loop
 
 with_sqlalchemy = pytest.mark.parametrize("app", FLAVOURS[:2], indirect=True)
+with_each_sqlalchemy_driver = pytest.mark.parametrize(
+    "app", [one for one in DRIVERS if one != "django"], indirect=True
+)
 with_django = pytest.mark.parametrize("app", ["django"], indirect=True)
 
 
@@ -103,6 +108,93 @@ async def test_an_engine_in_autocommit_mode_is_refused(app):
     assert app.entries() == app.query("SELECT * FROM fusee_results") == []
 
 
+@with_each_sqlalchemy_driver
+@in_loop
+async def test_a_start_in_autocommit_mode_is_refused(app):
+    with (
+        closing(open_app(app.flavour, app.url, isolation_level="AUTOCOMMIT")) as other,
+        pytest.raises(fusee.ConfigError, match="not in autocommit mode"),
+    ):
+        await other.transact(lambda sql: sql.start(calling(len), "a", "a"))
+
+    assert app.query("SELECT id FROM fusee_outbox") == []
+
+
+@with_each_sqlalchemy_driver
+@pytest.mark.parametrize("commits", [False, True])
+@in_loop
+async def test_a_start_through_a_connection_commits_with_it(app, commits):
+    connection = await settled(app.engine.connect())
+    await settled(app.db.start(connection, calling(len), "a", "a"))
+    await settled(connection.commit() if commits else connection.rollback())
+    await settled(connection.close())
+
+    assert app.column("SELECT workflow_id FROM fusee_outbox") == ["a"] * commits
+
+
+@with_sqlalchemy
+@pytest.mark.parametrize("commits", [False, True])
+@in_loop
+async def test_a_start_in_a_first_savepoint_waits_for_the_transaction(app, commits):
+    async def place(sql):
+        savepoint = await settled(sql.session.begin_nested())
+        await sql.start(calling(len), "a", "a")
+        await settled(savepoint.commit())
+        await sql.enter("order")
+        if not commits:
+            raise KeyError
+
+    with suppress(KeyError):
+        await app.transact(place)
+
+    assert app.entries() == ["order"] * commits
+    assert app.column("SELECT workflow_id FROM fusee_outbox") == ["a"] * commits
+
+
+@with_sqlalchemy
+@in_loop
+async def test_a_session_that_ignores_the_steps_connection_is_refused(app):
+    Base.metadata.create_all(plain_engine(app.url))
+    maker = async_sessionmaker if app.is_async else sessionmaker
+    app.db = app.database(sessions=maker(binds={Base: app.engine}))
+
+    @app.step
+    async def place(sql, name: str) -> None:
+        sql.session.add(Order())
+
+    assert "a connection of its own" in str(await failure_of(run_once(place)))
+    assert app.column("SELECT id FROM orders") == []
+
+
+@with_one_driver
+@in_loop
+async def test_a_scoped_session_serves_several_steps_of_one_thread(app):
+    app.db = app.database(sessions=scoped_session(sessionmaker(), scopefunc=lambda: 1))
+
+    for _ in range(2):
+        await run_once(entering(app, []))
+
+    assert app.entries() == ["a", "a"]
+
+
+@pytest.mark.parametrize(
+    "create",
+    [
+        lambda: sa.create_engine("sqlite://"),
+        lambda: sa.create_engine("sqlite://", poolclass=sa.StaticPool),
+        lambda: create_async_engine("sqlite+aiosqlite://"),
+    ],
+    ids=["a database for each thread", "one connection", "one async connection"],
+)
+@in_loop
+async def test_a_pool_that_cannot_isolate_transactions_is_refused(create):
+    db = Database(create())
+
+    async with Engine.open(":memory:", workflows=[calling(len)]) as engine:
+        with pytest.raises(fusee.ConfigError, match="a file instead of memory"):
+            await db.relay(engine).drain()
+
+
 @on_sqlite
 @with_one_driver
 @in_loop
@@ -114,6 +206,9 @@ async def test_an_engine_that_emits_its_own_begin_works(app):
     sa.event.listen(app.engine, "begin", lambda connection: connection.exec_driver_sql("BEGIN"))
 
     assert (await run_once(entering(app, [])), app.entries()) == ("a 1", ["a"])
+    with app.engine.connect() as connection:
+        app.db.signal(connection, "a", "go")
+    assert app.query("SELECT id FROM fusee_outbox") == []
 
 
 @on_sqlite
@@ -234,6 +329,32 @@ async def test_a_callback_that_fails_after_the_commit_does_not_fail_the_step(app
 
 
 # ---------------------------------------------------------------- users' tests
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("app", [SYNC, "django"], indirect=True)
+def test_a_synchronous_test_drains_the_outbox(app):
+    workflow = calling(entering(app, []))
+    asyncio.run(app.transact(lambda sql: sql.start(workflow, "a", "a")))
+
+    with Engine.open(":memory:", workflows=[workflow]) as engine:
+        app.db.relay(engine).drain_sync()
+        assert engine.sync.get(workflow, "a").result() == "a 1"
+
+
+def test_the_simulator_may_use_a_database_in_memory():
+    db = Database(sql := sa.create_engine("sqlite://"))
+    metadata.create_all(sql)
+    workflow = calling(db.step(lambda session, name: name))
+    with sql.begin() as connection:
+        db.start(connection, workflow, "a", "b")
+
+    async def scenario(sim):
+        await sim.deliver(db)
+        return await sim.engine.get(workflow, "a").result()
+
+    assert Simulator([workflow]).run(scenario) == "b"
+    sql.dispose()
 
 
 @on_sqlite
