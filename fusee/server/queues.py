@@ -54,6 +54,7 @@ class QueueService:
         """By queue and workflow ID, until when a place under `max_waiting` is kept."""
         self._questions: dict[str, deque[tuple[Session, str]]] = {}
         """By queue, the starts whose answer depends on what becomes of the kept places."""
+        self._is_closed = False
         runs = QueuedRuns(core, {})
         self.admitter = runs.admitter = Admitter(core, self)
         core.replace_queues(runs)
@@ -61,6 +62,7 @@ class QueueService:
 
     def close(self) -> None:
         """End the reign."""
+        self._is_closed = True
         self.admitter.close()
         self._core.replace_queues(None)
 
@@ -129,6 +131,8 @@ class QueueService:
 
     def follow(self, groups: Iterable[Group]) -> None:
         """Follow groups that have been committed and folded."""
+        if self._is_closed:  # A commit may come after the reign. The next one loads its records.
+            return
         admitter = self.admitter
         for group in groups if admitter.is_used else ():
             run = group.workflow_id, group.ordinal

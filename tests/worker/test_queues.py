@@ -8,6 +8,7 @@ import os
 import pytest
 
 from fusee import Overloaded, UnknownQueue
+from fusee.engine.timers import QUEUES_POSITION
 from tests.embed.runs.test_debounce import SINGLE, index, slow
 from tests.embed.runs.test_queues import SHORT, SLOW, TWO, go, job, stamp, use_of
 from tests.server.scripted import with_manual_time
@@ -153,3 +154,20 @@ async def test_a_priority_without_a_queue_is_refused_before_it_is_stored(tmp_pat
         await later.start(stamp, "with")
 
         assert site.server.coordinator.reign.stored.count == 1
+
+
+@with_manual_time
+async def test_a_commit_that_comes_after_the_end_of_the_reign_arms_no_timer(tmp_path):
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, job)
+        coordinator = site.server.coordinator
+        log, core = coordinator.reign.log, coordinator.reign._core
+        follow, late = log.on_folded, []
+        log.on_folded = late.extend
+        await worker.options(queue=TWO).start(job, "a")
+
+        coordinator.end_reign()
+        follow(late)
+
+        assert late
+        assert QUEUES_POSITION not in [key.position for key in core.timers.live]
