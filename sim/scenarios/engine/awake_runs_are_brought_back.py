@@ -35,6 +35,9 @@ class Interrupted:
             await client.start(self.works, "one")
             await asyncio.sleep(30)
             client.die()
+        # The scrubber has a store with a wrong row rebuilt, which would bring the run back too.
+        is_kept = client.engine.runtime.core.table.index.applied_op > 0
+        client.expect(is_kept, True, "the run store is kept")
         await asyncio.sleep(120)
         client.expect(client.engine.runtime.core.table.open_count, 0, "runs that were not resumed")
         client.expect(await client.result("one"), 2, "the result")
