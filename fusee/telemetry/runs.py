@@ -82,7 +82,7 @@ class RunTelemetry:
     def current_headers(self) -> dict[str, str]:
         """Return the current trace context as headers, for a step worker."""
         headers: dict[str, str] = {}
-        self._guarded(partial(propagate.inject, headers))
+        self._guarded(lambda: propagate.inject(headers))
         return headers
 
     def on_append(self, run: RunState, records: Sequence[AnyRecord]) -> None:

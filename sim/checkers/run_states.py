@@ -6,7 +6,7 @@ of the run, for each batch between a request and its reply. The report must fit 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING, TypeVar, cast
 
 from fusee import RetriesExhausted, RunInfo, StepFailed
 from fusee.record import kinds
@@ -125,18 +125,19 @@ class _Moment:
         retried = [] if self._closed else [self._failed[p] for p in self._pending & {*self._failed}]
         certain = self._certain(is_live=False)
         least = max((one.attempt for one in retried if one.position in certain), default=0)
-        return {
+        problems = [
             (self._calls[one.position].name, one.attempt + 1, _type_of(one.failure))
             for one in retried
             if one.attempt >= least
-        } | (set() if least else {(None, None, None)})
+        ]
+        return {*problems} if least else {(None, None, None), *problems}
 
 
 def _type_of(failure: bytes) -> str:
     error: BaseException = decode_failure(failure)
     while True:
         if isinstance(error, BaseExceptionGroup):
-            error = error.exceptions[0]
+            error = cast("BaseExceptionGroup[BaseException]", error).exceptions[0]
         elif isinstance(error, RetriesExhausted) and error.__cause__ is not None:
             error = error.__cause__
         elif type(error) is StepFailed:
