@@ -164,6 +164,16 @@ def first_and_last(journal: bytes) -> tuple[memoryview, memoryview]:
     return memoryview(turns[0]), memoryview(turns[-1])
 
 
+def has_head(data: bytes, head: bytes) -> bool:
+    """Like `head in data`, but many times faster, because a record's first byte is rare in JSON."""
+    at = -1
+    for _ in range(4 + (len(data) >> 10)):
+        at = data.find(head[0], at + 1)
+        if at < 0 or data.startswith(head, at):
+            return at >= 0
+    return data.find(head, at) >= 0  # The byte is frequent, as it is in some scripts.
+
+
 def last_queued(turns: Sequence[bytes | memoryview | msgspec.Raw]) -> Queued | None:
     """Return the last `Queued` record of some turns. It has no user data, so it needs no key."""
     for turn in reversed(turns):

@@ -14,7 +14,7 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import PRIORITY_MAX
 from fusee.engine.projection.fold import paced
 from fusee.engine.run_table import QUEUES_ID
-from fusee.record.group import QUEUED_HEAD, join_journal, last_queued, split_journal
+from fusee.record.group import QUEUED_HEAD, has_head, join_journal, last_queued, split_journal
 from fusee.record.kinds import QueueStage
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.rows import decoded, journals_of
@@ -98,7 +98,9 @@ def write(
     """Follow the `Queued` records and the ends in some changes."""
     outdated = [one.row.number for one in changes if one.start and one.row.status]
     values: list[Value] = []
-    candidates = [one for one in changes if not one.row.status and QUEUED_HEAD in one.journal]
+    candidates = [
+        one for one in changes if not one.row.status and has_head(one.journal, QUEUED_HEAD)
+    ]
     for change in paced(candidates, pause):
         if (record := last_queued([group.records for group in change.groups])) is not None:
             if change.start:

@@ -137,7 +137,6 @@ SELECT number FROM summaries AS one NOT INDEXED WHERE number > ? AND number <= ?
 """
 
 _encode_json = msgspec.json.Encoder().encode
-_decode_summary = msgspec.json.Decoder(Summary).decode
 _decode_numbers = msgspec.json.Decoder(list[int]).decode
 _decode_rows = msgspec.json.Decoder(list[tuple[SummaryRow, int]]).decode
 _decode_summaries = msgspec.json.Decoder(list[tuple[int, str, int]]).decode
@@ -198,7 +197,7 @@ def _summary_before(change: Change, stored: dict[int, tuple[str, int]]) -> Summa
     text, checksum = stored.get(number, ("", None))
     if checksum is None or checksum != checksum_of(digest_of(_Stored(number, turns, text))):
         return None
-    return _decode_summary(text) if text else Summary()
+    return msgspec.json.decode(text, type=Summary) if text else Summary()
 
 
 def _values_from_journals(

@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from fusee.record.failure.brief import BriefError, brief_errors
-from fusee.record.group import Group, decode_records
+from fusee.record.group import Group, decode_records, has_head
 from fusee.record.kinds import (
     Action,
     AttemptFailed,
@@ -227,7 +227,7 @@ def only_calls_steps(groups: Sequence[Group], turns: bytes) -> bool:
             return False
     else:
         return False
-    found = [start for start in NOTABLE if _contains(turns, start)]
+    found = [start for start in NOTABLE if has_head(turns, start)]
     if not found:
         return True
     # A time or a payload may have the same bytes.
@@ -235,11 +235,3 @@ def only_calls_steps(groups: Sequence[Group], turns: bytes) -> bool:
     suspects = [turn for turn in each if any(start in turn for start in found)]
     kinds = {type(record) for turn in suspects for record in _records_in(turn)}
     return kinds.isdisjoint(NOTABLE.values())
-
-
-def _contains(data: bytes, part: bytes) -> bool:
-    """Like `part in data`, but many times faster, because the part's first byte is rare."""
-    at = data.find(part[0])
-    while at >= 0 and not data.startswith(part, at):
-        at = data.find(part[0], at + 1)
-    return at >= 0

@@ -15,7 +15,6 @@ if TYPE_CHECKING:
 TEXT_CHARS_MAX = 300
 _RETRIES_EXHAUSTED = name_of_class(RetriesExhausted)
 _STEP_FAILED = name_of_class(StepFailed)
-_decode = msgspec.json.Decoder(ExceptionRecord).decode
 
 
 class BriefError(NamedTuple):
@@ -32,7 +31,7 @@ def brief_errors(failure: bytes) -> list[BriefError]:
     take their place. The result is empty if the failure is encrypted.
     """
     try:
-        first = _decode(failure)
+        first = msgspec.json.decode(failure, type=ExceptionRecord)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         return []
     found = list(_walk(first))
