@@ -370,7 +370,7 @@ def describe_history(
         journal_operations_max=None if limits is None else limits.operations,
         journal_bytes_max=None if limits is None else limits.size_bytes,
         finishing=is_finishing,
-        state=_state(run, history, pending, is_finishing=is_finishing)
+        state=_state(run, history, pending, turns[-1], is_finishing=is_finishing)
         if isinstance(run, RunState) and run.is_open
         else None,
         search=values_of(_attributes_of(history)),
@@ -383,7 +383,12 @@ def describe_history(
 
 
 def _state(
-    run: RunState, history: History, pending: Sequence[PendingOperation], *, is_finishing: bool
+    run: RunState,
+    history: History,
+    pending: Sequence[PendingOperation],
+    last_turn: Sequence[AnyRecord],
+    *,
+    is_finishing: bool,
 ) -> OpenState:
     """Return the state of an open run. Lists have it from the run's `Summary` instead."""
     control = history.control
@@ -394,8 +399,8 @@ def _state(
     if control is not None and control.is_waiting:
         return OpenState.QUEUED
     if control is not None and control.cancel is None and not history.has_turns:
-        idle_since_us = run.parked().at_us if run.parked_turns else history.started.at_us
-        if run.program is None and idle_since_us < control.start_us:
+        last_us = max((getattr(record, "at_us", 0) for record in last_turn), default=0)
+        if run.program is None and last_us < control.start_us:
             return OpenState.DELAYED
     if control is not None and control.needs_slot:
         return OpenState.QUEUED  # It is about to join its queue.

@@ -19,6 +19,8 @@ from fusee import (
     step,
     workflow,
 )
+from fusee.engine.reports.describe import describe
+from fusee.record.kinds import Resumed
 from tests.support.aio import in_loop
 
 if TYPE_CHECKING:
@@ -382,3 +384,16 @@ async def test_a_run_that_waits_for_a_step_before_it_continues_is_active_in_both
 
         release.set()
         assert states == ["active", "active"]
+
+
+@in_loop
+async def test_a_run_whose_delay_has_passed_is_not_delayed_while_it_awaits_its_replay() -> None:
+    async with Engine.open(":memory:", workflows=[job]) as engine:
+        run = await engine.options(delay="1d").start(job, "late", "sleeps")
+        core = engine.runtime.core
+        found = core.table.open_run("late", 1)
+        assert (await run.describe()).state == "delayed"
+
+        core.append(found, [Resumed(core.log.now_us() + 2 * 86_400_000_000, 1)])
+
+        assert describe(found, None).state == "waiting"
