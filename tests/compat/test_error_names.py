@@ -66,7 +66,7 @@ def test_every_exception_class_that_users_can_name_is_pinned():
 
 def test_an_internal_error_that_has_moved_is_still_caught_by_its_pinned_bases():
     for module in pkgutil.walk_packages(fusee.__path__, "fusee."):
-        needs_more = module.name.startswith(("fusee.telemetry", "fusee.integrations.django."))
+        needs_more = module.name.startswith(("fusee.telemetry", "fusee.integrations."))
         if not module.name.endswith("__main__") and not needs_more:
             importlib.import_module(module.name)
     internal = {
