@@ -127,7 +127,8 @@ class Callers:
 
         def heard(process: Process, value: Any, error: BaseException | None) -> None:
             nonlocal is_known
-            if isinstance(error, OutcomeUnknown | NoQuorum | Overloaded):
+            is_queue_full = isinstance(error, Overloaded) and "max_waiting" in str(error)
+            if isinstance(error, OutcomeUnknown | NoQuorum | Overloaded) and not is_queue_full:
                 self.unknown[type(error).__name__] += 1
                 is_known = False
                 if not is_peace or machine.is_retired:
