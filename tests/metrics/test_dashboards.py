@@ -21,7 +21,7 @@ from urllib.parse import urlencode
 import pytest
 
 from cluster.local.ports import free_port_range, free_ports
-from fusee import BackupConfig, Context, Limit, RateLimit, RetriesExhausted, Retry, workflow
+from fusee import BackupConfig, Context, Limit, Queue, RateLimit, RetriesExhausted, Retry, workflow
 from fusee.io.net.dev_certificates import Authority
 from tests.archive.helpers import archived, beside, document
 from tests.server.supervised import balanced, client, supervised
@@ -75,7 +75,7 @@ async def pack() -> None:
     await asyncio.sleep(0.001)
 
 
-@workflow
+@workflow(queue=Queue("orders", concurrency=4, rate=1000))
 async def order(ctx: Context) -> None:
     await ctx.options(limit=[Limit("packers", 4), RateLimit("parcels", 1000)]).step(pack)
     await ctx.sleep(0.01)
