@@ -206,10 +206,7 @@ class RunScheduler:
         load_pause(self.core)
         begin_encryption(self.core)
         load_limits(self.core)
-        if (table := self.core.table).newest_between(
-            WAITING_CALLS_ID, 1, table.last_ordinal(WAITING_CALLS_ID)
-        ):
-            self.core.say([(WARNING, _CALLS_WAIT)])
+        self._warn_of_stored_calls()
         load_rates(self.core, partial(append_hidden, self.core, RATES_ID), hashes_keys=True)
         self.core.note_reign_start()
         self._begin_queues()
@@ -221,6 +218,14 @@ class RunScheduler:
         for key in list(self.core.table.sending):
             resume_outbox(self.core, *key)
         self.advance_takeover()
+
+    def _warn_of_stored_calls(self) -> None:
+        table = self.core.table
+        try:
+            if table.newest_between(WAITING_CALLS_ID, 1, table.last_ordinal(WAITING_CALLS_ID)):
+                self.core.say([(WARNING, _CALLS_WAIT)])
+        except RunStoreDamaged as error:  # A damaged store must not keep an engine from opening.
+            self.core.say([(WARNING, f"a server's stored calls could not be read: {error}")])
 
     def _begin_queues(self) -> None:
         try:
