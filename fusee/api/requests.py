@@ -29,7 +29,7 @@ from typing import (
 
 import msgspec
 from msgspec import Meta
-from msgspec.structs import astuple, replace
+from msgspec.structs import asdict, replace
 
 from fusee.api.archive_report import ArchiveReport
 from fusee.api.code_types import CodeTypes
@@ -1115,11 +1115,16 @@ class ResetRequest(Request[ResetResult], frozen=True, tag="reset"):
 
     def into(self, new_id: str) -> "ForkRequest":
         """Return the same reset to a new ID."""
-        return ForkRequest(new_id, *astuple(self))
+        options = asdict(self)
+        source = options.pop("workflow_id"), options.pop("ordinal")
+        return ForkRequest(new_id, *source, **options)
 
 
 class ForkRequest(Request[ResetResult], frozen=True, tag="fork"):
-    """Reset a run to the new ID `workflow_id`. The other fields are those of `ResetRequest`."""
+    """Reset a run to the new ID `workflow_id`. The other fields are those of `ResetRequest`.
+
+    It cannot inherit them, because the order of its fields is its format on the wire.
+    """
 
     workflow_id: Id
     source_id: Id

@@ -75,6 +75,7 @@ T = TypeVar("T")
 P = ParamSpec("P")
 Handler = Callable[[Any], Coroutine[Any, Any, Any]]
 """Executes the requests of one type."""
+AnyReset = requests.ResetRequest | requests.ForkRequest
 
 ADMISSION_TIMEOUT_S = 30.0
 FINISHING_WAIT_S = 25.0
@@ -528,19 +529,9 @@ class LocalDispatcher:
             request.workflow_id,
             request.ordinal,
             request.id_or_new(self.entropy),
-            to=request.to,
-            reapply=request.reapply,
-            version=request.version,
-            versions_of=self.versions_of,
-            confirmed_to=request.confirmed_to,
-            is_dry_run=request.is_dry_run,
-            actor=self.actor_of(request.by, request.reason),
+            **self._reset_options(request),
         )
-        await self.committed(ticket)
-        if request.is_dry_run:
-            await self.confirmed()
-            return result
-        return await self._with_state(request.workflow_id, result)
+        return await self._answer_reset(request, result, ticket)
 
     async def _fork(self, request: requests.ForkRequest) -> ResetResult:
         from fusee.engine.commands import fork  # A late import (LI-1).
@@ -553,25 +544,29 @@ class LocalDispatcher:
             source = fork.source_of(core, *address, await self._all_turns(*address))
             await self.admit()
             found = await self.call_or_refuse(
-                fork.fork,
-                core,
-                workflow_id,
-                source,
-                unique,
-                to=request.to,
-                reapply=request.reapply,
-                version=request.version,
-                versions_of=self.versions_of,
-                confirmed_to=request.confirmed_to,
-                is_dry_run=request.is_dry_run,
-                actor=self.actor_of(request.by, request.reason),
+                fork.fork, core, workflow_id, source, unique, **self._reset_options(request)
             )
-        result, ticket = found
+        return await self._answer_reset(request, *found)
+
+    def _reset_options(self, request: AnyReset) -> dict[str, Any]:
+        return {
+            "to": request.to,
+            "reapply": request.reapply,
+            "version": request.version,
+            "versions_of": self.versions_of,
+            "confirmed_to": request.confirmed_to,
+            "is_dry_run": request.is_dry_run,
+            "actor": self.actor_of(request.by, request.reason),
+        }
+
+    async def _answer_reset(
+        self, request: AnyReset, result: ResetResult, ticket: Ticket
+    ) -> ResetResult:
         await self.committed(ticket)
         if request.is_dry_run:
             await self.confirmed()
             return result
-        return await self._with_state(workflow_id, result)
+        return await self._with_state(request.workflow_id, result)
 
     async def _all_turns(self, workflow_id: str, ordinal: int) -> StoredTurns:
         """Fetch the committed turns of a run, which may belong to another worker."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 
 import pytest
+from msgspec.structs import fields
 
 from fusee import (
     CompletionNotFound,
@@ -21,7 +22,7 @@ from fusee import (
     acting_as,
     workflow,
 )
-from fusee.api.requests import ResetRequest
+from fusee.api.requests import ForkRequest, ResetRequest
 from fusee.record.kinds import ChildScheduled, ChildStarted, Reset
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from tests.embed.runs.test_queues import ONE, admitted, end, job, start_all
@@ -354,3 +355,10 @@ async def test_a_fork_of_a_run_that_has_a_slot_waits_in_the_queue_for_its_own():
         await end(world, runs["a"])
         await end(world, fork)
         assert await fork.result() == "end"
+
+
+def test_a_fork_request_has_the_options_of_a_reset_request():
+    def options(found):
+        return [(one.name, one.type, one.default) for one in found]
+
+    assert options(fields(ForkRequest)[3:]) == options(fields(ResetRequest)[2:])
