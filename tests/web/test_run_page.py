@@ -230,6 +230,7 @@ def test_the_run_of_a_schedule_takes_no_action(served, action):
     replies = [served.ui.get(path), served.ui.send("POST", path, body.encode(), Cookie=cookie)]
 
     assert all(b"because it is a schedule" in reply.data for reply in replies)
+    assert (b"Pause the schedule" in replies[0].data) == (action in ("terminate", "cancel"))
     assert [one.name for one in served.engine.schedules.list()] == ["n"]
     assert actions_in(served.page(internal)) == set()
     assert link in served.page(internal)

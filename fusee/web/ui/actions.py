@@ -11,10 +11,11 @@ from fusee.base.errors import ReservedId
 from fusee.base.names import check_id, check_name
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reset_types import Reapply
-from fusee.record.schedules import SCHEDULE_WORKFLOW
+from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.web.identity import Role
 from fusee.web.ui import forms
 from fusee.web.ui.formats import link
+from fusee.web.ui.operation_actions import pause_form_instead
 
 if TYPE_CHECKING:
     from fusee.engine.reports.describe import RunInfo
@@ -102,7 +103,13 @@ def actions_for(info: RunInfo) -> list[RunAction]:
 
 async def confirmation_page(call: PageCall) -> Page:
     """Return the form of an action. For a reset with a position, it lists what runs again."""
-    action, info = await _action_and_run(call)
+    try:
+        action, info = await _action_and_run(call)
+    except ReservedId as refusal:
+        if call.parameters["do"] not in ("pause", "cancel", "terminate"):
+            raise
+        name = call.run()[0].removeprefix(SCHEDULE_ID_PREFIX)
+        return await pause_form_instead(call, name, refusal)
     if action.name not in ("reset", "fork") or not call.parameters.get("to"):
         return _page(action, info, forms.new_form())
     form = forms.new_form(**{n: call.parameters.get(n, "") for n in ("to", "reapply", "new_id")})

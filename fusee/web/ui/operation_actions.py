@@ -53,6 +53,12 @@ async def schedule_form(call: PageCall) -> Page:
     return _schedule_page(await _schedule_action(call), forms.new_form())
 
 
+async def pause_form_instead(call: PageCall, name: str, refusal: Exception) -> Page:
+    """Return the form that pauses a schedule, below the refusal to stop the schedule's own run."""
+    pausing = replace(call, parameters={"do": "pause", "name": name})
+    return _schedule_page(await _schedule_action(pausing), forms.new_form(), refusal)
+
+
 async def change_schedule(call: PageCall, form: Form) -> Page | str:
     """Execute an action on a schedule, and return the URL of its page, or the refused form."""
     action = await _schedule_action(call)
@@ -115,17 +121,23 @@ async def change_limit(call: PageCall, form: Form) -> Page | str:
     try:
         request = ChangeLimitRequest(limit.name, None, forms.request_id(form))
         if "restore" not in form:
-            fields, per = replace(call, parameters=form), form.get("per", "").strip()
+            fields, per = replace(call, parameters=form), _period_in(form)
             size = fields.number("size", LIMIT_SIZE_MAX, lowest=0)
             if size is None:
                 raise ValueError("give the new size")
-            per_us = check_period(float(per) if per.isdecimal() else per) if per else 0
+            per_us = 0 if per is None else check_period(per)
             burst = fields.number("burst", LIMIT_SIZE_MAX) or 0
             request = ChangeLimitRequest(limit.name, size, request.request_id, per_us, burst)
         await call.target.call(request)
     except Exception as error:
         return forms.form_page("limit.html", form, error, limit=limit)
     return link("limits", done="change")
+
+
+def _period_in(form: Form) -> float | str | None:
+    """Return the field `per`, or None if it is empty. A whole number means seconds."""
+    per = form.get("per", "").strip()
+    return float(per) if per.isdecimal() else per or None
 
 
 async def _limit(call: PageCall) -> LimitInfo:
@@ -157,11 +169,9 @@ async def change_queue(call: PageCall, form: Form) -> Page | str:
             )
         rule = checked_rule(queue.name)
         if verb == "set":
-            fields, per = replace(call, parameters=form), form.get("per", "").strip()
+            fields = replace(call, parameters=form)
             bounds = {name: fields.number(name, LIMIT_SIZE_MAX) for name in _BOUNDS}
-            rule = checked_rule(
-                queue.name, per=float(per) if per.isdecimal() else per or None, **bounds
-            )
+            rule = checked_rule(queue.name, per=_period_in(form), **bounds)
         await call.target.call(
             ChangeQueueRequest.checked(cast("QueueVerb", verb), rule, forms.request_id(form))
         )
