@@ -8,20 +8,19 @@ from __future__ import annotations
 
 import os
 import re
-import tomllib
 from dataclasses import dataclass
-from difflib import get_close_matches
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
 from fusee.base.errors import ConfigError
+from fusee.base.patterns import lazy_pattern
 from fusee.base.text import decode_text
 from fusee.runtime.config import CLUSTER, MEMORY, SETTINGS, TABLES, ClusterConfig, EngineConfig
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Mapping
+    from collections.abc import Iterable, Iterator, Mapping
 
     from fusee.runtime.config import Setting, StrPath
 
@@ -40,7 +39,7 @@ _WRAPPING_TABLES = {"fusee": "fusee", "engine": "engine", "tool": "tool.fusee"}
 """By their first key, the headers that people put above the settings out of habit."""
 _LONG_DURATIONS = ("backup.retention", "backup.base_interval")
 """The settings that people think of in days."""
-_TABLE_HEADER = re.compile(r"\s*\[+([^\]]*)\]")
+_TABLE_HEADER = lazy_pattern(r"\s*\[+([^\]]*)\]")
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,14 +160,22 @@ def _misspelt_variables(environment: Mapping[str, str]) -> Iterator[str]:
     known = {setting.variable for setting in SETTINGS.values()} | _COMMAND_VARIABLES
     for name in sorted(environment):
         if name.startswith("FUSEE_") and name not in known:
-            for nearest in get_close_matches(name, known, n=1, cutoff=0.88):
+            for nearest in _nearest(name, known, cutoff=0.88):
                 yield f"the variable {name} is not a setting; did you mean {nearest}?"
+
+
+def _nearest(word: str, known: Iterable[str], *, cutoff: float) -> list[str]:
+    from difflib import get_close_matches  # Only a mistake needs it.
+
+    return get_close_matches(word, known, n=1, cutoff=cutoff)
 
 
 # ------------------------------------------------------------ the file
 
 
 def _file_entries(path: Path) -> Iterator[_Entry]:
+    import tomllib  # Many processes have no file.
+
     text = _read_text(path)
     lines = text.split("\n")
     try:
@@ -238,7 +245,7 @@ def _advice_for(key: str, value: object) -> str:
     # If several tables have a key of one name, suggest that of the table in which it was written.
     known = sorted((*SETTINGS, *TABLES), key=lambda one: one.rpartition(".")[0] == table)
     by_name = {one.rpartition(".")[2]: one for one in known}
-    nearest = get_close_matches(name.lower().replace("-", "_"), by_name, n=1, cutoff=0.5)
+    nearest = _nearest(name.lower().replace("-", "_"), by_name, cutoff=0.5)
     if nearest:
         return f"did you mean {by_name[nearest[0]]!r}?"
     return "`fusee config schema` lists the keys"

@@ -9,7 +9,6 @@ then means the attribute, and `run.state` always means the field (FR-3).
 
 from __future__ import annotations
 
-import difflib
 from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -169,9 +168,11 @@ class _Resolver:
             return QueryField(same[0], field.at), self._known[same[0]]
         if (prefixed := BUILT_IN_PREFIX + field.name.lower()) in FIELDS:
             return self._built_in(QueryField(prefixed, field.at))
+        from difflib import get_close_matches  # Only a mistake needs it.
+
         fields = list(FIELDS if "." in field.name else map(_short, FIELDS))
         names = {name.lower(): name for name in (*fields, *self._known)}
-        near = difflib.get_close_matches(field.name.lower(), names, n=3, cutoff=0.6)
+        near = get_close_matches(field.name.lower(), names, n=3, cutoff=0.6)
         hint = f"did you mean {' or '.join(names[name] for name in near)}?"
         if not near:
             hint = f"the fields are {', '.join((*fields, *sorted(self._known)[:20]))}"
