@@ -293,13 +293,31 @@ _HOME_OF = {name: home for home, names in _HOMES.items() for name in names}
 
 def __getattr__(name: str) -> Any:
     """Load a public name when it is first used: importing fusee alone costs nothing more."""
-    import importlib
-
     if name not in __all__:
         raise AttributeError(f"module 'fusee' has no attribute {name!r}")
-    home = importlib.import_module(_HOME_OF.get(name, "fusee.base.errors"))
+    home = _import_without_collections(_HOME_OF.get(name, "fusee.base.errors"))
     value = globals()[name] = getattr(home, name)
     return value
+
+
+def _import_without_collections(name: str) -> object:
+    """Import a module. Its objects last, so the garbage collector would scan them in vain."""
+    import gc
+    import importlib
+
+    if not gc.isenabled():
+        return importlib.import_module(name)
+    gc.disable()
+    try:
+        module = importlib.import_module(name)
+        # These two calls move all objects to the oldest generation without a scan. They would also
+        # undo the application's own `gc.freeze()`.
+        if gc.get_count()[0] > gc.get_threshold()[0] and not gc.get_freeze_count():
+            gc.freeze()
+            gc.unfreeze()
+        return module
+    finally:
+        gc.enable()
 
 
 def __dir__() -> list[str]:
