@@ -1,11 +1,14 @@
 """What a new process imports for a first result, and for `fusee runs list`."""
 
 import json
+import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
+import fusee
 from fusee.runtime.late_imports import LATE_MODULES
 
 pytestmark = pytest.mark.real
@@ -13,7 +16,6 @@ pytestmark = pytest.mark.real
 PROGRAM = """
 import asyncio, json, sys
 from fusee import Context, Engine, workflow
-from fusee.runtime import late_imports
 
 async def greet(name: str) -> str:
     return f"Hello, {name}"
@@ -23,14 +25,12 @@ async def hello(ctx: Context, name: str) -> str:
     return await ctx.step(greet, name)
 
 async def main():
-    late_imports.DELAY_S = float(sys.argv[2])
     async with Engine.open(sys.argv[1], workflows=[hello]) as engine:
         opened = set(sys.modules)
         await engine.run(hello, "first", "world")
-        while late_imports.DELAY_S == 0 and late_imports.missing_modules():
-            await asyncio.sleep(0)
         before = set(sys.modules)
-        if sys.argv[3:]:
+        if sys.argv[2:]:
+            exec(sys.argv[2])  # A deploy.
             from fusee.api.requests import CodeTypesRequest, JournalPageRequest, ShowRequest
             from fusee.runtime.admin_target import OwnerTarget
 
@@ -57,7 +57,27 @@ from fusee.cli.start import main
 atexit.register(lambda: print(json.dumps(sorted(sys.modules))))
 main()
 """
-NEVER = 3600
+COLLECTIONS = """
+import gc, sys
+exec(sys.argv[1])
+import fusee
+frozen, scans = gc.get_freeze_count(), []
+gc.callbacks.append(lambda phase, info: scans.append(phase))
+gc.collect()
+fusee.Engine
+print(scans.count("start") - 1, gc.isenabled(), gc.get_freeze_count() >= frozen * 0.9)
+print(gc.get_freeze_count() <= frozen)
+"""
+DEPLOYS = {
+    "removed": "import shutil; shutil.rmtree('fusee')",
+    "overwritten": (
+        "import pathlib\n"
+        "for path in pathlib.Path('fusee').rglob('*.py'): path.write_text('raise SystemExit(3)')"
+    ),
+    "half_written": (
+        "import pathlib\nfor path in pathlib.Path('fusee').rglob('*.py'): path.write_text('def (')"
+    ),
+}
 
 FOR_NEITHER = (
     "cronsim",
@@ -101,7 +121,9 @@ NOT_FOR_A_RESULT = (
 NOT_FOR_A_LIST = (
     *FOR_NEITHER,
     "asyncio",
+    "difflib",
     "ssl",
+    "tomllib",
     "fusee.cli.target.group",
     "fusee.cli.runs.control",
     "fusee.cli.runs.show",
@@ -116,9 +138,9 @@ NOT_FOR_A_LIST = (
 )
 
 
-def lines_of(program, *arguments):
+def lines_of(program, *arguments, cwd=None):
     command = [sys.executable, "-c", program, *map(str, arguments)]
-    return subprocess.check_output(command, text=True, timeout=60).splitlines()
+    return subprocess.check_output(command, text=True, timeout=60, cwd=cwd).splitlines()
 
 
 def within(packages, modules):
@@ -129,7 +151,7 @@ def within(packages, modules):
 @pytest.fixture(scope="module")
 def first_run(tmp_path_factory):
     directory = tmp_path_factory.mktemp("first") / "d"
-    opened, _, closed = json.loads(lines_of(PROGRAM, directory, NEVER)[-1])
+    opened, _, closed = json.loads(lines_of(PROGRAM, directory)[-1])
     return directory, set(opened), set(closed)
 
 
@@ -153,14 +175,41 @@ def test_a_list_imports_only_what_it_needs(first_run):
     assert within(NOT_FOR_A_LIST, json.loads(modules)) == []
 
 
-def test_an_early_request_imports_the_late_modules_itself(tmp_path):
-    _, before, after = json.loads(lines_of(PROGRAM, tmp_path / "d", NEVER, "ask")[-1])
+def test_requests_import_the_late_modules_and_nothing_else_of_fusee(tmp_path):
+    _, before, after = json.loads(lines_of(PROGRAM, tmp_path / "d", "pass")[-1])
 
-    assert within(LATE_MODULES, before) == []
-    assert within(LATE_MODULES, after) == sorted(LATE_MODULES)
+    assert within(["fusee"], set(after) - set(before)) == sorted(LATE_MODULES)
 
 
-def test_after_the_timer_a_request_imports_nothing_of_fusee(tmp_path):
-    _, before, after = json.loads(lines_of(PROGRAM, tmp_path / "d", 0, "ask")[-1])
+@pytest.mark.parametrize("deploy", DEPLOYS)
+def test_requests_work_after_a_deploy_has_replaced_the_package(tmp_path, deploy):
+    # Other processes write compiled modules meanwhile, under names that come and go.
+    partial = shutil.ignore_patterns("*.pyc.*")
+    shutil.copytree(Path(fusee.__file__).parent, tmp_path / "fusee", ignore=partial)
+    program = f"import fusee; print(fusee.__file__){PROGRAM}"
 
-    assert within(["fusee"], set(after) - set(before)) == []
+    home, modules = lines_of(program, tmp_path / "d", DEPLOYS[deploy], cwd=tmp_path)
+
+    assert Path(home).is_relative_to(tmp_path)
+    assert set(LATE_MODULES) <= set(json.loads(modules)[2])
+
+
+def test_an_engine_imports_a_late_module_at_once_if_it_cannot_read_the_source(tmp_path):
+    program = f"import fusee.runtime.late_imports as late; late._ROOT = {str(tmp_path)!r}{PROGRAM}"
+
+    opened, _, _ = json.loads(lines_of(program, tmp_path / "d")[-1])
+
+    assert set(LATE_MODULES) <= set(opened)
+
+
+@pytest.mark.parametrize(
+    ("setting", "is_enabled"), [("pass", True), ("gc.freeze()", True), ("gc.disable()", False)]
+)
+def test_a_public_name_loads_without_collections_and_keeps_the_collectors_settings(
+    setting, is_enabled
+):
+    first, has_frozen_nothing = lines_of(COLLECTIONS, setting)
+    collections, enabled, is_still_frozen = first.split()
+
+    assert int(collections) <= 1
+    assert (enabled, is_still_frozen, has_frozen_nothing) == (str(is_enabled), "True", "True")

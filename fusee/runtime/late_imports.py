@@ -1,89 +1,130 @@
-"""The modules that an engine imports shortly after it has opened.
+"""The modules that an engine imports only when a request or a feature first needs them (LI-1).
 
-They answer the `fusee` command, searches and the pages of a journal. Workflows and steps never need
-them, so a short-lived process ends without them. Their users import them at the first request.
-
-An engine that stays open does not wait for that request. By then a deploy may have replaced the
-package on disk, and the process would mix two releases.
+By then a deploy may have replaced the package on disk, and the process would mix two releases. So
+an engine reads the source of these modules when it opens, and a later import executes that source.
+Reading a module costs a small part of the CPU time and the memory of importing it.
 """
 
 from __future__ import annotations
 
 import importlib
+import os
 import sys
+from contextlib import suppress
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from typing import TYPE_CHECKING
 
-from fusee.base.logging import logger
-from fusee.runtime.service import Service
-
 if TYPE_CHECKING:
-    import asyncio
+    from types import CodeType
 
-LOGGER = logger("fusee")
-DELAY_S = 1.0
 LATE_MODULES = (
-    "fusee.sdk.queues",
-    "fusee.embed.queues",
-    "fusee.engine.commands.debounce",
-    "fusee.engine.queues",
-    "fusee.engine.queues.policy",
-    "fusee.engine.queues.settings",
-    "fusee.engine.queues.admitter",
-    "fusee.engine.queues.runs",
-    "fusee.wire.frame",
+    "fusee.admin.error_mapping",
+    "fusee.admin.handler",
     "fusee.admin.messages",
     "fusee.admin.socket.connection",
-    "fusee.runtime.admin_target",
-    "fusee.search.expressions",
-    "fusee.search.parser",
-    "fusee.store.search.executor",
-    "fusee.record.failure.report",
-    "fusee.engine.reports.journal_reader",
-    "fusee.client.code_types",
-    "fusee.engine.commands.fork",
+    "fusee.base.iso_times",
+    "fusee.base.measurements",
+    "fusee.base.worker_report",
     "fusee.client.bulk",
+    "fusee.client.code_types",
+    "fusee.client.start_check",
     "fusee.embed.bulk",
+    "fusee.embed.queues",
+    "fusee.engine.commands.debounce",
+    "fusee.engine.commands.fork",
+    "fusee.engine.queues",
+    "fusee.engine.queues.admitter",
+    "fusee.engine.queues.policy",
+    "fusee.engine.queues.runs",
+    "fusee.engine.queues.settings",
+    "fusee.engine.reports.journal_index",
+    "fusee.engine.reports.journal_reader",
     "fusee.engine.reports.unread_signal",
+    "fusee.record.codec.json_schema",
+    "fusee.record.failure.report",
+    "fusee.runtime.admin_target",
+    "fusee.sdk.queues",
+    "fusee.search",
+    "fusee.search.cursor",
+    "fusee.search.expressions",
+    "fusee.search.instants",
+    "fusee.search.parser",
+    "fusee.search.resolve",
+    "fusee.search.tokenizer",
+    "fusee.store.search.executor",
+    "fusee.store.search.overview",
+    "fusee.store.search.sql",
+    "fusee.wire.body",
+    "fusee.wire.frame",
 )
-"""Each comes after those that it imports, so that no single import holds up the loop for long."""
+"""With a module, list each one that it imports and that an open engine has not imported."""
+_ROOT = os.path.dirname(os.path.dirname(os.path.dirname(__file__)))
+_PACKAGE_FILE = f"{os.sep}__init__.py"
 
 
-def missing_modules() -> list[str]:
-    """Return the late modules that this process has not imported yet."""
-    return [name for name in LATE_MODULES if name not in sys.modules]
+class _SavedSource(SourceFileLoader):
+    """Loads a module as it was when this loader was created."""
+
+    def __init__(self, name: str, path: str) -> None:
+        super().__init__(name, path)
+        self._source = self._read()
+
+    def get_code(self, fullname: str) -> CodeType | None:
+        """Use the cached bytecode if the file is unchanged, and otherwise compile the source."""
+        with suppress(Exception):  # The file may be gone, or half written.
+            code = super().get_code(fullname)
+            if self._read() == self._source:  # A comparison before loading could miss a deploy.
+                return code
+        return self.source_to_code(self._source, self.path)
+
+    def _read(self) -> bytes:
+        with open(self.path, "rb", buffering=0) as file:
+            return file.readall()
+
+
+class _Finder:
+    """An entry of `sys.meta_path` that finds the saved modules, even if their files are gone."""
+
+    def __init__(self) -> None:
+        self.loaders: dict[str, _SavedSource] = {}
+
+    def find_spec(self, name: str, path: object = None, target: object = None) -> ModuleSpec | None:
+        """Return how to load a saved module, or None for any other."""
+        if (loader := self.loaders.get(name)) is None:
+            return None
+        spec = ModuleSpec(name, loader, origin=loader.path)
+        spec.has_location = True
+        if loader.path.endswith(_PACKAGE_FILE):
+            spec.submodule_search_locations = [os.path.dirname(loader.path)]
+        return spec
+
+
+_FINDER = _Finder()
+
+
+def save_late_modules() -> None:
+    """Read the source of each late module that this process has neither imported nor read."""
+    unreadable: list[str] = []
+    for name in LATE_MODULES:
+        if name in sys.modules or name in _FINDER.loaders:
+            continue
+        stem = os.path.join(_ROOT, name.replace(".", os.sep))
+        for path in (f"{stem}.py", stem + _PACKAGE_FILE):
+            with suppress(OSError):
+                _FINDER.loaders.setdefault(name, _SavedSource(name, path))
+                break
+        else:
+            unreadable.append(name)
+    finders: list[object] = [*sys.meta_path]
+    if _FINDER.loaders and _FINDER not in finders:
+        # The import hooks of tools that instrument code keep their precedence.
+        sys.meta_path.insert(finders.index(PathFinder) if PathFinder in finders else 0, _FINDER)
+    for name in unreadable:  # Fusee is in a zip file, or was installed without its source.
+        with suppress(ImportError):  # A bundler may have left the module out. Its user will raise.
+            importlib.import_module(name)
 
 
 def import_late_modules() -> None:
     """Import the late modules now."""
     for name in LATE_MODULES:
         importlib.import_module(name)
-
-
-class LateImportService(Service):
-    """Imports the missing modules after `DELAY_S`, one in each iteration of the loop."""
-
-    _next: asyncio.Handle
-
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._loop = loop
-
-    def start(self) -> None:
-        self._next = self._loop.call_later(DELAY_S, self._import_one)
-
-    def close(self) -> None:
-        self._next.cancel()
-
-    def _import_one(self) -> None:
-        if not (missing := missing_modules()):
-            return
-        try:
-            importlib.import_module(missing[0])
-        except Exception as error:
-            LOGGER.warning(
-                "%s cannot be imported (%r); workflows run all the same, but searches and the fusee"
-                " command may fail. If Fusee was replaced on disk, restart this process",
-                missing[0],
-                error,
-            )
-        else:
-            self._next = self._loop.call_soon(self._import_one)

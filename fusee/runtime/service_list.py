@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from fusee.base.durations import seconds
 from fusee.base.errors import EngineError
 from fusee.base.logging import logger
-from fusee.runtime.late_imports import LateImportService, missing_modules
+from fusee.runtime.late_imports import save_late_modules
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import RunStoreService
 from fusee.runtime.watchdog import Watchdog
@@ -74,8 +74,7 @@ class ServiceList:
         if config.telemetry and has_provider():
             services.append(telemetry := TelemetryService(parts.core, parts.runner, self.client))
             self.client = telemetry.caller
-        if missing_modules():
-            services.append(LateImportService(parts.loop))
+        save_late_modules()
         for service in services:
             self._start(service)
 

@@ -54,7 +54,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-import_late_modules()  # Or only a process's first simulation would have their timer (LI-1).
+import_late_modules()  # Or only a process's first simulation would read and import them (LI-1).
 
 
 def at_once() -> bool:

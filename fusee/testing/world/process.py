@@ -47,7 +47,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 Answer = tuple[Any, BaseException | None]
 
-import_late_modules()  # Or only a process's first simulation would have their timer (LI-1).
+import_late_modules()  # Or only a process's first simulation would read and import them (LI-1).
 
 
 def _every(run: RunState) -> bool:
