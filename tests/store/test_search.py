@@ -286,6 +286,36 @@ def test_open_runs_are_held_whose_code_is_known_to_be_missing(
     assert groups == Counter(map(reasons.get, "abcz"))
 
 
+def many_held(count: int, rare_runs: int) -> Story:
+    """Of every four runs, two are held by the engine, one lacks its code, and one is not held."""
+    run = Spec("", "w", "1", {}, {}, Status.RUNNING, None, 0, False)
+    kinds = (run._replace(held="a"), run, run._replace(held="b"), run._replace(version="none"))
+    return Story([kinds[n % 4]._replace(id=f"r{n}") for n in range(count)], rare_runs)
+
+
+@pytest.mark.parametrize("order", ["", " ORDER BY started ASC"])
+@pytest.mark.parametrize(
+    "query", ["held IS NOT NULL", "held IS NULL", "held = 'b'", "held = 'a' AND id > 'r8'"]
+)
+def test_small_pages_follow_the_holds_as_they_change(query: str, order: str) -> None:
+    story = many_held(100, rare_runs=3)
+
+    for changed in ("r0", "r41", "r98", "r99"):
+        assert story.listed(query + order, 2) == story.listed(query + order, 1000) != []
+        if story.held.pop((changed, 1), None) is None:
+            story.held[changed, 1] = "b"
+
+
+def test_the_work_of_listing_held_runs_grows_in_proportion_to_them() -> None:
+    def steps_for(count: int) -> int:
+        story, steps = many_held(count, rare_runs=20), Counter[str]()
+        story.connection.set_progress_handler(lambda: steps.update("."), 100)
+        assert len(story.listed("held IS NOT NULL", 20)) == count * 3 // 4
+        return steps["."]
+
+    assert steps_for(2_000) <= 11 * steps_for(200)
+
+
 def test_a_run_that_is_deleted_cannot_be_found_by_its_attributes() -> None:
     place = MemoryLocation()
     log = RunLog()

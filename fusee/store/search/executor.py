@@ -38,11 +38,11 @@ from fusee.search.resolve import ATTEMPT, HAS_LATER_RUN, STATE, resolve
 from fusee.search.tokenizer import bad
 from fusee.store.failures import is_damage, unreadable
 from fusee.store.rows import check_row, read_transaction
+from fusee.store.search.held import HeldNumbers, Window, held_table
 from fusee.store.search.overview import RollupReader
 from fusee.store.search.sql import (
     CODE,
     COMPUTED,
-    HELD_RUNS,
     STATUSES,
     WHY_HELD,
     Sql,
@@ -57,7 +57,7 @@ from fusee.store.sqlite_version import MATERIALIZED
 from fusee.store.summaries import LATER_RUN_EXISTS, read_summaries
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Generator, Sequence
+    from collections.abc import Callable, Generator, Iterable, Sequence
 
     from fusee.engine.reports.list_types import HoldReasons, ListRequest
     from fusee.engine.reports.page_types import Overview, PeriodName
@@ -86,6 +86,9 @@ _GROUPS = {
 _WITH_LATER_RUN = (
     "SELECT json_group_array(number) FROM runs"
     f" WHERE number IN (SELECT value FROM json_each(?)) AND {LATER_RUN_EXISTS}"
+)
+_OPEN_RUNS_OF = (
+    "SELECT runs.id, ordinal FROM json_each(?) CROSS JOIN runs ON runs.id = value AND +status = 0"
 )
 _encode_json = msgspec.json.Encoder().encode
 
@@ -150,7 +153,9 @@ class SearchExecutor:
         self._connection = connection
         self._on_damage = on_damage
         self._rare_runs = rare_runs
-        self._held = Sql("")
+        self._held: HoldReasons = {}
+        """The rows of the table `held` for the next statements."""
+        self._held_numbers = HeldNumbers(connection)
 
     def find(self, wanted: ListRequest, held: HoldReasons, now_us: int) -> RunPage:
         """Return one page of a list. Raises `BadQuery`."""
@@ -168,19 +173,9 @@ class SearchExecutor:
         with self._read_transaction():
             keys = _Keys(self._connection, declared)
             resolved = self._resolve(search, wanted.query, keys, now_us)
-            start = None
-            if (named := _named_ids(resolved.where)) is not None:
-                # The cost must not depend on other runs: a bulk call asks this often (BK-3).
-                ids = set(named.values)
-                held = {run: reason for run, reason in held.items() if run[0] in ids}
-                start = self._start(named)
-            self._held = _held_runs(held)
-            start = start or self._start(resolved.where)
-            if (schedules := self._hidden_schedules(resolved)) is not None:
-                resolved = narrowed(resolved, [Not(schedules)])
             found: list[tuple[Any, ...]] = []
             hidden_count = len(self._hidden_numbers())
-            for leg in _legs(resolved, start, keys, cursor):
+            for leg in self._legs(resolved, keys, cursor, held, wanted.limit + 1 + hidden_count):
                 left = wanted.limit + 1 + hidden_count - len(found)
                 page = self._execute(sql("{} LIMIT {}", leg, parameter(left)))
                 found += (values for values in page if values[_ID_COLUMN] not in HIDDEN_IDS)
@@ -205,7 +200,7 @@ class SearchExecutor:
         with self._read_transaction():
             keys = _Keys(self._connection, wanted.keys)
             resolved = self._resolve(search, wanted.query, keys, now_us)
-            self._held = _held_runs(held)
+            self._held = held
             hidden: Counter[Any] = Counter()
             if (schedules := self._hidden_schedules(resolved)) is not None:
                 # Subtracting them lets the main count use the same index as without schedules.
@@ -259,7 +254,7 @@ class SearchExecutor:
             )
 
     def _rollups(self, held: HoldReasons) -> RollupReader:
-        self._held = _held_runs(held)
+        self._held = held
         return RollupReader(self._execute, self.code)
 
     def _newest_by_status(
@@ -326,14 +321,51 @@ class SearchExecutor:
         )
 
     def _execute(self, statement: Sql) -> list[Any]:
-        if " held" in statement.text:  # Safe, because the SQL text never contains user input.
+        if _reads_held(statement):
             pattern = (
                 f"WITH held (number, reason) AS {MATERIALIZED},"
                 f" code (workflow, version) AS {MATERIALIZED} {{}}"
             )
             code = Sql(CODE, (_encode_json(self.code).decode(),))
-            statement = sql(pattern, self._held, code, statement)
+            statement = sql(pattern, held_table(self._held), code, statement)
         return self._connection.execute(*statement).fetchall()
+
+    def _legs(
+        self, search: Search, keys: _Keys, cursor: Cursor | None, held: HoldReasons, size: int
+    ) -> Iterator[Sql]:
+        """Yield the statements of a page of `size` rows, in order. Execute each before the next."""
+        shown = search
+        if (schedules := self._hidden_schedules(search)) is not None:
+            shown = narrowed(search, [Not(schedules)])
+        start = None
+        if (named := _named_ids(search.where)) is not None:
+            # The cost must not depend on other runs: a bulk call asks this often (BK-3).
+            held, start = self._holds_of(named, held), self._start(named)
+        order = search.order
+        if order is not None and order.field.name != "started":
+            self._held = held
+            start = start or self._start(search.where)
+            yield from _sorted_legs(shown.where, order, start, keys, cursor)
+            return
+        is_descending = order is None or order.descending
+        after = None if cursor is None else cursor.number
+        windows: Iterable[Window] = [Window(held)]
+        size = max(size, self._rare_runs)  # With fewer, the holds would seem to be rare.
+        if len(held) > size and shown.where is not None and _reads_held(where(shown.where)):
+            windows = self._held_numbers.windows(held, after, size, is_descending=is_descending)
+        for nth, (holds, last) in enumerate(windows):
+            self._held = holds
+            if nth == 0:
+                start = start or self._start(search.where)
+            yield _by_number(shown.where, start, after, last, is_descending=is_descending)
+            after = last
+
+    def _holds_of(self, named: Among, held: HoldReasons) -> HoldReasons:
+        """Return the holds of the runs with these IDs."""
+        if len(held) <= len(named.values):
+            return held
+        runs = self._execute(Sql(_OPEN_RUNS_OF, (_encode_json(named.values).decode(),)))
+        return {run: held[run] for run in runs if run in held}
 
     def _hidden_schedules(self, search: Search) -> Condition | None:
         """Return a condition for the runs of schedules that a query leaves out, if any (SC-6).
@@ -450,47 +482,47 @@ def _tests_held(condition: Condition | None) -> bool:
     return condition is not None and condition.field == _HELD
 
 
-def _held_runs(held: HoldReasons) -> Sql:
-    runs = [(*run, reason) for run, reason in held.items()]
-    return Sql(HELD_RUNS, (_encode_json(runs).decode(),))
+def _reads_held(statement: Sql) -> bool:
+    return " held" in statement.text  # Safe, because the SQL text never contains user input.
 
 
 def _joined_source(start: _Start) -> Sql:
     return sql("({}) AS start CROSS JOIN runs ON runs.number = start.number", start.numbers)
 
 
-def _legs(
-    search: Search, start: _Start | None, keys: _Keys, cursor: Cursor | None
+def _sorted_legs(
+    condition: Condition | None,
+    order: Order,
+    start: _Start | None,
+    keys: _Keys,
+    cursor: Cursor | None,
 ) -> Iterator[Sql]:
-    """Yield the statements that make up a list, in order. Runs without a sort value come last."""
-    order = search.order
-    if order is None or order.field.name == "started":
-        is_descending = order is None or order.descending
-        yield _by_number(search.where, start, cursor, is_descending=is_descending)
-        return
+    """Yield the statements of a list that is sorted by a value. Runs without one come last."""
     if cursor is None or cursor.value is not None:
-        yield _by_value(search.where, order, start, keys, cursor)
+        yield _by_value(condition, order, start, keys, cursor)
         cursor = None
     has_none = IsNull(order.field)
-    rest = has_none if search.where is None else All((search.where, has_none))
-    yield _by_number(rest, start, cursor, is_descending=True)
+    rest = has_none if condition is None else All((condition, has_none))
+    yield _by_number(rest, start, None if cursor is None else cursor.number, is_descending=True)
 
 
 def _by_number(
     condition: Condition | None,
     start: _Start | None,
-    cursor: Cursor | None,
+    after: int | None,
+    last: int | None = None,
     *,
     is_descending: bool,
 ) -> Sql:
+    """Return the scan that begins after the number `after`, and ends with the number `last`."""
     source, number = Sql("runs NOT INDEXED"), "runs.number"
     if start is not None:
         source, number = _joined_source(start), "start.number"
     tests = [] if condition is None else [where(condition)]
-    if cursor is not None:
-        tests.append(
-            sql(f"{number} {'<' if is_descending else '>'} {{}}", parameter(cursor.number))
-        )
+    if after is not None:
+        tests.append(sql(f"{number} {'<' if is_descending else '>'} {{}}", parameter(after)))
+    if last is not None:
+        tests.append(sql(f"{number} {'>=' if is_descending else '<='} {{}}", parameter(last)))
     return sql(
         f"SELECT {{}}, {number}, NULL FROM {{}} WHERE {{}}"
         f" ORDER BY {number} {'DESC' if is_descending else ''}",
