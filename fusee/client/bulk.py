@@ -24,8 +24,11 @@ from fusee.engine.reports.describe import RunStatus
 from fusee.engine.reports.list_types import BulkFailure, BulkResult
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.search.expressions import (
+    All,
     Among,
+    AnyOf,
     Compare,
+    Not,
     QueryField,
     Search,
     as_of,
@@ -53,6 +56,8 @@ NO_CONDITION = 'the query has no condition; for all runs write "run > 0"'
 _TIMED_OUT = "status = 'timed_out'"
 _FOLLOWS_CHAINS = (requests.ControlRequest, requests.SignalRequest)
 """These reach the open run of a chain through any of its runs (CN-4)."""
+_FIXED_FIELDS = ("id", "workflow", "status")
+"""Every open run of a chain has the same values in these."""
 _NEEDS_NEWEST = (requests.RetryRequest, requests.ResetRequest)
 _OF_ONE_RUN = (
     *(RefusalKind.NOT_FOUND, RefusalKind.FINISHED, RefusalKind.STILL_RUNNING, RefusalKind.INVALID),
@@ -67,8 +72,8 @@ class RunRef(NamedTuple):
 
     id: str
     ordinal: int | None
-    is_open: bool = False
-    """Whether a query has found it open, so that it may cease to match."""
+    may_change: bool = False
+    """Whether it may cease to match its query, so that it must be checked again."""
 
     def __str__(self) -> str:
         return self.id if self.ordinal is None else f"{self.id}/{self.ordinal}"
@@ -130,6 +135,8 @@ async def select(
     search = parse(query)
     if search.where is None:  # It usually comes from an unset variable.
         raise BadQuery(NO_CONDITION)
+    # The engine refuses these requests once a run has ended, so the scope needs no check (BK-4).
+    is_fixed = isinstance(template, _FOLLOWS_CHAINS) and _lasts_while_open(search.where)
     scope = parse(_scope_of(template, query)).where
     # Fix the value of `now`, or runs would age out of `started > now - 1h` while they wait.
     search = as_of(narrowed(search, [scope] if scope else []), time.time_ns() // 1000)
@@ -141,12 +148,13 @@ async def select(
         if row.has_later_run and isinstance(template, _NEEDS_NEWEST):
             superseded += 1  # A failed run stays failed after its retry.
         elif row.workflow != SCHEDULE_WORKFLOW:
-            runs.append(RunRef(row.id, row.ordinal, row.status is RunStatus.RUNNING))
+            may_change = row.status is RunStatus.RUNNING and not is_fixed
+            runs.append(RunRef(row.id, row.ordinal, may_change))
         if runs_max is not None and len(runs) > runs_max:
             raise BadQuery(f"more than {runs_max:,} runs match; narrow the query, or use Python")
     if isinstance(template, _FOLLOWS_CHAINS):
         runs = _newest_of_each(runs)
-    if opened := [run for run in runs if run.is_open]:
+    if opened := [run for run in runs if run.may_change]:
         # A query that is too long to check again must fail before anything has changed.
         parse(_check_query(search.where, [max(opened, key=_quoted_bytes)]))
     return Selection(runs, search.where, kinds, superseded)
@@ -163,6 +171,15 @@ def _scope_of(template: requests.Request[Any], query: str) -> str:
     # A time limit may end runs on purpose, so the query must ask for those runs.
     timed_out = f" OR {_TIMED_OUT}" if "'timed_out'" in query.lower() else ""
     return f"status = 'failed' OR held IS NOT NULL{timed_out}"
+
+
+def _lasts_while_open(condition: Condition) -> bool:
+    """Return whether a condition that holds for an open run holds until the end of its chain."""
+    if isinstance(condition, All | AnyOf):
+        return all(map(_lasts_while_open, condition.conditions))
+    if isinstance(condition, Not):
+        return _lasts_while_open(condition.condition)
+    return condition.field.name in _FIXED_FIELDS
 
 
 def _newest_of_each(runs: Sequence[RunRef]) -> list[RunRef]:
@@ -285,7 +302,7 @@ class BulkCall:
         room_bytes = QUERY_BYTES_MAX - len(_check_query(where, []).encode()) + len(", ")
         opened: list[RunRef] = []
         for run in self._selection.runs[self._position : self._position + self._checked_max]:
-            if run.is_open:
+            if run.may_change:
                 room_bytes -= _quoted_bytes(run)
                 if room_bytes < 0 and opened:
                     break
@@ -297,7 +314,7 @@ class BulkCall:
 
     async def _act(self, run: RunRef) -> BulkFailure | None:
         """Send the request to one run, and count the outcome unless it is a failure."""
-        if run.is_open and self._matching.get(run.id, 0) < (run.ordinal or 0):
+        if run.may_change and self._matching.get(run.id, 0) < (run.ordinal or 0):
             self._skipped += 1
             return None
         try:

@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 from fusee import BadQuery, BulkResult, Context, Cron, Engine, SearchKey, Signal, workflow
+from fusee.api.requests import ListRunsRequest
 from fusee.client import bulk
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from tests.embed.runs.test_reset import checkout_of
@@ -182,6 +183,45 @@ async def test_later_matches_are_left_alone_and_runs_that_cease_to_match_are_ski
 
         assert result == BulkResult(4, done=2, skipped=2)
         assert {row.id async for row in engine.runs("status = 'running'")} == {"r0", "late0"}
+
+
+class ListCounter:
+    """Passes requests on, and counts the lists."""
+
+    def __init__(self, client):
+        self.client, self.lists = client, 0
+
+    async def call(self, request):
+        self.lists += isinstance(request, ListRunsRequest)
+        return await self.client.call(request)
+
+
+@pytest.mark.parametrize("verb", ["pause", "terminate", "signal"])
+@pytest.mark.parametrize(
+    ("query", "checks"),
+    [
+        ("workflow = 'inbox'", 0),
+        ("status = 'running' AND NOT (id = 'x' OR workflow = 'x')", 0),
+        ("workflow = 'inbox' AND NOT (id = 'x' OR version = 'x')", 1),
+    ],
+)
+@in_loop
+async def test_runs_are_checked_again_only_if_they_can_cease_to_match(verb, query, checks):
+    async with Engine.open(":memory:", workflows=[inbox]) as engine:
+        runs = await started(engine, 4)
+        template = bulk.signal("x", b"1", "n") if verb == "signal" else bulk.control(verb, "", "n")
+        selection = await bulk.select(engine.runtime.client, template, query)
+        for run, text in zip(runs, ("end", "end", "again"), strict=False):
+            await run.signal(note, text)
+        await ended(runs[:2])
+        await engine.options(reuse="allow").start(inbox, "r0")
+        while not await engine.count("id = 'r2' AND run = 2"):
+            pass
+        caller = ListCounter(engine.runtime.client)
+
+        result = await bulk.BulkCall(caller, template, selection).run()
+
+        assert (result, caller.lists) == (BulkResult(4, done=2, skipped=2), checks)
 
 
 @in_loop
