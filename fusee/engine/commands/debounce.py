@@ -124,7 +124,7 @@ def _is_over(state: ControlState, *, share: int) -> bool:
 
 def _has_begun(run: RunState, state: ControlState, now_us: int) -> bool:
     """Return whether the code may have seen the run's input, or will not work on a new one."""
-    if run.continues is not None or state.cancel is not None:
+    if run.continues is not None or run.reset is not None or state.cancel is not None:
         return True
     return not (state.needs_slot or now_us < state.start_us)
 

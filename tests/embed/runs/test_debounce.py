@@ -159,6 +159,22 @@ async def test_a_reset_keeps_the_input_that_the_run_has_worked_on():
 
 
 @in_loop
+async def test_a_fork_that_waits_in_its_queue_keeps_the_input_of_its_copied_journal():
+    async with opened(slow) as world:
+        source = await world.engine.options(queue=SINGLE).start(slow, "source", "old")
+        await world.settle()
+        fork = await source.reset(to=2, new_id="d")
+
+        following = await world.engine.options(debounce="5s").start(slow, "d", "new")
+        for run in (source, fork):
+            await run.signal(go, "end")
+
+        assert await world.finish(fork.result()) == "old"
+        await following.signal(go, "end")
+        assert await world.finish(following.result()) == "new"
+
+
+@in_loop
 async def test_a_debounced_start_is_refused_with_another_workflow_a_signal_or_a_large_input():
     async with opened(slow, index) as world:
         view = world.engine.options(debounce="5s")
