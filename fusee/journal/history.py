@@ -269,9 +269,19 @@ def _add_control(history: History, record: ControlRecord) -> None:
     if type(record) is Debounced:
         history.started = msgspec.structs.replace(history.started, input=record.input)
     is_resumed = isinstance(record, Controlled) and record.action == Action.RESUME
-    is_admitted = isinstance(record, Queued) and record.stage == QueueStage.ADMITTED
-    if (is_resumed or is_admitted) and not history.has_turns:
+    if is_resumed and not history.has_turns:
         history.resumed_us = record.at_us
+    elif isinstance(record, Queued) and record.stage == QueueStage.ADMITTED:
+        _add_admission(history, record.at_us)
+
+
+def _add_admission(history: History, at_us: int) -> None:
+    """Give the time of the admission to the turn with which the run begins or goes on (QU-12)."""
+    deliveries, reset = history.deliveries, history.reset
+    if not (history.position_last or deliveries):
+        history.resumed_us = at_us
+    elif deliveries and reset is not None and deliveries[-1].at_us == reset.at_us:
+        deliveries[-1] = msgspec.structs.replace(deliveries[-1], at_us=at_us)
 
 
 def _add_completed(history: History, record: Completed) -> None:

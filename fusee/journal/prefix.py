@@ -36,6 +36,9 @@ from fusee.record.kinds import (
     OpKind,
     Outcome,
     Patched,
+    Queued,
+    QueueStage,
+    Reset,
     Scheduled,
     SignalReceived,
     StatusText,
@@ -47,7 +50,7 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-    from fusee.record.kinds import AnyRecord, Reset
+    from fusee.record.kinds import AnyRecord
 
 _CALLS_FUNCTION = (OpKind.STEP, OpKind.COMPLETION)
 _ENDS_OUTSIDE = (*_CALLS_FUNCTION, OpKind.CHILD, OpKind.SEND, OpKind.CANCEL)
@@ -125,6 +128,22 @@ def _delivered_position(record: AnyRecord) -> int:
     return 0
 
 
+def _with_admitted_turn(records: Sequence[AnyRecord]) -> Sequence[AnyRecord]:
+    """Give the turn that an admission has moved its time, as a copy has no admission (QU-12)."""
+    reset_us = turn = 0
+    for index, record in enumerate(records):
+        if isinstance(record, Reset):
+            reset_us = record.at_us
+        elif _delivered_position(record):
+            turn = index
+        elif isinstance(record, Queued) and record.stage == QueueStage.ADMITTED:
+            if not turn or records[turn].at_us != reset_us:
+                break
+            moved = replace(records[turn], at_us=record.at_us)
+            return [*records[:turn], moved, *records[turn + 1 :]]
+    return records
+
+
 def detached(copy: Sequence[AnyRecord], ordinal: int) -> Iterator[AnyRecord]:
     """Yield a copy for run `ordinal` of another ID, which owns nothing of its source (RE-9).
 
@@ -147,7 +166,7 @@ class Prefix:
     """The part of a journal that a new run inherits."""
 
     def __init__(self, records: Sequence[AnyRecord], reset: Reset) -> None:
-        self._records = records = records[: reset.source_records]
+        self._records = records = _with_admitted_turn(records[: reset.source_records])
         self._reset = reset
         before = records[: reset.cut]
         self._calls = {r.position: r for r in before if isinstance(r, Scheduled)}

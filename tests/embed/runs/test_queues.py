@@ -27,7 +27,7 @@ from fusee.record.group import QUEUED_HEAD, encode_records
 from fusee.record.kinds import Queued, QueueOptions, QueueStage
 from fusee.testing import Faults, Simulator
 from tests.support.aio import in_loop, spin
-from tests.support.memory_worlds import ManualClock, opened, records_in
+from tests.support.memory_worlds import MORNING_US, ManualClock, opened, records_in
 
 ONE = Queue("one", concurrency=1)
 TWO = Queue("two", concurrency=2)
@@ -344,6 +344,61 @@ async def test_a_closed_run_that_is_retried_or_reset_queues_again(verb):
 
         assert admitted(world) == "a b c a"
         assert (await world.engine.get(job, "a").describe()).status != "timed_out"
+
+
+@fusee.workflow
+async def two_naps(ctx: Context) -> tuple[float, float]:
+    """Return when the second nap began and ended."""
+    await ctx.sleep(1)
+    began = asyncio.get_running_loop().time()
+    await ctx.sleep(10)
+    return began, asyncio.get_running_loop().time()
+
+
+@pytest.mark.parametrize("new_id", [None, "fork"])
+@in_loop
+async def test_the_first_timer_of_a_reset_run_counts_from_its_admission(new_id):
+    async with opened(job, two_naps) as world:
+        run = await world.engine.options(queue=ONE).start(two_naps, "a")
+        _, ended = await world.finish(run.result())
+        blocker = (await start_all(world, ONE, "b"))["b"]
+        run = await run.reset(to=2, new_id=new_id)
+        world.advance(100)
+        await world.settle()
+
+        await end(world, blocker)
+
+        times = await world.finish(run.result())
+        assert times == pytest.approx((ended + 100, ended + 110), abs=0.01, rel=0)
+        world.advance(100)
+        run = await run.reset(to=3)  # The copy must keep the time that the code has seen.
+        assert (await world.finish(run.result()))[0] == times[0]
+
+
+@in_loop
+async def test_the_first_timer_of_a_retried_run_counts_from_its_admission():
+    is_fixed = False
+
+    @fusee.workflow(queue=ONE)
+    async def fragile(ctx: Context) -> float:
+        ctx.set_status_text("begun")
+        if not is_fixed:
+            raise ValueError("planned")
+        await ctx.sleep(10)
+        return ctx.now().timestamp()
+
+    async with opened(job, fragile) as world:
+        run = await world.engine.start(fragile, "a")
+        with pytest.raises(WorkflowFailed):
+            await run.result()
+        blocker, is_fixed = (await start_all(world, ONE, "b"))["b"], True
+        await run.retry()
+        world.advance(100)
+        await world.settle()
+
+        await end(world, blocker)
+
+        assert round(await world.finish(run.result()) - MORNING_US / 1e6) == 110
 
 
 @in_loop
