@@ -101,7 +101,9 @@ async def test_a_backlog_goes_on_after_a_restart_at_which_no_run_had_a_slot(tmp_
         await site.stop_server()
         await site.start_server()
 
-        await in_time(runs[-1].result())
+        times = [await in_time(run.result()) for run in runs]
+        assert times[2] - times[0] >= 9.9  # The restart has not refilled the bucket either.
+        assert await use_of(worker, SLOW) == (0, 0)
 
 
 @with_manual_time
