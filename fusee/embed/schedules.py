@@ -70,6 +70,7 @@ class Schedules:
         queue: Queue | str | None = None,
         priority: int | None = None,
         queue_timeout: Duration | None = None,
+        debounce: None = None,
     ) -> Schedules:
         """Return a view whose `put` uses these options. An option that is left out keeps its value.
 
@@ -91,10 +92,18 @@ class Schedules:
             queue: The queue of each run. The default is that of the workflow.
             priority: The priority of each run in its queue.
             queue_timeout: How long each run may wait in its queue.
+            debounce: Is refused, because each run has its own ID. Use `overlap="buffer_one"`.
 
         Raises:
             ValueError: An option has an invalid value.
         """
+        if debounce is not None:
+            raise ValueError(
+                "a schedule cannot be debounced, because each of its runs has its own ID; with"
+                " overlap='buffer_one', the times that pass during a run become one next run. To"
+                " join the debounced starts of an ID, schedule a workflow that calls"
+                " ctx.options(debounce=...).child(...)"
+            )
         options = with_options(
             self._options,
             overlap=overlap,
@@ -259,6 +268,7 @@ class SyncSchedules:
         queue: Queue | str | None = None,
         priority: int | None = None,
         queue_timeout: Duration | None = None,
+        debounce: None = None,
     ) -> SyncSchedules:
         """Return a view whose `put` uses these options; see `Schedules.options`."""
         view = self._schedules.options(
@@ -276,6 +286,7 @@ class SyncSchedules:
             queue=queue,
             priority=priority,
             queue_timeout=queue_timeout,
+            debounce=debounce,
         )
         return SyncSchedules(view, self._bridge)
 

@@ -80,8 +80,9 @@ class Links:
         """By position, the key of each child whose result goes to an operation of this run."""
         self.refusals: dict[int, bytes] = {}
         """By position, the recorded error of each start that was refused."""
-        self.waiters: dict[OpRef, None] = {}
-        """The operations of other runs, apart from its parent's, that wait for this run's end."""
+        self.waiters: dict[OpRef, bool] = {}
+        """The operations of other runs, apart from its parent's, that wait for this run's end.
+        True stands for one that then waits for the next chain of the ID (QU-13)."""
         self.unchecked: list[LinkKey] = []
         """Children that a reset has re-attached. They may have ended before it (CH-5)."""
         self.copied: dict[LinkKey, ChildLink] = {}
@@ -126,7 +127,7 @@ class Links:
                 for link in record.children:
                     self._insert(link, is_copied=record.ordinal != self.ordinal)
             elif type(record) is WaiterAdded:
-                self.waiters[record.waiter] = None
+                self.waiters[record.waiter] = record.is_next
             elif type(record) is ChildReopened:
                 if (record.link.origin, record.link.position) not in self.children:
                     self._insert(record.link, is_copied=record.ordinal != self.ordinal)
@@ -158,7 +159,9 @@ class Links:
         call = self.unsent.pop(record.position)
         assert isinstance(call, ChildScheduled), "only a child is started"
         policy = call.close_policy if record.is_new else ClosePolicy.UNOWNED
-        link = ChildLink(call.origin, call.position, call.target, record.ordinal, policy)
+        link = ChildLink(
+            call.origin, call.position, call.target, record.ordinal, policy, record.is_next
+        )
         self._insert(link, is_copied=call.origin != self.ordinal)
         self.awaited[call.position] = call.origin, call.position
         self.started_count += 1

@@ -625,7 +625,9 @@ class ChildScheduled(Scheduled, frozen=True, tag=18):
     memo: bytes = b""
     """These four become the child's `Configured` record."""
     queue: QueueOptions | None = None
-    """Below format level 5, a start with a queue is refused (K-4)."""
+    debounce_us: int = 0
+    debounce_max_us: int = 0
+    """Below format level 5, a start with a queue or a debounce is refused (K-4)."""
 
 
 class MessageScheduled(Scheduled, frozen=True, tag=19):
@@ -650,7 +652,9 @@ class ChildStarted(Record, frozen=True, tag=20):
     ordinal: int
     at_us: int
     is_new: bool = True
-    """False if the call did not start the run."""
+    """False if the call did not start the run, or is debounced."""
+    is_next: bool = False
+    """The call waits for the chain that follows this run's (QU-13). From format level 5 on."""
 
 
 class ChildLink(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -661,6 +665,7 @@ class ChildLink(msgspec.Struct, frozen=True, array_like=True, gc=False):
     workflow_id: str
     ordinal: int
     close_policy: int
+    is_next: bool = False
 
 
 class ChildrenInherited(Record, frozen=True, tag=21):
@@ -684,6 +689,8 @@ class WaiterAdded(Record, frozen=True, tag=23):
 
     waiter: OpRef
     at_us: int
+    is_next: bool = False
+    """As in `ChildStarted`."""
 
 
 class ChildReopened(Record, frozen=True, tag=45):

@@ -173,6 +173,8 @@ class Context:
         queue: Queue | str | None = None,
         priority: int | None = None,
         queue_timeout: Duration | None = None,
+        debounce: Duration | None = None,
+        debounce_max: Duration | None = None,
     ) -> Context:
         """Return a context whose steps and children use these options, which override `@step`.
 
@@ -196,6 +198,9 @@ class Context:
             queue: The queue of a child. The default is that of its workflow, and not this run's.
             priority: The priority of a child in its queue; see `Engine.options`.
             queue_timeout: How long a child may wait in its queue.
+            debounce: Makes the start of a child a debounced one; see `Engine.options`. The handle
+                waits for the run that gets this input or a newer one, and does not own that run.
+            debounce_max: The longest time for which further starts can put a debounced run off.
 
         Returns:
             A new context for the same run. Options that are None keep their current values.
@@ -209,6 +214,9 @@ class Context:
         )
         if queue is not None or priority is not None or queue_timeout is not None:
             context._child_options = context._child_options.queued(queue, priority, queue_timeout)
+        child = context._child_options
+        if debounce is not None or debounce_max is not None or child.run.debounce_us:
+            context._child_options = child.debounced(debounce, debounce_max, close_policy)
         return context
 
     # ------------------------------------------------------------ children

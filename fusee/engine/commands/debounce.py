@@ -39,8 +39,12 @@ def debounce(
     following: Sequence[AnyRecord],
     wait_us: int,
     wait_us_max: int,
+    asked_us: int = 0,
 ) -> StartAdmission:
-    """Like `start`, for a debounced one. `following` has its delay. Raises `CommandRefusal`."""
+    """Like `start`, for a debounced one. `following` has its delay. Raises `CommandRefusal`.
+
+    `asked_us` is when the first attempt of the request was made, if that is known.
+    """
     if (size_bytes := len(started.input)) > DEBOUNCED_INPUT_BYTES_MAX:
         text = (
             f"the input of a debounced start has {size_bytes:,} bytes, and the limit is"
@@ -48,7 +52,7 @@ def debounce(
         )
         too_large = PayloadTooLarge(text, size_bytes, DEBOUNCED_INPUT_BYTES_MAX)
         raise CommandRefusal(too_large, core.gate.committed)
-    if (repeated := _find_repeated(core, workflow_id, started)) is not None:
+    if (repeated := _find_repeated(core, workflow_id, started, asked_us)) is not None:
         return repeated
     run = core.table.latest_open(workflow_id)
     if run is None:
@@ -84,13 +88,15 @@ def debounce(
     return StartAdmission(run, ticket, False, is_next=is_next)
 
 
-def _find_repeated(core: Core, workflow_id: str, started: Started) -> StartAdmission | None:
+def _find_repeated(
+    core: Core, workflow_id: str, started: Started, asked_us: int
+) -> StartAdmission | None:
     """Return what a recent attempt of this request has done. A repeat would undo a newer start."""
     request_id = started.request_id
     if (known := core.table.of_request(workflow_id, request_id)) is not None:
         first = core.table.find(workflow_id, known.first_ordinal) or known
         return StartAdmission(first, ticket_of(core, first), True)
-    for run in runs_open_since(core, workflow_id, started.at_us):
+    for run in runs_open_since(core, workflow_id, asked_us or started.at_us):
         if has_request(run, request_id):
             is_next = any(
                 type(record) is NextStart and record.request_id == request_id

@@ -14,6 +14,7 @@ from fusee.engine.outbox.receiver import (
     Delivery,
     current_run,
     is_parent,
+    next_run,
     receive,
     waiting_run,
     watch,
@@ -22,7 +23,7 @@ from fusee.record.kinds import ClosePolicy, OpRef
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
+    from fusee.engine.run_state import FinishedRun, RunState
     from fusee.record.kinds import ChildLink
 
 _DELIVERY = Delivery(is_repeat=False)
@@ -45,13 +46,17 @@ def result_for(core: Core, run: RunState, waiter: OpRef, *, is_waiting: bool) ->
     Only a call that `is_waiting` is passed on, or a long chain would collect waiters for ever. If
     that is not known yet, the message asks for it.
     """
-    is_final = core.table.remembered(run.workflow_id) is run
-    current = run if is_final else current_run(core, run.workflow_id, run.ordinal)
-    is_own = is_parent(waiter, run)
+    current: RunState | FinishedRun | None = run
+    is_own, is_next = is_parent(waiter, run), False
     ordinal = run.first_ordinal if is_own else run.ordinal
+    if not is_own and links_of(run).waiters.get(waiter):
+        current, is_next = next_run(core, run.workflow_id, run.ordinal)
+        ordinal = ordinal if current is None else current.ordinal
+    elif core.table.remembered(run.workflow_id) is not run:
+        current = current_run(core, run.workflow_id, run.ordinal)
     if current is not None and current.closed_status is None and not (is_own or is_waiting):
         return ChildResult(waiter, ordinal, is_own, None)
-    outcome = watch(core, run.workflow_id, waiter, current)
+    outcome = watch(core, run.workflow_id, waiter, current, is_next=is_next)
     return None if outcome is None else ChildResult(waiter, ordinal, is_own, outcome)
 
 

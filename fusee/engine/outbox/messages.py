@@ -53,6 +53,8 @@ class WatchChild(Message, frozen=True, tag="watch"):
     """Return the result of a child that a reset has re-attached, or send it at its end (CH-5)."""
 
     child: int
+    is_next: bool = False
+    """The call waits for the chain that follows that of `child` (QU-13)."""
 
 
 class ClosePolicyDue(Message, frozen=True, tag="close"):
@@ -108,6 +110,8 @@ class Receipt(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """In the interim receipt of a `StopRun`, the call that has started the run."""
     is_unwanted: bool = False
     """For a result, that no operation waits for it."""
+    is_next: bool = False
+    """For a debounced start, that the call waits for the chain after that of `ordinal`."""
 
 
 ACCEPTED = Receipt()

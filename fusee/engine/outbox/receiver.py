@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from fusee.base.checksum import hash128
+from fusee.base.durations import LATEST_US
 from fusee.base.errors import (
     AlreadyFinished,
     AlreadyRunning,
@@ -21,8 +22,10 @@ from fusee.base.errors import (
     KeyMissing,
     RunNotFound,
     RunStoreDamaged,
+    UpgradeRequired,
     WorkflowFinished,
 )
+from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import WAITERS_MAX
 from fusee.base.version import __version__
 from fusee.engine.commands.cancel import begin_cancel, cancel, finish_cancel
@@ -154,8 +157,11 @@ def _apply(core: Core, workflow_id: str, message: AnyMessage, delivery: Delivery
     if isinstance(message, StopRun):
         return _stop(core, workflow_id, message, delivery)
     if isinstance(message, WatchChild):
-        child = current_run(core, workflow_id, message.child)
-        return Receipt(outcome=watch(core, workflow_id, message.sender, child))
+        if message.is_next:
+            child, is_next = next_run(core, workflow_id, message.child)
+        else:
+            child, is_next = current_run(core, workflow_id, message.child), False
+        return Receipt(outcome=watch(core, workflow_id, message.sender, child, is_next=is_next))
     if isinstance(message, ReopenChild):
         reopen_child(core, message)
     else:
@@ -184,6 +190,16 @@ def current_run(core: Core, workflow_id: str, ordinal: int) -> RunState | Finish
     """Return the run that has taken a run's place through continue-as-new or reset, or itself."""
     newest = core.table.newest_of_chain(workflow_id, ordinal)
     return None if newest is None or newest.closed_status is Status.CONTINUED else newest
+
+
+def next_run(
+    core: Core, workflow_id: str, ordinal: int
+) -> tuple[RunState | FinishedRun | None, bool]:
+    """Return where a call waits for the chain after a run's, and whether that is still to come."""
+    last = current_run(core, workflow_id, ordinal)
+    if last is None or last.closed_status is None:
+        return last, True
+    return current_run(core, workflow_id, last.ordinal + 1), False
 
 
 def is_parent(call: OpRef, child: RunState | FinishedRun) -> bool:
@@ -225,13 +241,15 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
         parent=message.sender,
     )
     options: list[AnyRecord] = []
+    # A debounce counts from the delivery, like the other starts that it competes with.
+    late_us = now_us - call.at_us if call.debounce_us else 0
     if call.start_us or call.deadline_us or call.memo or message.ancestor_slots:
         timeout_us = call.deadline_us and call.deadline_us - max(call.start_us, call.at_us)
         options.append(
             Configured(
                 now_us,
-                call.start_us,
-                call.deadline_us,
+                min(call.start_us + late_us, LATEST_US),
+                call.deadline_us and min(call.deadline_us + late_us, LATEST_US),
                 call.grace_us,
                 call.memo,
                 timeout_us,
@@ -240,6 +258,8 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
         )
     if call.queue is not None:
         options.append(Queued(now_us, QueueStage.OUTSIDE, call.queue))
+    if call.debounce_us:
+        return _debounce(core, workflow_id, message, replace(started, parent=None), options)
     receipt = Receipt(ordinal=core.table.last_ordinal(workflow_id) + 1, is_own=True)
     policy = StartPolicy(call.on_conflict, call.reuse)
     admitted = start(core, workflow_id, started, policy, options, delivery.parts(receipt))
@@ -252,6 +272,37 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
     if admitted.warning:
         core.gate.when(child.last_ticket, core.say, [(WARNING, admitted.warning)])
     return receipt
+
+
+def _debounce(
+    core: Core, workflow_id: str, message: StartChild, started: Started, options: list[AnyRecord]
+) -> Receipt:
+    """Make a debounced start, and let the call wait for the run that gets its input (QU-13).
+
+    The receipt shares no ticket with these records. A repeat finds the start by its request ID.
+    """
+    from fusee.engine.commands.debounce import debounce  # A late import (LI-1).
+
+    if core.log.format_level < FormatLevel.QUEUES:
+        raise UpgradeRequired(level_needed("a debounced child", FormatLevel.QUEUES))
+    call, waiter = message.call, replace(message.sender, depth=0)
+    if (run := core.table.latest_open(workflow_id)) is not None:
+        _check_waiters(run, waiter)
+    times_us = call.debounce_us, call.debounce_max_us
+    admitted = debounce(core, workflow_id, started, options, *times_us, asked_us=call.at_us)
+    ordinal = admitted.run.ordinal
+    if admitted.is_next:
+        found, is_next = next_run(core, workflow_id, ordinal)
+    else:
+        found, is_next = current_run(core, workflow_id, ordinal), False
+    outcome = watch(core, workflow_id, waiter, found, is_next=is_next)
+    return Receipt(ordinal=ordinal, outcome=outcome, is_next=admitted.is_next)
+
+
+def _check_waiters(run: RunState, waiter: OpRef) -> None:
+    waiters = links_of(run).waiters
+    if len(waiters) >= WAITERS_MAX and waiter not in waiters:
+        raise Backlogged(f"{WAITERS_MAX:,} operations already wait for the end of run {run.key}")
 
 
 def _attached_before(
@@ -296,8 +347,7 @@ def _attach(
         return replace(receipt, outcome=result_of(core, call.position, child))
     if receipt.is_own or waiter in links_of(child).waiters:
         return receipt
-    if len(links_of(child).waiters) >= WAITERS_MAX:
-        raise Backlogged(f"{WAITERS_MAX:,} operations already wait for the end of run {child.key}")
+    _check_waiters(child, waiter)
     added = WaiterAdded(waiter, core.log.recent_us)
     _append(core, (child, [added], 0), receipt, delivery)
     note_recorded(core, child, added)
@@ -305,16 +355,24 @@ def _attach(
 
 
 def watch(
-    core: Core, workflow_id: str, waiter: OpRef, child: RunState | FinishedRun | None
+    core: Core,
+    workflow_id: str,
+    waiter: OpRef,
+    child: RunState | FinishedRun | None,
+    *,
+    is_next: bool,
 ) -> Completed | None:
-    """Return a child's result if it has one. Otherwise make sure that its end will send it."""
+    """Return a child's result if it has one. Otherwise make sure that its end will send it.
+
+    With `is_next`, the child is open, and its end passes the waiter on to the ID's next chain.
+    """
     if child is None:
         text = f"child {workflow_id!r} is gone: it was deleted, or its retention was over"
         return refusal(core, waiter.position, RunNotFound(text))
     if not isinstance(child, RunState) or not child.is_open:
         return result_of(core, waiter.position, child)
     if not is_parent(waiter, child) and waiter not in links_of(child).waiters:
-        record_in(core, child, WaiterAdded(waiter, core.log.recent_us))
+        record_in(core, child, WaiterAdded(waiter, core.log.recent_us, is_next))
     return None
 
 

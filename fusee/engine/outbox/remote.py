@@ -102,7 +102,7 @@ class RemoteOutbox:
         while links.unchecked:
             key = links.unchecked.pop()
             if (link := links.children.get(key)) is not None:
-                watch = WatchChild(OpRef(run.workflow_id, *key), link.ordinal)
+                watch = WatchChild(OpRef(run.workflow_id, *key), link.ordinal, link.is_next)
                 self._post(link.workflow_id, _Entry(run, links, watch, False))
         newest_first = reversed(links.unsent.values())
         calls = list(takewhile(lambda call: call.position > links.posted_to, newest_first))

@@ -160,8 +160,12 @@ def message_for(
     if (is_stop and child == 0) or not (is_stop or call.signal):
         take_receipt(core, run, call, ACCEPTED)  # The child has ended, or this is `Child.started`.
         return None
+    is_next = key is not None and links.children[key].is_next
     if not is_stop:
-        return SendSignal(sender, call.at_us, child, call.signal, call.input)
+        return SendSignal(sender, call.at_us, None if is_next else child, call.signal, call.input)
+    if is_next:  # The linked run may have ended, and no debounced run has an owner.
+        _stop_waiting(core, run, call)
+        return None
     owner = None if key is None else OpRef(run.workflow_id, *key)
     if interim is not None and key is not None:
         owner = interim.parent
@@ -208,7 +212,7 @@ def _records_of(core: Core, call: Call, receipt: Receipt) -> list[AnyRecord]:
         return [Completed(position, Outcome.FAILURE, now_us, receipt.failure, False)]
     if not isinstance(call, ChildScheduled):
         return [Completed(position, Outcome.VALUE, now_us, b"", False)]
-    started = ChildStarted(position, receipt.ordinal, now_us, receipt.is_own)
+    started = ChildStarted(position, receipt.ordinal, now_us, receipt.is_own, receipt.is_next)
     return [started] if receipt.outcome is None else [started, arrived(core, receipt.outcome)]
 
 
@@ -225,7 +229,7 @@ def check_reattached(core: Core, run: RunState, key: LinkKey) -> None:
     """Record the result of a child in this engine that had ended before a reset (CH-5)."""
     link = links_of(run).children.get(key)
     if link is not None:
-        message = WatchChild(OpRef(run.workflow_id, *key), link.ordinal)
+        message = WatchChild(OpRef(run.workflow_id, *key), link.ordinal, link.is_next)
         outcome = receive(core, link.workflow_id, message, Delivery(is_repeat=False)).outcome
         if outcome is not None:
             end_link(core, run, key, outcome)

@@ -105,6 +105,22 @@ class ChildOptions(msgspec.Struct, frozen=True):
         run = with_queue(self.run, queue, priority, queue_timeout)
         return msgspec.structs.replace(self, run=run)
 
+    def debounced(
+        self,
+        debounce: Duration | None,
+        debounce_max: Duration | None,
+        close_policy: ClosePolicyName | None,
+    ) -> ChildOptions:
+        """Like `updated`, for a debounce. Call it last, with the `close_policy` that was given."""
+        run = self.run.debounced(debounce, debounce_max)
+        run.check_policy(self.on_conflict, self.reuse)
+        if close_policy == "terminate" or self.close_policy == "cancel":
+            raise ValueError(
+                "a debounced run is shared by all who start its ID, so no close_policy applies to"
+                " it; leave that out, and stop the run with ctx.external(id).cancel()"
+            )
+        return msgspec.structs.replace(self, run=run, close_policy="abandon")
+
 
 NO_CHILD_OPTIONS = ChildOptions()
 
@@ -320,6 +336,8 @@ def record_child(
                 grace_us=times.grace_us,
                 memo=times.memo,
                 queue=run.queue,
+                debounce_us=run.debounce_us,
+                debounce_max_us=run.debounce_max_us,
             )
         )
     codec = None if code is None else code.signature.result_codec

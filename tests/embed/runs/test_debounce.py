@@ -2,10 +2,23 @@
 
 from __future__ import annotations
 
+import asyncio
+from typing import Any
+
 import pytest
 
 import fusee
-from fusee import AlreadyRunning, Context, Engine, PayloadTooLarge, Queue, Signal
+from fusee import (
+    AlreadyRunning,
+    Context,
+    Engine,
+    Every,
+    PayloadTooLarge,
+    Queue,
+    Signal,
+    WorkflowCancelled,
+    WorkflowFailed,
+)
 from fusee.record.kinds import Closed, Debounced, NextStart, Started
 from tests.support.aio import in_loop
 from tests.support.memory_worlds import MORNING_US, opened
@@ -202,3 +215,167 @@ async def test_a_debounced_start_is_refused_with_another_workflow_a_signal_or_a_
 def test_options_that_contradict_a_debounce_are_refused(options):
     with pytest.raises(ValueError, match="debounce"):
         Engine.open(":memory:", workflows=[index]).options(**options)
+
+
+# ---------------------------------------------------------------- children and schedules
+
+
+@fusee.workflow
+async def edit(ctx: Context, text: str, options: dict[str, Any] | None = None) -> str:
+    return await ctx.options(debounce="5s", **(options or {})).child(slow, "d", text)
+
+
+@fusee.workflow
+async def touch(ctx: Context, text: str) -> None:
+    ctx.options(debounce="5s", debounce_max="7s", timeout="1s").child(index, "d", text)
+
+
+async def start_edits(world, *texts):
+    runs = []
+    for text in texts:
+        runs.append(await world.engine.start(edit, text, text))
+        await world.settle()
+    return runs
+
+
+async def let_end(world, how="end"):
+    """Let the open run of the debounced ID begin, and then end."""
+    await pass_time(world, 5)
+    await world.engine.get(slow, "d").signal(go, how)
+    await world.settle()
+
+
+@in_loop
+async def test_debounced_children_share_one_run_that_outlives_their_callers():
+    async with opened(touch, index) as world:
+        for text in "abc":
+            await world.engine.run(touch, text, text)
+            await pass_time(world, 3 if text != "c" else 0)
+        run = world.engine.get(index, "d")
+
+        assert await world.finish(run.result()) == ("c", 7)
+        assert (await run.describe()).parent is None
+
+
+@pytest.mark.parametrize("how", ["end", "fail", "continue", "reset", "terminate"])
+@in_loop
+async def test_a_debounced_child_returns_the_result_of_its_input_or_of_a_newer_one(how):
+    async with opened(edit, slow) as world:
+        early = await start_edits(world, "a", "b")
+        await pass_time(world, 5)
+        late = await start_edits(world, "c", "e")
+
+        if how == "reset":
+            await world.engine.get(slow, "d").reset(to=1)
+        elif how == "terminate":
+            await world.engine.get(slow, "d").terminate()
+        else:
+            await let_end(world, how)
+        if how in ("continue", "reset"):
+            await let_end(world)
+        await let_end(world)
+
+        assert [await world.finish(run.result()) for run in late] == ["e", "e"]
+        results = await asyncio.gather(*(run.result() for run in early), return_exceptions=True)
+        if how in ("fail", "terminate"):
+            assert [type(result) for result in results] == [WorkflowFailed] * 2
+        else:
+            assert results == ["b", "b"]
+
+
+@pytest.mark.parametrize("new_id", [None, "fork"])
+@pytest.mark.parametrize("ended", [0, 1, 2])
+@in_loop
+async def test_the_reset_of_a_caller_still_waits_for_the_next_run(ended, new_id):
+    async with opened(edit, slow) as world:
+        await world.engine.start(slow, "d", "old")
+        (caller,) = await start_edits(world, "new")
+        await caller.terminate()
+        for _ in range(ended):
+            await let_end(world)
+
+        caller = await caller.reset(to=2, new_id=new_id)
+        for _ in range(2 - ended):
+            await let_end(world)
+
+        assert await world.finish(caller.result()) == "new"
+
+
+@pytest.mark.parametrize("ended", [0, 1])
+@in_loop
+async def test_a_cancelled_caller_stops_waiting_and_leaves_the_debounced_run_alone(ended):
+    async with opened(edit, slow) as world:
+        await world.engine.start(slow, "d", "old")
+        (caller,) = await start_edits(world, "new")
+        for _ in range(ended):
+            await let_end(world)
+
+        await caller.cancel()
+
+        with pytest.raises(WorkflowCancelled):
+            await world.finish(caller.result())
+        for _ in range(2 - ended):
+            await let_end(world)
+        assert await world.engine.get(slow, "d").result() == "new"
+
+
+@in_loop
+async def test_a_debounced_child_can_be_signalled_after_the_earlier_run_has_ended():
+    @fusee.workflow
+    async def guide(ctx: Context) -> str:
+        child = ctx.options(debounce="5s").child(slow, "d", "new")
+        await child.signal(go, await ctx.wait_for(go))
+        return await child
+
+    async with opened(guide, slow) as world:
+        await world.engine.start(slow, "d", "old")
+        caller = await world.engine.start(guide, "caller")
+        await world.settle()
+        await let_end(world)
+
+        await caller.signal(go, "end")
+
+        assert await world.finish(caller.result()) == "new"
+
+
+@in_loop
+async def test_no_prefix_of_the_log_repeats_a_debounced_child_or_gives_it_an_older_result():
+    async with opened(edit, slow) as world:
+        await world.engine.start(slow, "d", "old")
+        before = len(world.log)
+        await start_edits(world, "new")
+        for _ in range(2):
+            await let_end(world)
+
+    for length in range(before + 1, len(world.log) + 1):
+        async with opened(edit, slow, log=world.log[:length]) as again:
+            await again.settle()
+            while (await again.engine.get(slow, "d").describe()).status == "running":
+                await let_end(again)
+
+            assert await again.finish(again.engine.get(edit, "new").result()) == "new"
+            assert len(again.records(NextStart)) == 1
+
+
+@pytest.mark.parametrize(
+    "options", [{"close_policy": "terminate"}, {"delay": "1s"}, {"on_conflict": "use_existing"}]
+)
+@in_loop
+async def test_options_that_contradict_the_debounce_of_a_child_are_refused(options):
+    async with opened(edit, slow) as world:
+        with pytest.raises(WorkflowFailed, match=r"ValueError: a debounced .* leave"):
+            await world.engine.run(edit, "caller", "text", options)
+
+
+@in_loop
+async def test_a_schedule_refuses_a_debounce_and_its_runs_can_make_a_debounced_start():
+    async with opened(touch, index) as world:
+        schedules = world.engine.schedules
+        with pytest.raises(ValueError, match="overlap='buffer_one'"):
+            schedules.options(debounce="5s")
+        await schedules.put("s", Every("365d"), touch, "scheduled")
+        run = await world.engine.options(debounce="5s").start(index, "d", "by hand")
+
+        await schedules.trigger("s")
+
+        assert await world.finish(run.result()) == ("scheduled", 5)
