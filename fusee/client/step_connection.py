@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 import socket
 import threading
 from contextlib import suppress
-from http.client import HTTPConnection, HTTPException, HTTPSConnection
+from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
 from typing import TYPE_CHECKING, Any, NamedTuple
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 import msgspec
 from msgspec import Raw
@@ -27,6 +28,12 @@ _PREFIX = "/api/v1"
 _BAD_BODY = (400, 413, 422)
 _TRANSIENT = (408, 409, 429)
 _NO_TOKEN = "a valid token is needed: give --token-file a file that has only the token"
+_PLAIN_HEAD = re.compile(
+    rb"HTTP/1\.1 200 [^\r]*\r\n"
+    rb"(?:content-length: (\d{1,9})\r\n|(?!transfer-encoding|connection: *close)[^\r]+\r\n)+\r\n",
+    re.IGNORECASE,
+)
+"""The head of a successful response that leaves its connection open. The group is its length."""
 
 
 class GivenAttempt(msgspec.Struct):
@@ -52,6 +59,7 @@ class _Address(NamedTuple):
     port: int | None
     is_tls: bool
     path: str
+    authority: str
 
 
 _read_answer = msgspec.json.Decoder(Answer).decode
@@ -61,7 +69,7 @@ class StepApi:
     """The addresses and credentials that the connections of one step worker share.
 
     Raises:
-        ConfigError: A URL is not that of an HTTP server.
+        ConfigError: A URL is not that of an HTTP server, or the token has several lines.
     """
 
     def __init__(
@@ -69,9 +77,11 @@ class StepApi:
     ) -> None:
         self.addresses = [_address_of(url) for url in urls]
         self.tls = tls
-        self.headers = {"Content-Type": "application/json"}
+        if "\r" in token or "\n" in token:
+            raise ConfigError(_NO_TOKEN)
+        self.headers = "Accept-Encoding: identity\r\nContent-Type: application/json\r\n"
         if token:
-            self.headers["Authorization"] = f"Bearer {token}".encode().decode("latin-1")
+            self.headers += f"Authorization: Bearer {token}\r\n"
         self.current = 0
         """The index of the address that has answered last."""
         self.timeout_s = FIRST_TIMEOUT_S
@@ -132,11 +142,14 @@ class Connection:
         api = self._api
         http = self._http or self._connect()
         address = api.addresses[self._index]
-        if http.sock is not None:
+        if http.sock.gettimeout() != api.timeout_s:
             http.sock.settimeout(api.timeout_s)
-        http.request("POST", f"{address.path}{_PREFIX}/steps/{route}", data, api.headers)
-        response = http.getresponse()
-        text, status = response.read(), response.status
+        head = (
+            f"POST {address.path}{_PREFIX}/steps/{route} HTTP/1.1\r\nHost: {address.authority}\r\n"
+            f"{api.headers}Content-Length: {len(data)}\r\n\r\n"
+        )
+        http.sock.sendall(head.encode() + data)  # Two writes would wake the server twice.
+        status, text = self._read_response(http.sock)
         if status >= 500 or status in _TRANSIENT:
             raise HTTPException(f"status {status}: {_message_in(text)}")
         if status in _BAD_BODY:
@@ -152,10 +165,29 @@ class Connection:
         api.trouble, api.timeout_s = "", max(answer.lease * 2 / 3, TIMEOUT_S_MIN)
         return answer
 
+    def _read_response(self, connected: socket.socket) -> tuple[int, bytes]:
+        """Return a status and a body. `http.client` reads all but the plainest responses.
+
+        Its parser of headers would take longer than all else that a step worker does for a step.
+        """
+        with HTTPResponse(connected, method="POST") as response:
+            head = _PLAIN_HEAD.match(response.fp.peek())
+            if head is not None and head[1]:
+                size_bytes = head.end() + int(head[1])
+                whole = response.fp.read(size_bytes)
+                if len(whole) < size_bytes:
+                    raise ConnectionResetError("the response is incomplete")
+                return 200, whole[head.end() :]
+            response.begin()
+            text = response.read()
+        if response.will_close:
+            self.close()
+        return response.status, text
+
     def _connect(self) -> HTTPConnection:
         api = self._api
         self._index = api.current
-        _, host, port, is_tls, _ = api.addresses[self._index]
+        _, host, port, is_tls, *_ = api.addresses[self._index]
         timeout_s = min(api.timeout_s, 2 * TIMEOUT_S_MIN)
         if is_tls:
             http: HTTPConnection = HTTPSConnection(host, port, timeout=timeout_s, context=api.tls)
@@ -172,13 +204,13 @@ def _address_of(url: str) -> _Address:
     advice = "give the address of the HTTP API, as in http://127.0.0.1:7118"
     try:
         parts = urlsplit(url.strip() if "://" in url else f"http://{url.strip()}")
-        port = parts.port
+        port, authority = parts.port, parts.netloc.encode("idna").decode()
     except ValueError as error:
         raise ConfigError(f"the URL {url!r} is not valid ({error}); {advice}") from None
     if parts.scheme not in ("http", "https") or not parts.hostname or parts.username is not None:
         raise ConfigError(f"a step worker needs an http or https URL without a user; {advice}")
-    path = parts.path.rstrip("/").removesuffix(_PREFIX)
-    return _Address(url, parts.hostname, port, parts.scheme == "https", path)
+    path = quote(parts.path.rstrip("/").removesuffix(_PREFIX), safe="/%:@!$&'()*+,;=")
+    return _Address(url, parts.hostname, port, parts.scheme == "https", path, authority)
 
 
 def _message_in(text: bytes) -> str:
