@@ -382,12 +382,15 @@ class Broker:
         wanted = attempt.wanted_by()
         if wanted:
             attempt.orphan_ticks = 0
+        is_cancelled = is_claimed = False
+        for offered in wanted:
+            is_cancelled |= offered.offer.state == "cancelled"
+            is_claimed |= offered.claim is not None
         is_over = attempt.id in self._ended or attempt.orphan_ticks > ORPHAN_TICKS
         for token in list(attempt.outcomes) if is_over else ():
             self._decide(attempt, token, "refused")
-        if is_over or any(one.offer.state == "cancelled" for one in wanted):
+        if is_over or is_cancelled:
             self._stop(attempt)
-        is_claimed = any(one.claim is not None for one in wanted)
         for offered in list(attempt.offers):
             self._update_offer(offered, is_claimed=is_claimed)
         if attempt.leases or attempt.outcomes:

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from fusee.runtime.config import WebConfig
     from fusee.web.identity import Role
 
-_PROXY_HEADERS = ("forwarded", "x-forwarded-for", "x-real-ip")
+_PROXY_HEADERS = frozenset(("forwarded", "x-forwarded-for", "x-real-ip"))
 _SAFE_METHODS = ("GET", "HEAD")
 LOCAL_NAME = "localhost"
 """The name of a client on this machine, if no authentication is configured."""
@@ -37,12 +37,14 @@ def parse_ip(host: str) -> IPv4Address | IPv6Address | None:
     return (address.ipv4_mapped or address) if isinstance(address, IPv6Address) else address
 
 
+@lru_cache(maxsize=256)
 def is_loopback(host: str) -> bool:
     """Return whether an address or name means this machine."""
     address = parse_ip(host)
     return host.lower() == "localhost" if address is None else address.is_loopback
 
 
+@lru_cache(maxsize=256)
 def _host_name(authority: str) -> str:
     """Return the name in "host:port" or in a URL, in lower case, or "" if it is malformed."""
     try:
@@ -162,10 +164,11 @@ class AccessPolicy:
         certificate, or that of the mounting application's user. Without any method, only a client
         on this machine is accepted.
         """
-        presented = _presented_token(headers.get("authorization", ""))
-        if self._tokens is not None and (token := self._tokens.find(presented)) is not None:
-            roles = self._roles_of(token.name) if token.roles is None else token.roles
-            return Identity(token.name, roles)
+        if self._tokens is not None:
+            token = self._tokens.find(_presented_token(headers.get("authorization", "")))
+            if token is not None:
+                roles = self._roles_of(token.name) if token.roles is None else token.roles
+                return Identity(token.name, roles)
         address = parse_ip(client or "")
         is_from_proxy = address is not None and any(address in one for one in self._proxies)
         if is_from_proxy and (user := headers.get(self._proxy_header, "").strip()):
@@ -173,7 +176,7 @@ class AccessPolicy:
         if self._is_authenticated_below:
             return self._named(vouched_name)
         if not self._is_configured:
-            is_forwarded = any(name in headers for name in _PROXY_HEADERS)
+            is_forwarded = not _PROXY_HEADERS.isdisjoint(headers)
             if client is not None and is_loopback(client) and not is_forwarded:
                 return self._named(LOCAL_NAME)
             raise AccessDenied(

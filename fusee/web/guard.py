@@ -5,13 +5,11 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-from starlette.datastructures import Headers
-
 from fusee.base.limits import WEB_BODY_BYTES_MAX, WEB_BODY_S_MAX
 from fusee.web.identity import IDENTITY_KEY, AccessDenied, Role
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
 
     from starlette.responses import Response
     from starlette.types import ASGIApp, Message, Receive, Scope, Send
@@ -81,7 +79,11 @@ class RequestGuard:
                 message["headers"] = own + [one for one in _RAW_HEADERS if one[0] not in names]
             await send(message)
 
-        headers, client = Headers(scope=scope), scope.get("client")
+        client = scope.get("client")
+        headers = {  # Of a repeated header the first counts, as in Starlette.
+            name.decode("latin-1"): value.decode("latin-1")
+            for name, value in reversed(list(scope["headers"]))
+        }
         try:
             self._policy.check_site(scope["method"], headers)
             if not self._is_public(scope):
@@ -118,21 +120,24 @@ def _vouched_name(scope: Scope) -> str:
     return str(getattr(user, "username", None) or getattr(user, "display_name", ""))
 
 
-async def _read_body(headers: Headers, receive: Receive) -> Message:
-    """Return one message with the whole body, or the message that reports a disconnect."""
-    too_large = AccessDenied(
+def _too_large() -> AccessDenied:
+    return AccessDenied(
         413, f"the body is over {WEB_BODY_BYTES_MAX:,} bytes; send a reference to the data instead"
     )
+
+
+async def _read_body(headers: Mapping[str, str], receive: Receive) -> Message:
+    """Return one message with the whole body, or the message that reports a disconnect."""
     declared = headers.get("content-length", "")
     if declared.isdecimal() and int(declared[:20]) > WEB_BODY_BYTES_MAX:
-        raise too_large
+        raise _too_large()
     body = bytearray()
     try:
         async with asyncio.timeout(WEB_BODY_S_MAX):
             while (message := await receive())["type"] == "http.request":
                 body += message.get("body", b"")
                 if len(body) > WEB_BODY_BYTES_MAX:
-                    raise too_large
+                    raise _too_large()
                 if not message.get("more_body"):
                     return {"type": "http.request", "body": bytes(body)}
     except TimeoutError:

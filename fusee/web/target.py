@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import asyncio
 import os
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar, cast
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -132,9 +133,9 @@ class EngineTarget:
 
     async def _poll_steps(self, owner: OwnerTarget, request: PollStepsRequest) -> StepPollReply:
         """Encrypt and decrypt for a step worker that has no key (RP-7)."""
-        poll, report = request.poll, request.poll.report
+        poll, report, is_confidential = request.poll, request.poll.report, owner.is_confidential
         has_data = report is not None and report.data not in (b"", GIVEN_BACK)
-        if report and has_data and owner.is_confidential and not is_encrypted(report.data):
+        if report and has_data and is_confidential and not is_encrypted(report.data):
             if owner.cipher is None:
                 raise KeyMissing(_STEP_KEY_NEEDED)
             kind: Kind = "outcome" if report.is_outcome else "details"
@@ -143,7 +144,7 @@ class EngineTarget:
         if request.has_key or not poll.slots:
             return await owner.call(replace(request, poll=poll))
         cipher = owner.cipher if self._decrypts else None
-        if cipher is None and owner.is_confidential:
+        if cipher is None and is_confidential:
             raise KeyMissing(_STEP_KEY_NEEDED)
         reply = await owner.call(replace(request, poll=poll))
         calls = [(token, decrypted(cipher, "call", token, call)) for token, call in reply.calls]
@@ -161,7 +162,7 @@ class EngineTarget:
             return await run()
         if runtime.loop.is_closed():
             raise EngineStopped("the engine is closed")
-        return await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(run(), runtime.loop))
+        return await _run_on(runtime.loop, run)
 
     def _runtime(self) -> Runtime:
         runtime = self._runtime_of()
@@ -171,3 +172,42 @@ class EngineTarget:
                 " `fusee cluster init`"
             )
         return runtime
+
+
+async def _run_on(loop: asyncio.AbstractEventLoop, function: Callable[[], Awaitable[R]]) -> R:
+    """Await a function on the loop of another thread, and cancel it if the caller is cancelled.
+
+    `run_coroutine_threadsafe` does the same with a third future and a further iteration of each
+    loop, which every remote step would pay for.
+    """
+    here = asyncio.get_running_loop()
+    answer: asyncio.Future[R] = here.create_future()
+    tasks: list[asyncio.Task[None]] = []
+
+    def settle(setter: Callable[[Any], object], value: object) -> None:
+        if not answer.done():
+            setter(value)
+
+    def reply(setter: Callable[[Any], object], value: object) -> None:
+        with suppress(RuntimeError):  # The caller's loop has closed.
+            here.call_soon_threadsafe(settle, setter, value)
+
+    async def run() -> None:
+        try:
+            reply(answer.set_result, await function())
+        except Exception as error:
+            reply(answer.set_exception, error)
+        except BaseException:
+            reply(answer.cancel, None)
+            raise
+
+    def cancel() -> None:
+        tasks[0].cancel()
+
+    loop.call_soon_threadsafe(lambda: tasks.append(loop.create_task(run())))
+    try:
+        return await answer
+    except asyncio.CancelledError:
+        with suppress(RuntimeError):  # The other loop has closed.
+            loop.call_soon_threadsafe(cancel)
+        raise

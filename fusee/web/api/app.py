@@ -13,6 +13,7 @@ from urllib.parse import quote, unquote
 import msgspec
 from starlette.applications import Starlette
 from starlette.exceptions import HTTPException
+from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
@@ -25,7 +26,7 @@ from fusee.record.failure.recorded import text_of
 from fusee.web.api import PREFIX
 from fusee.web.api.openapi import openapi_document
 from fusee.web.api.route import IDEMPOTENCY_HEADER, ApiCall
-from fusee.web.api.routes import ROUTES
+from fusee.web.api.routes import ROUTES, steps
 from fusee.web.api.routes.completions import check_token
 from fusee.web.api.schemas import ErrorDetail, ErrorResponse
 from fusee.web.bulk_jobs import BulkJobs
@@ -37,7 +38,6 @@ from fusee.web.values import parse_json
 if TYPE_CHECKING:
     from collections.abc import Awaitable
 
-    from starlette.requests import Request
     from starlette.types import ASGIApp, Receive, Scope, Send
 
     from fusee.web.access import AccessPolicy
@@ -63,12 +63,24 @@ def create_api(target: WebTarget, policy: AccessPolicy) -> ASGIApp:
     def is_public(scope: Scope) -> bool:
         return any(route.path_regex.match(_path_below_root(scope)) for route in public)
 
+    def guarded(route: ApiRoute) -> ASGIApp:
+        async def answer(scope: Scope, receive: Receive, send: Send) -> None:
+            response = await _answer(target, jobs, route, Request(scope, receive))
+            await response(scope, receive, send)
+
+        return RequestGuard(answer, policy, _refusal, role=None)
+
     guard = RequestGuard(app, policy, _refusal, is_public, role=None)
+    # Each remote step sends one of these requests, so they skip Starlette's router and middleware.
+    direct = {(one.method, PREFIX + one.path): guarded(one) for one in steps.ROUTES}
 
     async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+        application: ASGIApp = guard
         if scope["type"] == "http":
-            scope = {**scope, "path": scope.get("root_path", "") + _encoded_path(scope)}
-        await guard(scope, receive, send)
+            path = _encoded_path(scope)
+            scope = {**scope, "path": scope.get("root_path", "") + path}
+            application = direct.get((scope["method"], path), guard)
+        await application(scope, receive, send)
 
     return serve
 
@@ -105,7 +117,8 @@ async def _answer(target: WebTarget, jobs: BulkJobs, route: ApiRoute, request: R
         if key:
             headers[IDEMPOTENCY_HEADER] = key.encode().decode("latin-1")
         path = {name: _decoded(text) for name, text in request.path_params.items()}
-        parameters, data = _parameters(route, request), await request.body()
+        parameters = _parameters(route, request)
+        data: bytes = (await request.receive())["body"]  # The guard has joined its parts.
         if route.role is None and data:
             await check_token(target, path["token"])
         body = _body(route, data)
@@ -166,7 +179,8 @@ def _idempotency_key(request: Request) -> str:
 
 
 def _parameters(route: ApiRoute, request: Request) -> msgspec.Struct:
-    pairs = {(name, value) for name, value in request.query_params.multi_items() if value}
+    items = request.query_params.multi_items() if request.scope["query_string"] else ()
+    pairs = {(name, value) for name, value in items if value}
     given = dict(pairs)
     if len(given) < len(pairs):
         raise ValueError("a query parameter is given twice, with different values; give it once")
