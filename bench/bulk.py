@@ -2,11 +2,15 @@
 
 Prints the time of each call on COUNT runs, over that on a tenth as many, and exits with 1 if one
 is above 12. COUNT is 10,000 by default. Each time is the least of three trials on a new directory.
+
+Every call finds its runs in the same state at both sizes: stored, and parked unless they are held.
+Its time includes the work that it leaves behind: the runs' next turns, and the store's update.
 """
 
 from __future__ import annotations
 
 import asyncio
+import gc
 import logging
 import sys
 import tempfile
@@ -43,13 +47,35 @@ async def invoice(ctx: Context) -> None:
         raise ConnectionError(outages[0])
 
 
+async def finish_work(engine: Engine) -> None:
+    """Wait until no run has a turn to take or a step in flight, and the store has caught up."""
+    core = engine.runtime.core
+    while core.ready or any(run.in_flight for run in core.table.open_runs()):  # noqa: ASYNC110
+        await asyncio.sleep(0.001)
+    await engine.count("id = 'none'")
+
+
+async def park_all(engine: Engine) -> None:
+    """Park the waiting runs now, which the engine would do only after they have waited for 5 s."""
+    runs, parking = engine.runtime.core.table, engine.runtime.scheduler.parking
+    await finish_work(engine)
+    while not all(run.held for run in runs.open_runs()):
+        parking.begin_pass()
+        parking.scan(runs.open_count)
+        await asyncio.sleep(0.01)
+        await finish_work(engine)
+
+
 async def times_s(directory: str, count: int) -> dict[str, float]:
     """Return the time of each call on `count` runs."""
     times: dict[str, float] = {}
 
     async def measure_call(name: str, call: Awaitable[BulkResult]) -> None:
+        await park_all(engine)
+        gc.collect()  # Otherwise the call would pay for the objects of the one before it.
         began_s = time.perf_counter()
         result = await call
+        await finish_work(engine)
         times[name] = time.perf_counter() - began_s
         assert result.done == count, (name, result)
 
@@ -58,7 +84,6 @@ async def times_s(directory: str, count: int) -> dict[str, float]:
         await asyncio.gather(*(engine.start(order, id_of("order", n)) for n in range(count)))
         await until(lambda: not engine.runtime.core.table.open_count)
         outages.clear()
-        await engine.count()  # The store catches up.
         orders = engine.bulk("workflow = 'order'")
         await measure_call("retry", orders.retry())
         await measure_call("signal", orders.signal("note"))
@@ -70,7 +95,6 @@ async def times_s(directory: str, count: int) -> dict[str, float]:
         await asyncio.gather(*(engine.start(invoice, id_of("invoice", n)) for n in range(count)))
         await until(lambda: not engine.runtime.core.ready)
         outages.clear()
-        await engine.count()
         await measure_call("retry_held", engine.bulk("held IS NOT NULL").retry())
     return times
 
