@@ -52,6 +52,7 @@ LATE_MODULES = (
     "fusee.search.resolve",
     "fusee.search.tokenizer",
     "fusee.store.search.executor",
+    "fusee.store.search.held",
     "fusee.store.search.overview",
     "fusee.store.search.sql",
     "fusee.wire.body",
