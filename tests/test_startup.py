@@ -1,4 +1,4 @@
-"""What a new process imports for a first result, and for `fusee runs list`."""
+"""What a new process imports and keeps for a first result, and for `fusee runs list`."""
 
 import json
 import shutil
@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import fusee
+from fusee.base.limits import KIB
 from fusee.runtime.late_imports import LATE_MODULES
 
 pytestmark = pytest.mark.real
@@ -67,6 +68,25 @@ gc.collect()
 fusee.Engine
 print(scans.count("start") - 1, gc.isenabled(), gc.get_freeze_count() >= frozen * 0.9)
 print(gc.get_freeze_count() <= frozen)
+"""
+BUFFERS = """
+import asyncio, sys, weakref
+from fusee import Engine
+from fusee.io.disk import aligned_memory
+
+regions, allocate = [], aligned_memory.aligned_memory
+
+def record(size):
+    regions.append((size, weakref.ref(region := allocate(size))))
+    return region
+
+async def main():
+    aligned_memory.aligned_memory = record
+    async with Engine.open(sys.argv[1], workflows=[]):
+        print(max(size for size, _ in regions))
+        print(max(size for size, region in regions if region() is not None))
+
+asyncio.run(main())
 """
 DEPLOYS = {
     "removed": "import shutil; shutil.rmtree('fusee')",
@@ -166,6 +186,12 @@ def test_a_run_and_closing_import_nothing(first_run):
     _, opened, closed = first_run
 
     assert closed - opened == set()
+
+
+def test_an_open_engine_has_freed_the_buffer_of_recovery(tmp_path):
+    largest, largest_kept = map(int, lines_of(BUFFERS, tmp_path / "d"))
+
+    assert largest_kept <= 256 * KIB < largest
 
 
 def test_a_list_imports_only_what_it_needs(first_run):

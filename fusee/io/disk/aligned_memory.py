@@ -72,6 +72,10 @@ class Staging:
         if len(region) <= FRAME_BYTES_MAX:
             self._free.append(region)
 
+    def clear(self) -> None:
+        """Drop the regions that are not borrowed."""
+        self._free.clear()
+
 
 def _grown(size_bytes: int) -> int:
     # Round up to a power of two, so that slowly growing frames do not need a new map each time.

@@ -131,6 +131,10 @@ class FileDevice:
         self._read_fds[file] = (self._open(file, os.O_RDONLY), False)
         return self.read(file, offset, size)
 
+    def release_buffers(self) -> None:
+        """Free the memory that reads have left for reuse. A later read allocates what it needs."""
+        self._staging.clear()
+
     def open_to_write(self, file: str) -> None:
         """Open a file ahead of its first write, while a failure is harmless. Raises OSError."""
         if file not in self._write_fds:

@@ -287,6 +287,7 @@ async def open_directory_backend(
         assert backend.log is not None
         # Open the file now, when a failure is harmless. Later it would fail the first write.
         device.open_to_write(backend.log.file)
+        device.release_buffers()  # Only recovery reads in large pieces.
         return backend
     except BaseException as error:
         if isinstance(error, StillWorking):
