@@ -12,6 +12,7 @@ from fusee.base.checksum import hash128
 from fusee.base.durations import seconds, to_us
 from fusee.base.errors import ConfigError
 from fusee.base.names import check_id, check_name
+from fusee.client.deferred_starts import check_debounce
 from fusee.embed.calls import StartView
 from fusee.embed.engine import Engine
 from fusee.embed.options import StartOptions
@@ -134,7 +135,7 @@ class BaseDatabase(StartView):
             sent = workflow.queue._as_default(options.run_options)  # pyright: ignore[reportPrivateUsage]
         if sent is not None and sent.queue is not None and not sent.queue.name:
             raise unknown_queue("", ())
-        return StartRequest(
+        request = StartRequest(
             _checked_id(workflow_id),
             workflow.name,
             options.version or workflow.version,
@@ -146,6 +147,8 @@ class BaseDatabase(StartView):
             workflow.retention_s,
             options=sent,
         )
+        check_debounce(request)
+        return request
 
     def _signal_request(
         self, workflow_id: str, signal: SignalSender[Any] | str, value: Any, signal_id: str | None

@@ -4,7 +4,8 @@ A row holds a whole request with its request ID, so delivering it twice changes 
 relay leases rows, delivers them, and then deletes them.
 
 Row IDs do not commit in order, so no relay remembers how far it has come. It always takes the
-lowest rows of the workflow IDs that have no leased or postponed row (DB-6).
+lowest rows of the workflow IDs that have no leased or postponed row (DB-6). A start in a queue
+also waits for the earlier starts of its lane, which its `action` names (DB-10).
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ import msgspec
 
 from fusee.api.requests import SignalRequest, StartRequest
 from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.client.deferred_starts import check_queue, holds_lane, lane_of, undefined_queue
 from fusee.integrations.connection import from_stored, to_stored
 
 if TYPE_CHECKING:
@@ -39,11 +41,20 @@ _INSERT = """
     ) VALUES (:outbox, :workflow_id, :action, :request, :now_us, 0, '', 0, '', false)"""
 _WAITING = "FROM fusee_outbox AS own WHERE outbox = :outbox AND is_refused = false"
 _FIND_DUE = f"""
-    SELECT id, workflow_id, length(request) {_WAITING} AND :now_us >= (
+    SELECT id, workflow_id, action, length(request) {_WAITING} AND id > :after AND :now_us >= (
         SELECT max(other.due_us) FROM fusee_outbox AS other
         WHERE other.workflow_id = own.workflow_id AND other.outbox = own.outbox
     ) ORDER BY id LIMIT {BATCH_ROWS_MAX}"""
 """With NOT EXISTS instead of `max`, PostgreSQL would read the whole backlog for each batch."""
+_FIND_SKIPPED = f"""
+    SELECT action, cause, min(id) FROM (
+        SELECT id, action, (
+            SELECT substr(other.error, 1, 20) FROM fusee_outbox AS other
+            WHERE other.workflow_id = own.workflow_id AND other.outbox = own.outbox
+            AND other.due_us > :now_us ORDER BY other.due_us DESC LIMIT 1
+        ) AS cause {_WAITING} AND id > :after AND id < :last AND id NOT IN ({{ids}})
+    ) AS skipped GROUP BY action, cause"""
+"""The rows that `_FIND_DUE` has passed over, with the error for which their IDs wait."""
 _LEASE = """
     UPDATE fusee_outbox SET lease = :lease, due_us = :until_us, attempts = attempts + 1
     WHERE id IN ({ids}) AND due_us <= :now_us AND is_refused = false"""
@@ -58,6 +69,19 @@ _RELEASE = """
     UPDATE fusee_outbox SET lease = '', due_us = 0, attempts = attempts - 1
     WHERE id IN ({ids}) AND lease = :lease"""
 _FIND_LEASED = f"SELECT id {_WAITING} AND lease != '' LIMIT 1"
+_QUEUES_ROW = "FROM fusee_results WHERE namespace = 'queues' AND step_key = :outbox"
+_WRITE_QUEUES = """
+    INSERT INTO fusee_results (namespace, step_key, result, check_us, unused_us)
+    VALUES ('queues', :outbox, :names, 0, 0)
+    ON CONFLICT (namespace, step_key) DO UPDATE SET result = :names"""
+_IN_QUEUE = " in queue "
+
+
+class _Due(NamedTuple):
+    id: int
+    workflow_id: str
+    action: str
+    size_bytes: int
 
 
 class Row(NamedTuple):
@@ -98,9 +122,12 @@ class Outbox:
         self.cipher = cipher
 
     async def add(self, connection: Connection, request: OutboxRequest) -> None:
-        """Write a row in the application's transaction."""
+        """Write a row in the application's transaction. Raises `UnknownQueue`."""
         if isinstance(request, StartRequest):
-            action = f"start {request.workflow}"
+            if name := undefined_queue(request):
+                check_queue(name, await self._read_queues(connection) or None)
+            lane = lane_of(request)
+            action = f"start {request.workflow}{lane and _IN_QUEUE}{lane}"
         else:
             action = f"signal {request.name}"
         place, notifies = self._place(request.workflow_id), self.driver.is_postgresql
@@ -115,6 +142,19 @@ class Outbox:
         if notifies:
             await connection.execute(f"NOTIFY {CHANNEL}")  # It is sent at the commit.
 
+    async def _read_queues(self, connection: Connection) -> list[str]:
+        rows = (await connection.execute(f"SELECT result {_QUEUES_ROW}", outbox=self.name)).rows
+        return msgspec.json.decode(bytes(rows[0][0]), type=list[str]) if rows else []
+
+    async def write_queues(self, names: list[str]) -> None:
+        """Tell the processes that write rows which queues the engine has (DB-11)."""
+        async with self.driver.begin() as connection:
+            if await self._read_queues(connection) == names:
+                return
+        async with self.driver.begin() as connection:
+            encoded = msgspec.json.encode(names)
+            await connection.execute(_WRITE_QUEUES, outbox=self.name, names=encoded)
+
     def request_of(self, row: Row) -> OutboxRequest:
         """Raises `KeyMissing`, `DecodeError`, or msgspec's error for a row of a later release."""
         request: OutboxRequest = _decode(
@@ -127,11 +167,9 @@ class Outbox:
 
     async def lease(self, batch: Batch, now_us: int) -> None:
         """Fill a batch with rows that are due."""
-        # Its own transaction: SQLite does not wait for a writer's lock after it has read.
-        async with self.driver.begin() as connection:
-            due = (await connection.execute(_FIND_DUE, outbox=self.name, now_us=now_us)).rows
-        before = accumulate((size for *_, size in due), initial=0)
-        batch.ids = [row[0] for row, size in zip(due, before, strict=False) if size < BATCH_BYTES]
+        due = await self._find_due(now_us)
+        before = accumulate((row.size_bytes for row in due), initial=0)
+        batch.ids = [row.id for row, size in zip(due, before, strict=False) if size < BATCH_BYTES]
         if not batch.ids:
             return
         async with self.driver.begin() as connection:
@@ -139,12 +177,29 @@ class Outbox:
             await connection.execute(_with_ids(_LEASE, batch.ids), lease=lease, **times)
             leased = await connection.execute(_with_ids(_READ_LEASED, batch.ids), lease=lease)
         rows = {row[0]: Row(*row) for row in leased.rows}
-        blocked: set[str] = set()
-        for row_id, workflow_id, _ in due:
-            if row_id not in rows:  # Another relay was faster, or the batch is full.
-                blocked.add(workflow_id)
-            elif workflow_id not in blocked:
-                batch.rows.append(rows[row_id])
+        order = _Order()
+        for one in due:
+            if one.id not in rows:  # Another relay was faster, or the batch is full.
+                order.hold(one.id, one.action, one.workflow_id)
+        batch.rows = [rows[one.id] for one in order.passing(due) if one.id in rows]
+
+    async def _find_due(self, now_us: int) -> list[_Due]:
+        """Return the lowest rows that wait for no earlier row of their IDs or their lanes."""
+        order, after = _Order(), 0
+        while True:
+            values = {"outbox": self.name, "now_us": now_us, "after": after}
+            # Its own transaction: SQLite does not wait for a writer's lock after it has read.
+            async with self.driver.begin() as connection:
+                page = [_Due(*row) for row in (await connection.execute(_FIND_DUE, **values)).rows]
+                if any(lane_in(one.action) for one in page) or (after and page):
+                    sql = _with_ids(_FIND_SKIPPED, [one.id for one in page])
+                    skipped = await connection.execute(sql, last=page[-1].id, **values)
+                    for action, cause, row_id in skipped.rows:
+                        if holds_lane(cause or ""):
+                            order.hold(row_id, action)
+            if (due := order.passing(page)) or len(page) < BATCH_ROWS_MAX:
+                return due
+            after = page[-1].id
 
     async def settle(self, batch: Batch) -> None:
         """Delete the delivered rows, note the errors of others, and release the rest."""
@@ -162,6 +217,37 @@ class Outbox:
         """Return whether a relay is delivering rows, or has ended while it did."""
         async with self.driver.begin() as connection:
             return bool((await connection.execute(_FIND_LEASED, outbox=self.name)).rows)
+
+
+class _Order:
+    """The workflow IDs and the lanes that wait, each with the lowest row for which it waits."""
+
+    def __init__(self) -> None:
+        self._ids: dict[str, int] = {}
+        self._lanes: dict[str, int] = {}
+
+    def hold(self, row_id: int, action: str, workflow_id: str | None = None) -> None:
+        """Make the later rows of a row's lane and ID wait for it."""
+        if lane := lane_in(action):
+            self._lanes[lane] = min(row_id, self._lanes.get(lane, row_id))
+        if workflow_id is not None:
+            self._ids[workflow_id] = min(row_id, self._ids.get(workflow_id, row_id))
+
+    def passing(self, rows: list[_Due]) -> list[_Due]:
+        """Return the rows that need not wait. Each of the others holds back those after it."""
+        passing: list[_Due] = []
+        for row in rows:
+            of_id, of_lane = self._ids.get(row.workflow_id), self._lanes.get(lane_in(row.action))
+            if any(first is not None and first < row.id for first in (of_id, of_lane)):
+                self.hold(row.id, row.action, row.workflow_id)
+            else:
+                passing.append(row)
+        return passing
+
+
+def lane_in(action: str) -> str:
+    """Return the lane that the action of a row names, or ""."""
+    return action.partition(_IN_QUEUE)[2] if action.startswith("start ") else ""
 
 
 def _with_ids(sql: str, ids: Iterable[int]) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from contextlib import suppress
 from contextvars import Context
+from enum import Enum, auto
 from typing import TYPE_CHECKING, Any, Final, Self, TypeVar
 
 from msgspec.structs import replace
@@ -15,10 +16,11 @@ from msgspec.structs import replace
 from fusee.api import requests
 from fusee.base import errors
 from fusee.base.logging import logger
+from fusee.client.deferred_starts import holds_lane
 from fusee.integrations import pruning
 from fusee.integrations.connection import is_clear, is_transient, run_inline, summary_of
 from fusee.integrations.notifications import listen
-from fusee.integrations.outbox import Batch, Failure
+from fusee.integrations.outbox import Batch, Failure, lane_in
 from fusee.io.host.wakeup import wake_loop
 
 if TYPE_CHECKING:
@@ -34,6 +36,8 @@ LOGGER = logger("fusee.database")
 RETRY_S_MIN, RETRY_S_MAX = 0.25, 30.0
 """The delay after a failure doubles within these bounds."""
 PRUNE_S = 60.0
+REPORT_S = 10.0
+"""How often a relay publishes the names of the queues."""
 STOP_S = 2.0
 """How long stopping waits for the batch in progress."""
 REFUSALS: Final = (
@@ -45,6 +49,20 @@ REFUSALS: Final = (
 """After any other error, time or a deploy may let the row pass."""
 _WITHOUT_DATA: Final = (*REFUSALS, errors.EngineError, errors.UnknownWorkflow, errors.KeyMissing)
 """The messages of these errors quote no payload, so they may be shown despite encryption."""
+
+
+class _End(Enum):
+    """What has become of a row of a batch. After the first alone, its ID goes on in that batch."""
+
+    DELIVERED = auto()
+    REFUSED = auto()
+    STUCK = auto()
+    """Its ID waits for something that may never come, so its lane goes on."""
+    WAITING = auto()
+    """Its ID and its lane wait for it."""
+
+
+Delivery = asyncio.Task[_End]
 
 
 class Relay:
@@ -99,7 +117,8 @@ class Relay:
                 await asyncio.wait((task,))
 
     async def _run(self) -> None:
-        jobs = [self._prune_and_wait, *([self._listen] if self._driver.is_postgresql else [])]
+        jobs = [self._publish_and_wait, self._prune_and_wait]
+        jobs += [self._listen] if self._driver.is_postgresql else []
         helpers = [asyncio.create_task(self._repeat(job)) for job in jobs]
         try:
             await self._repeat(self._deliver_or_wait)
@@ -143,6 +162,7 @@ class Relay:
                 if not await self._on_database(self._outbox.has_leased_rows):
                     break
                 await asyncio.sleep(min(self._poll_s, RETRY_S_MIN))
+            await self._publish_queues()
             await self._prune()
         finally:
             if self._task is None:
@@ -216,32 +236,55 @@ class Relay:
         await self._on_database(self._outbox.lease, batch, now_us)
         if not batch.ids:
             return False
-        by_id: dict[str, list[Row]] = {}
-        for row in batch.rows:
-            by_id.setdefault(row.workflow_id, []).append(row)
-        await asyncio.gather(*(self._deliver_rows(rows, batch) for rows in by_id.values()))
+        last_of_id: dict[str, Delivery] = {}
+        last_of_lane: dict[str, Delivery] = {}
+        async with asyncio.TaskGroup() as group:
+            for row in batch.rows:
+                lane = lane_in(row.action)
+                before = last_of_id.get(row.workflow_id), last_of_lane.get(lane)
+                last_of_id[row.workflow_id] = group.create_task(self._deliver(row, batch, *before))
+                if lane:
+                    last_of_lane[lane] = last_of_id[row.workflow_id]
         await self._on_database(self._outbox.settle, batch)
         return True
 
-    async def _deliver_rows(self, rows: list[Row], batch: Batch) -> None:
-        """Deliver the rows of one workflow ID in order, up to the first that fails (DB-6)."""
-        for row in rows:
-            try:
-                async with asyncio.timeout(self._lease_s):
-                    request = await self._checked_request(row)
-                    if self._environment.clock.wall_us() >= batch.until_us:
-                        return  # Another relay may have the row by now.
-                    await self._call(request)
-            except errors.EngineStopped:
-                batch.failed[row.id] = Failure("", due_us=0)
-                return
-            except Exception as error:
-                batch.failed[row.id] = self._report(row, error)
-                return
-            batch.delivered.append(row.id)
-            options = request.options if isinstance(request, requests.StartRequest) else None
-            if options is not None and options.debounce_us:
-                return  # Delete it first: the engine soon forgets one that the next row replaces.
+    async def _deliver(
+        self, row: Row, batch: Batch, of_id: Delivery | None, of_lane: Delivery | None
+    ) -> _End:
+        """Deliver a row after the previous rows of its ID (DB-6) and of its lane (DB-10)."""
+        if of_lane is not None and await of_lane is _End.WAITING:
+            return _End.WAITING
+        if of_id is not None and (before := await of_id) is not _End.DELIVERED:
+            return before if before is _End.STUCK else _End.WAITING
+        try:
+            async with asyncio.timeout(self._lease_s):
+                request = await self._checked_request(row)
+                if self._environment.clock.wall_us() >= batch.until_us:
+                    return _End.WAITING  # Another relay may have the row by now.
+                await self._call(request)
+        except errors.EngineStopped:
+            batch.failed[row.id] = Failure("", due_us=0)
+            return _End.WAITING
+        except Exception as error:
+            batch.failed[row.id] = failure = self._report(row, error)
+            if failure.due_us is None:
+                return _End.REFUSED
+            return _End.WAITING if holds_lane(failure.error) else _End.STUCK
+        batch.delivered.append(row.id)
+        options = request.options if isinstance(request, requests.StartRequest) else None
+        if options is not None and options.debounce_us:
+            # Delete it first: the engine soon forgets one that the next row replaces.
+            return _End.WAITING
+        return _End.DELIVERED
+
+    async def _publish_and_wait(self) -> None:
+        await self._publish_queues()
+        await asyncio.sleep(REPORT_S)
+
+    async def _publish_queues(self) -> None:
+        await self._own_namespace()
+        names = [queue.name for queue in await self._call(requests.ListQueuesRequest())]
+        await self._on_database(self._outbox.write_queues, names)
 
     async def _checked_request(self, row: Row) -> requests.Request[Any]:
         if self._outbox.cipher is not None and is_clear(row.request) and not self._has_seen_clear:

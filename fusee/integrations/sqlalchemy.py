@@ -151,6 +151,7 @@ class Database(BaseDatabase):
 
         Raises:
             PayloadMismatch: The arguments do not match the workflow's signature.
+            UnknownQueue: The queue is given by a name that neither this process nor the engine has.
             ConfigError: The database lacks Fusee's tables, or the session is in autocommit mode.
         """
         _check_session(session)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from fusee.base.checksum import hash_of_id
 from fusee.base.durations import to_us
-from fusee.base.limits import PRIORITY_MAX, QUEUE_KEY_SPACE
+from fusee.base.limits import PRIORITY_MAX, QUEUE_KEY_SPACE, QUEUE_NAMES_MAX
 from fusee.base.names import check_name
 from fusee.record.kinds import QueueOptions, QueueRule
 from fusee.sdk.limits import check_count, check_period
@@ -25,6 +25,10 @@ if TYPE_CHECKING:
     from fusee.api.run_options import RunOptions
     from fusee.sdk.retry import Duration
     from fusee.sdk.workflow import Workflow
+
+DEFINED_NAMES: set[str] = set()
+"""The queues that this process has defined. A deferred start in one needs no check (SQ-6)."""
+DEFINED_NAMES_MAX = 10 * QUEUE_NAMES_MAX
 
 
 class Queue:
@@ -67,6 +71,8 @@ class Queue:
         self.options = QueueOptions(self.rule.name)
         if rate is None and (self.rule.per_us, burst) != (1_000_000, 1):
             raise ValueError(f"queue {name!r}: per= and burst= belong to a rate; give rate= too")
+        if len(DEFINED_NAMES) < DEFINED_NAMES_MAX:
+            DEFINED_NAMES.add(self.name)
 
     @property
     def name(self) -> str:

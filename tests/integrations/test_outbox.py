@@ -302,7 +302,7 @@ async def test_starts_wait_in_their_queue_by_priority_and_are_debounced(app):
         await sql.start(report, "high", "high", priority=5)
         for text in ("dra", "draf", "draft"):
             await sql.start(report, "debounced", text, debounce=0.001, priority=-1)
-        await sql.start(report, "misspelt", "a", queue="reprots")
+        await sql.start(report, "undeployed", "a", queue=fusee.Queue("undeployed"))
 
     async with Engine.open(":memory:", workflows=[report]) as engine:
         reported.clear()
@@ -314,8 +314,73 @@ async def test_starts_wait_in_their_queue_by_priority_and_are_debounced(app):
 
     assert reported == ["high", "low", "draft"]
     ((name, is_refused, error),) = rows_of(app)
-    assert (name, is_refused) == ("misspelt", False)
-    assert "there is no queue 'reprots'" in error
+    assert (name, is_refused) == ("undeployed", False)
+    assert "there is no queue 'undeployed'" in error
+
+
+@in_loop
+async def test_the_name_of_a_queue_is_checked_against_those_that_a_relay_has_seen(app, monkeypatch):
+    def start(name, queue):
+        return app.transact(lambda sql: sql.start(cart, name, name, queue=queue))
+
+    monkeypatch.setattr("fusee.sdk.queues.DEFINED_NAMES", set())  # As in a web tier.
+    await start("before any relay", "reports")
+    async with Engine.open(":memory:", workflows=[cart, report]) as engine, app.db.relay(engine):
+        await until(lambda: app.query("SELECT * FROM fusee_results") and not rows_of(app))
+
+    with pytest.raises(fusee.UnknownQueue, match=r"no queue 'exports' \(known: reports\)"):
+        await start("unknown", "exports")
+    await start("by name", "reports")
+    await start("before its deploy", fusee.Queue("exports"))
+
+    assert [name for name, *_ in rows_of(app)] == ["by name", "before its deploy"]
+
+
+@in_loop
+async def test_starts_of_one_key_join_their_queue_in_order_whatever_delays_them(app, monkeypatch):
+    monkeypatch.setattr("fusee.integrations.outbox.BATCH_BYTES", 500)
+    names = [f"run-{n}" for n in range(12)]
+    troubles = {"run-1": fusee.Overloaded("full"), "run-5": None, "run-8": None}
+
+    async def disturb(handler, request):
+        if request.workflow_id in troubles:
+            if error := troubles.pop(request.workflow_id):
+                raise error
+            await asyncio.sleep(0.05)
+        return await handler(request)
+
+    async def write(sql):
+        await sql.start(unreleased, "stuck", queue=reports)
+        for name in names:
+            await sql.start(report, name, name)
+
+    await app.transact(write)
+    async with Engine.open(":memory:", workflows=[report]) as engine:
+        reported.clear()
+        engine.runtime.local.wrap(disturb, StartRequest)
+        async with app.db.relay(engine, poll=0.01), app.db.relay(engine, poll=0.01):
+            await until(lambda: len(reported) == len(names))
+
+    assert reported == names
+
+
+@with_one_driver
+@in_loop
+async def test_a_lane_that_waits_for_a_leased_row_holds_back_nothing_else(app):
+    async def write(sql):
+        for number in range(BATCH_ROWS_MAX + 5):
+            await sql.start(report, f"run-{number}", "a")
+        await sql.signal("run-0", item, "behind its start")
+        await sql.start(report, "other key", "a", queue=reports.key("ben"))
+        await sql.start(report, "other priority", "a", priority=1)
+        await sql.start(cart, "no queue", "a")
+
+    await app.transact(lambda sql: sql.start(report, "first", "a"))
+    await app.db._outbox.lease(Batch("another relay", until_us=2**62), now_us=1)
+    await app.transact(write)
+    await app.db._outbox.lease(batch := Batch("lease", until_us=2), now_us=1)
+
+    assert [row.workflow_id for row in batch.rows] == ["other key", "other priority", "no queue"]
 
 
 @with_one_driver
@@ -329,6 +394,8 @@ async def test_bad_input_is_refused_before_a_row_is_written(app):
         (lambda sql: sql.start(cart, "a", "a", reuse="sometimes"), ValueError),
         (lambda sql: sql.start(cart, "a", "a", priority=1), fusee.UnknownQueue),
         (lambda sql: sql.start(report, "a", "a", priority=10**9), ValueError),
+        (lambda sql: sql.start(cart, "a", "a", queue="reprots"), fusee.UnknownQueue),
+        (lambda sql: sql.start(cart, "a", "a" * 2**20, debounce=1), fusee.PayloadTooLarge),
         (lambda sql: sql.signal("a", item, 5), fusee.EncodeError),
         (lambda sql: sql.signal("a", item, "tea", signal_id=""), ValueError),
     ]:

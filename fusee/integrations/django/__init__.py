@@ -88,6 +88,7 @@ class Database(BaseDatabase):
         Raises:
             TransactionManagementError: The call is outside `transaction.atomic`.
             PayloadMismatch: The arguments do not match the workflow's signature.
+            UnknownQueue: The queue is given by a name that neither this process nor the engine has.
             ConfigError: The database lacks Fusee's tables.
         """
         self._add(self._start_request(workflow, workflow_id, args, kwargs))
