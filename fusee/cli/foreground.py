@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
 from typing import TYPE_CHECKING
 
 import click
@@ -12,6 +13,7 @@ from fusee.cli.stop_requests import StopRequests
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
+    from contextlib import AbstractAsyncContextManager
 
     from fusee.embed.engine import Engine
     from fusee.server import Server
@@ -21,11 +23,12 @@ async def run_until_stopped(
     engine: Engine | Server,
     on_open: Callable[[asyncio.Event], Awaitable[None]],
     stop_fd: int | None = None,
+    beside: AbstractAsyncContextManager[None] | None = None,
 ) -> bool:
     """Run until SIGINT or SIGTERM. Return whether a second signal interrupted the shutdown.
 
     `on_open` is awaited once the engine is open. Its argument is an event that the first stop
-    request sets.
+    request sets. `beside` is entered before that, and left before the engine closes.
     """
     asked = asyncio.Event()
     closing: asyncio.Task[None] | None = None
@@ -37,8 +40,9 @@ async def run_until_stopped(
 
     StopRequests(stop, stop_fd)
     async with engine:
-        await on_open(asked)
-        await asked.wait()
+        async with beside or nullcontext():
+            await on_open(asked)
+            await asked.wait()
         if running := _count_running_steps(engine):
             text = (
                 f"stopping: {running} step functions still run; press Ctrl-C again to interrupt"

@@ -17,6 +17,7 @@ from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
 from fusee.cli.host_config import config_option, loaded_config
 from fusee.cli.options import LOG_FORMAT, log_level_option
+from fusee.cli.relays import Relays, relay_arguments, relay_options
 from fusee.cli.supervisor import (
     FD_OPTION,
     end_with_supervisor,
@@ -47,6 +48,7 @@ LOGGER = logger("fusee")
     help="With --workers: the first worker serves its probes and metrics here, and the others at"
     " the following ports.",
 )
+@relay_options
 @click.option(FD_OPTION, type=int, hidden=True, help="The socket to the supervising process.")
 @log_level_option
 @click.pass_context
@@ -55,6 +57,8 @@ def run(
     target: str,
     workers: int | None,
     worker_health: str | None,
+    relays: tuple[str, ...],
+    no_relay: bool,
     supervisor_fd: int | None,
     log_level: str,
 ) -> None:
@@ -76,11 +80,13 @@ def run(
 
         split_target(target)
         _set_up_logging(log_level, LOG_FORMAT, loaded.warnings)
-        ctx.exit(run_workers(loaded, [target, f"--log-level={log_level}"], workers, worker_health))
+        arguments = [target, f"--log-level={log_level}", *relay_arguments(relays, no_relay)]
+        ctx.exit(run_workers(loaded, arguments, workers, worker_health))
     if supervisor_fd is not None:
         end_with_supervisor()
         os.set_inheritable(supervisor_fd, False)
     workflows = load_workflows(target)
+    relayed = Relays(relays, no_relay)
     if supervisor_fd is None:
         _set_up_logging(log_level, LOG_FORMAT, loaded.warnings)
     else:  # All workers write to one stream, and the supervisor has logged the warnings.
@@ -113,7 +119,9 @@ def run(
     if cluster is not None:
         resource |= {"fusee.cluster": cluster.name, "fusee.replica": cluster.me}
     with exporting(resource), asyncio.Runner(loop_factory=new_loop) as runner:
-        if runner.run(run_until_stopped(engine, report_open, supervisor_fd)):
+        if runner.run(
+            run_until_stopped(engine, report_open, supervisor_fd, relayed.running(engine))
+        ):
             ctx.exit(ExitCode.INTERRUPTED)
 
 

@@ -6,6 +6,7 @@ import functools
 import inspect
 import os
 from typing import TYPE_CHECKING, Any, TypedDict
+from weakref import WeakKeyDictionary
 
 from fusee.api.requests import SignalRequest, StartRequest
 from fusee.base.checksum import hash128
@@ -40,6 +41,9 @@ if TYPE_CHECKING:
     from fusee.sdk.retry import Duration, Retry
 
 POLL_S, POLL_WITH_NOTIFICATIONS_S = 0.1, 1.0
+DEFAULT_OUTBOX = "default"
+OUTBOX_NAMES: WeakKeyDictionary[BaseDatabase, str] = WeakKeyDictionary()
+"""The databases of this process, among which `fusee run` and `fusee dev` choose one to relay."""
 
 
 class StepOptions(TypedDict, total=False):
@@ -60,6 +64,7 @@ class BaseDatabase(StartView):
         cipher = None if key is None else cipher_of(load_keys(key))
         self._outbox = Outbox(driver, check_name(outbox, what="name of the outbox"), cipher)
         self._options = StartOptions()
+        OUTBOX_NAMES[self] = outbox
 
     def relay(
         self,
@@ -67,7 +72,7 @@ class BaseDatabase(StartView):
         *,
         poll: Duration | None = None,
         lease: Duration = "10s",
-        keep: Duration = "7d",
+        keep: Duration | None = "7d",
     ) -> Relay:
         """Return a relay, which delivers the outbox to an engine and deletes old step results.
 
@@ -78,7 +83,8 @@ class BaseDatabase(StartView):
             lease: How long other relays leave the rows alone that this one has taken. After a
                 crash, those rows are delayed by this time.
             keep: The least time for which a step's result outlives its run. The result is also
-                kept while the engine's backup could restore the run.
+                kept while the engine's backup could restore the run. With None, this relay
+                deletes no results.
 
         Raises:
             ConfigError: The engine has an encryption key, and this database has none.
@@ -98,7 +104,8 @@ class BaseDatabase(StartView):
             poll = POLL_WITH_NOTIFICATIONS_S if self._outbox.driver.is_postgresql else POLL_S
         if not (seconds(poll) and seconds(lease)):
             raise ValueError(f"poll={poll!r}, lease={lease!r}: both must be more than zero")
-        return Relay(self._outbox, engine, seconds(poll), seconds(lease), to_us(keep))
+        keep_us = None if keep is None else to_us(keep)
+        return Relay(self._outbox, engine, seconds(poll), seconds(lease), keep_us)
 
     def _step(self, function: Any, options: dict[str, Any], *, takes_session: bool) -> Any:
         """Return a transactional step, or without a function the decorator that makes one."""

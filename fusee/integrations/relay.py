@@ -73,7 +73,7 @@ class Relay:
     """
 
     def __init__(
-        self, outbox: Outbox, engine: Engine, poll_s: float, lease_s: float, keep_us: int
+        self, outbox: Outbox, engine: Engine, poll_s: float, lease_s: float, keep_us: int | None
     ) -> None:
         self._outbox = outbox
         self._driver = outbox.driver
@@ -332,6 +332,8 @@ class Relay:
 
     async def _prune(self) -> None:
         """Check all results that are due (DB-8)."""
+        if self._keep_us is None:
+            return
         namespace, clock = await self._own_namespace(), self._environment.clock
         due_us = clock.wall_us()
         while rows := await self._on_database(pruning.find_due, self._driver, namespace, due_us):

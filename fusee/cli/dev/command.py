@@ -26,6 +26,7 @@ from fusee.cli.host_config import config_defaults, loaded_config
 from fusee.cli.key_option import key_file, key_option
 from fusee.cli.options import Seconds, output_option, own_dir_option
 from fusee.cli.output import JSON, TABLE, print_json, print_tsv, print_warning
+from fusee.cli.relays import Relays, relay_arguments, relay_options
 from fusee.embed.engine import Engine
 from fusee.sdk.workflow import Workflow
 from fusee.web.api import PREFIX
@@ -92,6 +93,7 @@ class StartupBanner(msgspec.Struct, frozen=True):
 )
 @click.option("--no-ui", is_flag=True, help="Serve no web UI, and the HTTP API only if api is set.")
 @click.option("--no-api", is_flag=True, help="Do not serve the HTTP API.")
+@relay_options
 @click.option("--stop-fd", type=int, hidden=True, help="The pipe for stop requests of --reload.")
 @output_option
 @click.pass_context
@@ -105,6 +107,8 @@ def dev(
     ui_actions: bool,
     no_ui: bool,
     no_api: bool,
+    relays: tuple[str, ...],
+    no_relay: bool,
     stop_fd: int | None,
     output: str,
 ) -> None:
@@ -117,13 +121,14 @@ def dev(
     if reloads:
         arguments = ["--dir", str(directory), "--drain", str(drain_s), "--output", output, "--"]
         flags = {"--ui-actions": ui_actions, "--no-ui": no_ui, "--no-api": no_api}
-        arguments[:0] = [flag for flag in flags if flags[flag]]
+        arguments[:0] = [flag for flag in flags if flags[flag]] + relay_arguments(relays, no_relay)
         if ui_port is not None:
             arguments[:0] = ["--ui-port", str(ui_port)]
         if keys is not None:
             arguments = ["--key-file", str(keys), *arguments]
         ctx.exit(run_reloading(arguments, target, drain_s))
     workflows = load_workflows(target)
+    relayed = Relays(relays, no_relay)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     web = config_defaults().web
     web = dataclasses.replace(web, actions=ui_actions or web.actions)
@@ -140,7 +145,7 @@ def dev(
         await _wait_for_replay(engine.runtime, asked)
         _print_banner(_startup_banner(engine.runtime, directory, workflows, ui, api), output)
 
-    if asyncio.run(run_until_stopped(engine, report_open, stop_fd)):
+    if asyncio.run(run_until_stopped(engine, report_open, stop_fd, relayed.running(engine))):
         ctx.exit(ExitCode.INTERRUPTED)
 
 
