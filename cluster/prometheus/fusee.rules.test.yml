@@ -403,6 +403,31 @@ tests:
               runbook: docs/monitoring.md#fuseestoredcallrefused
       - {alertname: FuseeStoredCallRefused, eval_time: 70m, exp_alerts: []}
 
+  - name: an old or a refused row of an outbox is an alert until it is gone
+    interval: 1m
+    input_series:
+      - {series: 'fusee_outbox_oldest_row_age_seconds{cluster="c", outbox="default"}', values: 0+60x15 0x10}
+      - {series: 'fusee_outbox_refused_rows{cluster="c", outbox="default"}', values: 0x9 1x5 0x10}
+    alert_rule_test:
+      - {alertname: FuseeOutboxStalled, eval_time: 9m, exp_alerts: []}
+      - alertname: FuseeOutboxStalled
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, outbox: default}
+            exp_annotations:
+              summary: 'A row of the outbox default has waited for over 10 minutes: see its error in the table'
+              runbook: docs/monitoring.md#fuseeoutboxstalled
+      - {alertname: FuseeOutboxStalled, eval_time: 20m, exp_alerts: []}
+      - {alertname: FuseeOutboxRowRefused, eval_time: 9m, exp_alerts: []}
+      - alertname: FuseeOutboxRowRefused
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: c, outbox: default}
+            exp_annotations:
+              summary: 'The engine has refused a row of the outbox default: see its error in the table'
+              runbook: docs/monitoring.md#fuseeoutboxrowrefused
+      - {alertname: FuseeOutboxRowRefused, eval_time: 20m, exp_alerts: []}
+
   - name: a worker that is replaced is no alert, and one that stays lost is one
     interval: 1m
     input_series:

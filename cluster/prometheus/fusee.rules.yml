@@ -280,6 +280,18 @@ groups:
         annotations:
           summary: 'A worker of {{ $labels.cluster }} has refused a stored start or signal: see fusee calls list --refused'
           runbook: docs/monitoring.md#fuseestoredcallrefused
+      - alert: FuseeOutboxStalled
+        expr: max by (cluster, outbox) (fusee_outbox_oldest_row_age_seconds) > 600
+        labels: {severity: warning}
+        annotations:
+          summary: 'A row of the outbox {{ $labels.outbox }} has waited for over 10 minutes: see its error in the table'
+          runbook: docs/monitoring.md#fuseeoutboxstalled
+      - alert: FuseeOutboxRowRefused
+        expr: max by (cluster, outbox) (fusee_outbox_refused_rows) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: 'The engine has refused a row of the outbox {{ $labels.outbox }}: see its error in the table'
+          runbook: docs/monitoring.md#fuseeoutboxrowrefused
       - alert: FuseeWorkerLost
         expr: max by (cluster) (fusee_problem{code="worker_lost"}) == 1
         for: 5m

@@ -138,6 +138,16 @@ class QueueUsage:
     waited_s: float
 
 
+@dataclass(frozen=True, slots=True)
+class OutboxUsage:
+    """The rows of one outbox table, as a relay has last counted them."""
+
+    waiting: int
+    refused: int
+    oldest_age_s: float
+    """The age of the oldest waiting row, or 0."""
+
+
 class Measurements:
     """Everything that one engine has measured since it was opened. None means not known."""
 
@@ -156,6 +166,8 @@ class Measurements:
         """By name. It is replaced as a whole, never changed."""
         self.queues: dict[str, QueueUsage] = {}
         """The same for the queues."""
+        self.outboxes: dict[str, OutboxUsage] = {}
+        """The same for the outboxes that relays of this engine deliver."""
         self.schedules: dict[str, Counter[str]] = {OTHER_WORKFLOW: Counter()}
         """The events of each schedule. A new name replaces the dict, and never changes it."""
         self.workers: WorkerReport | None = None

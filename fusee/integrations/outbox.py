@@ -18,6 +18,7 @@ import msgspec
 
 from fusee.api.requests import SignalRequest, StartRequest
 from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.base.measurements import OutboxUsage
 from fusee.client.deferred_starts import check_queue, holds_lane, lane_of, undefined_queue
 from fusee.integrations.connection import from_stored, to_stored
 
@@ -69,6 +70,9 @@ _RELEASE = """
     UPDATE fusee_outbox SET lease = '', due_us = 0, attempts = attempts - 1
     WHERE id IN ({ids}) AND lease = :lease"""
 _FIND_LEASED = f"SELECT id {_WAITING} AND lease != '' LIMIT 1"
+_COUNT = """
+    SELECT is_refused, count(*), min(created_us) FROM fusee_outbox
+    WHERE outbox = :outbox GROUP BY is_refused"""
 _QUEUES_ROW = "FROM fusee_results WHERE namespace = 'queues' AND step_key = :outbox"
 _WRITE_QUEUES = """
     INSERT INTO fusee_results (namespace, step_key, result, check_us, unused_us)
@@ -212,6 +216,14 @@ class Outbox:
                 await connection.execute(_REPORT, id=row_id, lease=lease, **report)
             if len(batch.delivered) + len(batch.failed) < len(batch.ids):
                 await connection.execute(_with_ids(_RELEASE, batch.ids), lease=lease)
+
+    async def usage(self, now_us: int) -> OutboxUsage:
+        """Count the rows. This reads all of them."""
+        async with self.driver.begin() as connection:
+            rows = (await connection.execute(_COUNT, outbox=self.name)).rows
+        found = {bool(is_refused): (count, created_us) for is_refused, count, created_us in rows}
+        (waiting, oldest_us), (refused, _) = found.get(False, (0, now_us)), found.get(True, (0, 0))
+        return OutboxUsage(waiting, refused, max(0, now_us - oldest_us) / 1e6)
 
     async def has_leased_rows(self) -> bool:
         """Return whether a relay is delivering rows, or has ended while it did."""

@@ -26,6 +26,7 @@ from fusee.io.host.wakeup import wake_loop
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Coroutine
 
+    from fusee.base.measurements import Measurements, OutboxUsage
     from fusee.embed.engine import Engine
     from fusee.integrations.outbox import Outbox, Row
     from fusee.io.host.environment import Threads
@@ -37,7 +38,7 @@ RETRY_S_MIN, RETRY_S_MAX = 0.25, 30.0
 """The delay after a failure doubles within these bounds."""
 PRUNE_S = 60.0
 REPORT_S = 10.0
-"""How often a relay publishes the names of the queues."""
+"""How often a relay publishes the names of the queues, and counts the rows for the metrics."""
 STOP_S = 2.0
 """How long stopping waits for the batch in progress."""
 REFUSALS: Final = (
@@ -89,6 +90,7 @@ class Relay:
         self._has_news = asyncio.Event()
         self._is_stopping = False
         self._has_seen_clear = False
+        self._measurements: Measurements | None = None
 
     # ------------------------------------------------------------ starting and stopping
 
@@ -117,7 +119,7 @@ class Relay:
                 await asyncio.wait((task,))
 
     async def _run(self) -> None:
-        jobs = [self._publish_and_wait, self._prune_and_wait]
+        jobs = [self._publish_and_wait, self._measure_and_wait, self._prune_and_wait]
         jobs += [self._listen] if self._driver.is_postgresql else []
         helpers = [asyncio.create_task(self._repeat(job)) for job in jobs]
         try:
@@ -127,6 +129,7 @@ class Relay:
             for helper in helpers:
                 helper.cancel()
             self._close_thread()
+            self._show_usage(None)
             await asyncio.wait(helpers)
 
     def start(self) -> None:
@@ -277,15 +280,6 @@ class Relay:
             return _End.WAITING
         return _End.DELIVERED
 
-    async def _publish_and_wait(self) -> None:
-        await self._publish_queues()
-        await asyncio.sleep(REPORT_S)
-
-    async def _publish_queues(self) -> None:
-        await self._own_namespace()
-        names = [queue.name for queue in await self._call(requests.ListQueuesRequest())]
-        await self._on_database(self._outbox.write_queues, names)
-
     async def _checked_request(self, row: Row) -> requests.Request[Any]:
         if self._outbox.cipher is not None and is_clear(row.request) and not self._has_seen_clear:
             self._has_seen_clear = True
@@ -323,6 +317,32 @@ class Relay:
         delay_s = _delay_s(row.attempts)
         LOGGER.warning("%s was not delivered, and is tried again in %g s: %s", what, delay_s, text)
         return Failure(text, self._environment.clock.wall_us() + int(delay_s * 1e6))
+
+    # ------------------------------------------------------------ reports
+
+    async def _publish_and_wait(self) -> None:
+        await self._publish_queues()
+        await asyncio.sleep(REPORT_S)
+
+    async def _publish_queues(self) -> None:
+        await self._own_namespace()
+        names = [queue.name for queue in await self._call(requests.ListQueuesRequest())]
+        await self._on_database(self._outbox.write_queues, names)
+
+    async def _measure_and_wait(self) -> None:
+        """Count the rows without a call to the engine, which may be unable to answer."""
+        with suppress(errors.EngineError):  # A replica may still wait for its group.
+            self._measurements = self._engine.runtime.measurements
+        if self._measurements is not None:
+            now_us = self._environment.clock.wall_us()
+            self._show_usage(await self._on_database(self._outbox.usage, now_us))
+        await asyncio.sleep(REPORT_S)
+
+    def _show_usage(self, usage: OutboxUsage | None) -> None:
+        if (measurements := self._measurements) is not None:
+            name = self._outbox.name
+            others = {one: its for one, its in measurements.outboxes.items() if one != name}
+            measurements.outboxes = others if usage is None else {**others, name: usage}
 
     # ------------------------------------------------------------ results
 

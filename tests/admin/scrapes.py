@@ -14,6 +14,7 @@ from fusee.base.measurements import (
     DiskUsage,
     LimitUsage,
     Measurements,
+    OutboxUsage,
     QueueUsage,
 )
 from fusee.base.worker_report import WorkerInfo, WorkerReport
@@ -90,6 +91,7 @@ def knowing_everything() -> Vitals:
     measurements.is_encrypted, measurements.key_ids = True, ("6e128348",)
     measurements.queues = {"reports": QueueUsage(20, 10.0, False, 3, 50, 7, 1.5)}
     measurements.pools = {"gpu": (4, 2)}
+    measurements.outboxes = {"default": OutboxUsage(3, 1, 2.5)}
     measurements.limits = {
         "crawl": LimitUsage(20, None, 20, 3, 50, 1.5),
         "llm": LimitUsage(None, 10.0, None, 0, 7, 0.0),

@@ -25,6 +25,7 @@ from tests.integrations.apps import (
     with_each_driver,
     with_one_driver,
 )
+from tests.metrics.test_counters import measured, scraped
 from tests.support.aio import in_loop
 
 item = Signal[str]("item")
@@ -246,6 +247,30 @@ async def test_a_start_of_an_unknown_workflow_waits_for_a_deploy_and_keeps_its_p
     async with Engine.open(":memory:", workflows=[unreleased]) as engine, app.db.relay(engine):
         await until(lambda: not rows_of(app))
         assert await engine.get(unreleased, "a").result() == "tea"
+
+
+@in_loop
+async def test_the_metrics_count_waiting_and_refused_rows_while_a_relay_runs(app):
+    async def write(sql):
+        await sql.signal("nobody", item, "tea")
+        await sql.start(unreleased, "a")
+        await sql.signal("a", item, "tea")
+
+    def usage():
+        found, names = scraped(engine), ("waiting_rows", "refused_rows", "oldest_row_age_seconds")
+        return [found.get(f"fusee_outbox_{name}", outbox="default") for name in names]
+
+    await app.transact(write)
+    app.query("UPDATE fusee_outbox SET created_us = created_us - 3600000000")
+    app.query("UPDATE fusee_outbox SET created_us = 0 WHERE workflow_id = 'nobody'")
+    async with measured(opened()) as engine:
+        await app.db.relay(engine).drain()
+        async with app.db.relay(engine):
+            await until(lambda: engine.runtime.measurements.outboxes)
+            waiting, refused, age_s = usage()
+
+        assert (waiting, refused, age_s // 3600) == (2, 1, 1)
+        assert engine.runtime.measurements.outboxes == {}
 
 
 @with_one_driver

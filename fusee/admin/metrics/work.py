@@ -26,6 +26,7 @@ if TYPE_CHECKING:
         Histogram,
         LimitUsage,
         Measurements,
+        OutboxUsage,
         PeerTraffic,
         QueueUsage,
     )
@@ -59,6 +60,10 @@ def _of_disk(read: Callable[[DiskUsage], int]) -> Callable[[Vitals], Samples]:
 
 def _by_queue(read: Callable[[QueueUsage], float | None]) -> Callable[[Vitals], Samples]:
     return _measured(lambda it: {(name,): read(usage) for name, usage in it.queues.items()})
+
+
+def _by_outbox(read: Callable[[OutboxUsage], float]) -> Callable[[Vitals], Samples]:
+    return _measured(lambda it: {(name,): read(usage) for name, usage in it.outboxes.items()})
 
 
 def _by_limit(read: Callable[[LimitUsage], float | None]) -> Callable[[Vitals], Samples]:
@@ -299,6 +304,24 @@ WORK_METRICS = (
         "Attempts of remote steps that step workers run. Primary only.",
         _measured(lambda it: {(pool,): running for pool, (_, running) in it.pools.items()}),
         ("pool",),
+    ),
+    Metric(
+        "fusee_outbox_waiting_rows",
+        "Rows of the outbox table that wait for delivery.",
+        _by_outbox(lambda usage: usage.waiting),
+        ("outbox",),
+    ),
+    Metric(
+        "fusee_outbox_oldest_row_age_seconds",
+        "The age of the oldest row that waits for delivery, or 0.",
+        _by_outbox(lambda usage: usage.oldest_age_s),
+        ("outbox",),
+    ),
+    Metric(
+        "fusee_outbox_refused_rows",
+        "Rows of the outbox table that the engine has refused, and that are not tried again.",
+        _by_outbox(lambda usage: usage.refused),
+        ("outbox",),
     ),
     Metric(
         "fusee_schedule_starts_total",
