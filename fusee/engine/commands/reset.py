@@ -11,6 +11,7 @@ A held run needs no copy unless the failure of a step holds it. Its retry only l
 from __future__ import annotations
 
 from contextlib import suppress
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -97,7 +98,7 @@ def reset(
     check_level(core, "reset()")
     if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
         return repeated
-    source = _newest_run(core, workflow_id, ordinal)
+    source = _check_newest(core, workflow_id, ordinal, core.table.find(workflow_id, ordinal))
     check_source(core, source, version, versions_of)
     records, history = read_source(core, source)
     timeout_us = renewed_timeout_us(core, source, history)
@@ -127,7 +128,7 @@ def retry(
     earlier = core.table.find(workflow_id, ordinal)
     if earlier is not None and _was_retried(core, earlier, request_id):
         return ResetResult(ordinal), ticket_of(core, earlier)
-    run = _newest_run(core, workflow_id, ordinal)
+    run = _check_newest(core, workflow_id, ordinal, earlier)
     if run.first_ordinal > member:
         raise _not_newest(core, workflow_id, member)
     if run.closed_status is None:
@@ -191,9 +192,10 @@ def _not_newest(core: Core, workflow_id: str, ordinal: int) -> CommandRefusal:
     return CommandRefusal(error, core.log.appended)
 
 
-def _newest_run(core: Core, workflow_id: str, ordinal: int) -> RunState | FinishedRun:
-    """Return a run, if it is the newest of its ID and has all of its inherited journal."""
-    run = core.table.find(workflow_id, ordinal)
+def _check_newest(
+    core: Core, workflow_id: str, ordinal: int, run: RunState | FinishedRun | None
+) -> RunState | FinishedRun:
+    """Return a found run, if it is the newest of its ID and has all of its inherited journal."""
     if run is None:
         raise CommandRefusal(not_found(core.table, workflow_id, ordinal), core.log.appended)
     if ordinal != core.table.last_ordinal(workflow_id):
@@ -315,8 +317,8 @@ def _was_retried(core: Core, run: RunState | FinishedRun, request_id: bytes) -> 
     A repeated bulk call names the run that its first attempt has led to (BK-2).
     """
     before = max(run.first_ordinal - 1, run.ordinal - RETRY_RUNS_MAX)
-    chain = (core.table.find(run.workflow_id, one) for one in range(run.ordinal, before, -1))
-    return any(one is not None and has_request(one, request_id) for one in chain)
+    earlier = (core.table.find(run.workflow_id, one) for one in range(run.ordinal - 1, before, -1))
+    return any(one is not None and has_request(one, request_id) for one in chain([run], earlier))
 
 
 # ---------------------------------------------------------------- a held run
