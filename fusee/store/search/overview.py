@@ -71,11 +71,24 @@ WHERE has_text = 1 AND state = ? AND workflow = ? AND step = ? AND error_type = 
 ORDER BY count DESC, error_text DESC LIMIT ?
 """
 _ACTIVITY = """
-SELECT json_group_array(json_array(workflow, interval - ?, status, bin, count)) FROM activity
-WHERE interval_s = ? AND interval IN (SELECT value FROM json_each(?))
+FROM activity WHERE interval_s = ? AND interval IN (SELECT value FROM json_each(?))
 AND workflow IN (SELECT value FROM json_each(?)) AND count > 0
 """
-_decode_activity = msgspec.json.Decoder(list[tuple[str, int, int, int, int]]).decode
+_SERIES = f"""
+SELECT json_group_array(json_array(workflow, interval, status, total)) FROM (
+    SELECT workflow, interval, status, sum(count) AS total {_ACTIVITY}
+    GROUP BY interval, workflow, status
+)
+"""
+_DURATIONS = f"""
+SELECT json_group_array(json_array(workflow, bin, total)) FROM (
+    SELECT workflow, bin, sum(count) AS total {_ACTIVITY} AND status = {Status.COMPLETED:d}
+    GROUP BY workflow, bin
+)
+"""
+"""SQLite adds up the rows of `activity`, because more runs fill more of the bins of durations."""
+_decode_series = msgspec.json.Decoder(list[tuple[str, int, int, int]]).decode
+_decode_durations = msgspec.json.Decoder(list[tuple[str, int, int]]).decode
 
 
 class _Group(NamedTuple):
@@ -164,15 +177,17 @@ class RollupReader:
 
     def _activity(self, names: list[str], period: Period, begin: int) -> list[WorkflowActivity]:
         intervals = list(range(begin, begin + period.intervals))
-        asked = (msgspec.json.encode(one).decode() for one in (intervals, names))
-        (found,) = self._execute(Sql(_ACTIVITY, (begin, period.interval_s, *asked)))
+        lists = (msgspec.json.encode(one).decode() for one in (intervals, names))
+        asked = period.interval_s, *lists
         series: defaultdict[tuple[str, int], list[int]] = defaultdict(lambda: [0] * len(intervals))
+        counted_as: dict[int, int] = {Status.TIMED_OUT: Status.FAILED}
+        (found,) = self._execute(Sql(_SERIES, asked))
+        for workflow, interval, status, count in decoded(_decode_series, found):
+            series[workflow, counted_as.get(status, status)][interval - begin] += count
         durations = {name: [0] * (len(DURATION_BOUNDS_US) + 1) for name in names}
-        for workflow, interval, status, duration, count in decoded(_decode_activity, found):
-            counted_as = Status.FAILED if status == Status.TIMED_OUT else status
-            series[workflow, counted_as][interval] += count
-            if status == Status.COMPLETED:
-                durations[workflow][duration] += count
+        (found,) = self._execute(Sql(_DURATIONS, asked))
+        for workflow, duration, count in decoded(_decode_durations, found):
+            durations[workflow][duration] = count
         others = (Status.CANCELLED, Status.TERMINATED, Status.CONTINUED)
         return [
             WorkflowActivity(
