@@ -65,7 +65,7 @@ from fusee.engine.update_index import UpdateReply
 from fusee.record.attributes import Attributes
 from fusee.record.completion_token import Token
 from fusee.record.group import decode_records, encode_records
-from fusee.record.kinds import Action, Closed, QueueRule
+from fusee.record.kinds import Action, AuditEntry, AuditKind, Closed, QueueRule
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.wire.calls import (
     CallReply,
@@ -778,12 +778,15 @@ class HeartbeatRequest(Request[None], frozen=True, tag="heartbeat"):
 class ListLimitsRequest(Request[list[LimitInfo]], frozen=True, tag="limits"):
     """List the limits that the primary knows."""
 
+    hides_data: bool = False
+    """Leave out the encrypted reasons, because the caller has no key."""
+
     traits = Traits(
         changes=False,
         generated_id=None,
         retry="same",
         level=FormatLevel.INITIAL,
-        user_data="none",
+        user_data="optional",
         executor="server",
         is_unlimited=False,
     )
@@ -859,12 +862,15 @@ class KeysInUseRequest(Request[list[bool]], frozen=True, tag="keys-in-use"):
 class ListQueuesRequest(Request[list[QueueInfo]], frozen=True, tag="queues"):
     """List the queues."""
 
+    hides_data: bool = False
+    """Leave out the encrypted reasons, because the caller has no key."""
+
     traits = Traits(
         changes=False,
         generated_id=None,
         retry="same",
         level=FormatLevel.QUEUES,
-        user_data="none",
+        user_data="optional",
         executor="server",
         is_unlimited=False,
         feature="listing queues",
@@ -1331,6 +1337,41 @@ class ChangeStoredCallRequest(Request[bool], frozen=True, tag="change-stored-cal
     @property
     def identity(self) -> str:
         return str(self.number)  # Numbers are never reused.
+
+
+_AUDIT_TRAITS = Traits(
+    changes=False,
+    generated_id=None,
+    retry="same",
+    level=FormatLevel.AUDIT_TRAIL,
+    user_data="none",  # The worker encrypts and decrypts the reasons.
+    executor="server",
+    is_unlimited=False,
+    is_follow_up=True,
+    is_internal=True,
+)
+
+
+class AppendAuditRequest(Request[None], frozen=True, tag="append-audit"):
+    """Have the server add a worker's entry to the audit trail (CT-15)."""
+
+    kind: AuditKind
+    entry: AuditEntry
+
+    traits = replace(_AUDIT_TRAITS, changes=True, clear_fields=("entry",))
+
+    @property
+    def identity(self) -> str:
+        return ""  # Readers skip a repeated entry.
+
+
+class ReadAuditRequest(Request[list[list[AuditEntry]]], frozen=True, tag="read-audit"):
+    """Return the newest entries of the audit trail for each of some subjects."""
+
+    kind: AuditKind
+    subjects: list[bytes]
+
+    traits = replace(_AUDIT_TRAITS, clear_fields=("subjects",))
 
 
 _BROKER_TRAITS = Traits(

@@ -111,6 +111,16 @@ def seconds(value: str | timedelta | float) -> float:
 
 
 @lru_cache(maxsize=256)  # Workflows repeat a few durations, especially during replay.
+def duration_text(seconds: int) -> str:
+    """Return a positive number of seconds in the form `1h30m`."""
+    parts: list[str] = []
+    for unit, size in (("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)):
+        amount, seconds = divmod(seconds, size)
+        if amount:
+            parts.append(f"{amount}{unit}")
+    return "".join(parts)
+
+
 def _parse_compact(text: str) -> int | None:
     rest = text.strip() if len(text) <= _TEXT_MAX else ""
     negative = rest.startswith("-")

@@ -93,6 +93,8 @@ class FormatLevel(IntEnum):
     """A run that started below level 4 can call children, cancellations and completions."""
     ACTORS = 5
     """The record of an operator's action says who took it and why."""
+    AUDIT_TRAIL = 5
+    """Deletions, and changes of schedules, limits and queues, are recorded with their actors."""
     CODE_TYPES = 5
     """A server asks its workers for the types of their workflows and messages."""
     QUEUES = 5

@@ -10,7 +10,16 @@ import click
 from fusee.api.requests import ChangeLimitRequest, ListLimitsRequest
 from fusee.base.limits import LIMIT_SIZE_MAX
 from fusee.cli.options import NAME, output_option, reason_option
-from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv
+from fusee.cli.output import (
+    JSON,
+    TABLE,
+    TSV,
+    print_json,
+    print_last_change,
+    print_note,
+    print_table,
+    print_tsv,
+)
 from fusee.cli.target.caller import Target, target_options
 from fusee.embed.limits import change_request
 
@@ -42,7 +51,10 @@ def limit() -> None:
 @output_option
 def list_(target: Target, output: str) -> None:
     """List the limits, with the permits in use and the waiting attempts of all their keys."""
-    _print(_call(target, ListLimitsRequest()), output)
+    limits = _call(target, ListLimitsRequest())
+    _print(limits, output)
+    for info in limits if output == TABLE else ():
+        print_last_change(info.name, info.control_events)
 
 
 @limit.command("set")

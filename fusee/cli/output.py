@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
     from datetime import datetime
 
+    from fusee.engine.reports.control_info import ControlEvent
+
 TABLE, JSON, TSV = "table", "json", "tsv"
 FORMATS = (TABLE, JSON, TSV)
 COLUMN_WIDTH_MAX = 160
@@ -114,6 +116,20 @@ def cells_of(text: str) -> int:
 def timestamp(at: datetime | None) -> str:
     """Format a time for display, always in UTC so that all hosts print the same."""
     return "" if at is None else at.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%SZ")
+
+
+def event_text(event: ControlEvent) -> str:
+    """Format who took an action, when and why. Pass the result through `visible`."""
+    action = f"{event.action.replace('_', ' ')} {event.name or event.detail}".rstrip()
+    by = f" by {event.by}" if event.by else ""
+    reason = f": {event.reason}" if event.reason else ""
+    return f"{action} at {timestamp(event.at)}{by}{reason}"
+
+
+def print_last_change(name: str, events: Sequence[ControlEvent]) -> None:
+    """Print the last change of a limit or a queue, if it has one, below their table."""
+    if events:
+        click.echo(visible(f"{name}: {event_text(events[-1])}"))
 
 
 def duration(took_us: int | None) -> str:

@@ -10,7 +10,15 @@ import click
 from fusee.api.requests import ChangeQueueRequest, ListQueuesRequest
 from fusee.base.limits import LIMIT_SIZE_MAX
 from fusee.cli.options import NAME, output_option, reason_option
-from fusee.cli.output import JSON, TSV, print_json, print_note, print_table, print_tsv
+from fusee.cli.output import (
+    JSON,
+    TSV,
+    print_json,
+    print_last_change,
+    print_note,
+    print_table,
+    print_tsv,
+)
 from fusee.cli.target.caller import Target, target_options
 from fusee.sdk.queues import checked_rule
 
@@ -108,6 +116,8 @@ def _call(target: Target, request: Request[list[QueueInfo]], output: str) -> Non
         print_tsv(_HEADER, list(map(_row, queues)))
     elif queues:
         print_table(_HEADER, list(map(_row, queues)))
+        for info in () if request.changes else queues:
+            print_last_change(info.name, info.control_events)
     else:
         print_note("the queue is removed" if request.changes else "no queues")
 

@@ -1,7 +1,7 @@
 """The actor of a request: who takes an operator's action, and why (CT-14).
 
-The sender puts both into the request. The engine records them with an action on a run, and logs
-them for an action that leaves no run.
+The sender puts both into the request. The engine records them with an action on a run. For an
+action that leaves no run, it logs them, and `client.audit` adds them to the audit trail.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ def acting_as(name: str, reason: str = "") -> Generator[None]:
         with fusee.acting_as("anna", reason="INC-42"):
             await run.retry()
 
-    `describe()` shows both for each cancellation, termination, pause, resume, reset, retry and
-    signal. Deletions and changes of schedules, queues and limits are logged with them. Without
-    such a block, the name is `user@host` of this process, and a signal has none.
+    The `control_events` of a run, a schedule, a limit or a queue show both, and so does the error
+    about a deleted run or schedule. Without such a block, the name is `user@host` of this process,
+    and a signal has none.
 
     Args:
         name: Who acts, in at most 256 bytes. It is stored without encryption.
@@ -83,8 +83,8 @@ def process_user() -> str:
 def log_action(text: str, by: str, reason: str) -> None:
     """Log a durable action that leaves no run to show it. `text` continues "NAME has ...".
 
-    The line is the only record, so it is a warning, which Python prints even if the application has
-    not set up logging. A program's routine calls have its own name and no reason, and stay quiet.
+    The audit trail is bounded, so the line is a warning, which Python prints even if logging is not
+    set up. A program's routine calls have its own name and no reason, and stay quiet.
     """
     level = logging.INFO if by == _default_name() and not reason else logging.WARNING
     why = f", with the reason {reason!r}" if reason else ""

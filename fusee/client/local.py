@@ -57,7 +57,7 @@ from fusee.engine.run_state import FinishedRun, RunState
 from fusee.engine.update_index import UpdateCaller, UpdateEntry, UpdateReply, UpdateStage
 from fusee.record.codec.payload import large_payload
 from fusee.record.kinds import NO_ACTOR, Actor, AnyRecord, Closed, Outcome, Started, Status
-from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
+from fusee.record.schedules import DESCRIBE_QUERY, SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from fusee.wire.calls import StartMessage, StartReply
 
 if TYPE_CHECKING:
@@ -70,6 +70,7 @@ if TYPE_CHECKING:
     from fusee.engine.reports.journal_reader import JournalReader
     from fusee.engine.reports.list_types import QueueInfo, RunCount, RunPage
     from fusee.engine.reports.page_types import JournalPage, Overview, StatusCounts
+    from fusee.record.kinds import AuditEntry, AuditKind
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -133,6 +134,8 @@ class LocalDispatcher:
         """Made for the first request about a remote step, and dropped when the reign ends."""
         self.router: requests.Caller | None = None
         """Reaches the IDs of other workers; None if this engine has all IDs."""
+        self.append_audit: Callable[[AuditKind, AuditEntry], None] | None = None
+        """Appends an entry of the audit trail to a server's log; None on an engine."""
         self._waiters: set[asyncio.Future[Any]] = set()
         self._bound_answer = self.answer
         self._unobserved = UnobservedFailures(core, loop)
@@ -178,6 +181,8 @@ class LocalDispatcher:
             requests.OffersRequest: self._call_broker,
             requests.OfferEventsRequest: self._call_broker,
             requests.PollStepsRequest: self._call_broker,
+            requests.AppendAuditRequest: self._append_audit,
+            requests.ReadAuditRequest: self._read_audit,
             requests.StoreCallRequest: _needs_server,
             requests.ListStoredCallsRequest: _needs_server,
             requests.ChangeStoredCallRequest: _needs_server,
@@ -209,6 +214,10 @@ class LocalDispatcher:
         """
         for kind in self._handlers if request_type is None else (request_type,):
             self._handlers[kind] = partial(wrapper, self._handlers[kind])
+
+    def check_usable(self) -> None:
+        """Raise if the engine may not take calls."""
+        self._check_usable()
 
     def actor_of(self, by: str, reason: str) -> Actor:
         """Return what the record of an action may hold at the group's level (K-4, CT-14)."""
@@ -613,7 +622,7 @@ class LocalDispatcher:
         return result
 
     async def _update(self, request: requests.UpdateRequest) -> UpdateReply:
-        workflow_id, ordinal, name, payload, _, by, reason = astuple(request)
+        workflow_id, ordinal, name, payload, *_ = astuple(request)
         await self.admit()
         if update_command.is_suspended_schedule(self.core, workflow_id):
             raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
@@ -629,9 +638,18 @@ class LocalDispatcher:
                 " caller gets the result of the first"
             )
         if workflow_id.startswith(SCHEDULE_ID_PREFIX) and reply.stage is not UpdateStage.REFUSED:
-            schedule = workflow_id.removeprefix(SCHEDULE_ID_PREFIX)
-            log_action(f"sent {name!r} to schedule {schedule!r}", by, reason)
+            await self._report_schedule_change(replace(request, update_id=given))
         return reply
+
+    async def _report_schedule_change(self, request: requests.UpdateRequest) -> None:
+        from fusee.client import audit  # A late import (LI-1).
+
+        action, name = request.name, request.workflow_id.removeprefix(SCHEDULE_ID_PREFIX)
+        reason = "" if action == "pause" else request.reason  # The note is user data.
+        log_action(f"sent {action!r} to schedule {name!r}", request.by, reason)
+        self._check_usable()
+        await audit.record(self, "schedule", name, action, request)
+        await self.committed(self.core.log.appended)
 
     async def _update_result(self, request: requests.UpdateResultRequest) -> UpdateReply:
         self._check_usable()
@@ -655,9 +673,16 @@ class LocalDispatcher:
         return answer
 
     async def _delete(self, request: requests.DeleteRequest) -> Deleted:
-        workflow_id, ordinal = request.workflow_id, request.ordinal
+        from fusee.client import audit  # A late import (LI-1).
+
+        core, workflow_id, ordinal = self.core, request.workflow_id, request.ordinal
         await self.admit()
-        deleted, ticket = await self.call_or_refuse(delete.delete, self.core, workflow_id, ordinal)
+        if found := await self.call_or_refuse(delete.find_deletable, core, workflow_id, ordinal):
+            # The entry comes first, so no run is deleted without one.
+            await audit.record(self, "run", f"{workflow_id}/{found}", "delete", request)
+            self._check_usable()
+            ordinal = found
+        deleted, ticket = await self.call_or_refuse(delete.delete, core, workflow_id, ordinal)
         await self.committed(ticket)
         if deleted.was_there:
             run = f"{workflow_id}/{deleted.ordinal}"
@@ -665,6 +690,21 @@ class LocalDispatcher:
         else:
             await self.confirmed()
         return deleted
+
+    async def _append_audit(self, request: requests.AppendAuditRequest) -> None:
+        from fusee.client import audit  # A late import (LI-1).
+
+        request.check_level(self.format_level)
+        await self.admit()
+        audit.append(self, request.kind, request.entry)
+        await self.committed(self.core.log.appended)
+
+    async def _read_audit(self, request: requests.ReadAuditRequest) -> list[list[AuditEntry]]:
+        from fusee.client import audit  # A late import (LI-1).
+
+        entries = await audit.read(self, request)
+        await self.confirmed()
+        return entries
 
     async def _backup(self, request: requests.BackupRequest) -> ArchiveReport:
         self._check_usable()
@@ -714,29 +754,36 @@ class LocalDispatcher:
         await self.confirmed()  # Most heartbeats append nothing.
 
     async def _list_limits(self, request: requests.ListLimitsRequest) -> list[LimitInfo]:
+        from fusee.client import audit  # A late import (LI-1).
+
         self._check_usable()
         limits = permits_of(self.core).describe()  # Only committed changes are in force.
+        limits = await audit.with_changes(self, "limit", limits, hides_data=request.hides_data)
         await self.confirmed()
         return limits
 
     async def _change_limit(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
         name, size, request_id, per_us, burst, *_ = astuple(request)
         await self.admit()
-        await self.committed(
-            await self.call_or_refuse(
-                change_limit, self.core, name, size, per_us, burst, request_id
-            )
-        )
-        return self.report_change(request)
+        await self.call_or_refuse(change_limit, self.core, name, size, per_us, burst, request_id)
+        return await self.report_change(request)
 
-    def report_change(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
-        """Log a committed change of a limit, and return the limit's new state."""
+    async def report_change(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
+        """Record who made the change of a limit that was just appended; return its new state."""
+        from fusee.client import audit  # A late import (LI-1).
+
         name, size = request.name, request.size
-        text = f"reset limit {name!r}" if size is None else f"set limit {name!r} to {size}"
-        given = {"per_us": request.per_us, "burst": request.burst}
-        text += "".join(f", {option}={value}" for option, value in given.items() if value)
+        if size is None:
+            action, detail, text = "reset", "", f"reset limit {name!r}"
+        else:
+            options = audit.bounds_text({"per_us": request.per_us, "burst": request.burst})
+            values = f"{size}, {options}" if options else str(size)
+            action, detail, text = "set", f"size={values}", f"set limit {name!r} to {values}"
+        await audit.record(self, "limit", name, action, request, detail)
+        await self.committed(self.core.log.appended)
         log_action(text, request.by, request.reason)
-        return [info for info in permits_of(self.core).describe() if info.name == name]
+        limits = [info for info in permits_of(self.core).describe() if info.name == name]
+        return await audit.with_changes(self, "limit", limits, hides_data=True)
 
     async def _namespace(self, request: requests.NamespaceRequest) -> str:
         from fusee.engine.commands import namespace  # Most applications never ask.
@@ -766,7 +813,8 @@ class LocalDispatcher:
         return await self.broker.call(request)
 
     async def _list_queues(self, request: requests.ListQueuesRequest) -> list[QueueInfo]:
-        from fusee.engine.queues.runs import describe_queues  # A late import (LI-1).
+        from fusee.client import audit  # Late imports (LI-1).
+        from fusee.engine.queues.runs import describe_queues
 
         self._check_usable()
         if self.search is not None:  # Only the store knows the paused runs, and a quorum confirms.
@@ -774,22 +822,24 @@ class LocalDispatcher:
         self._check_usable()
         queues = describe_queues(self.core)
         await self.committed(self.core.log.appended)
-        return queues
+        return await audit.with_changes(self, "queue", queues, hides_data=request.hides_data)
 
     async def _change_queue(self, request: requests.ChangeQueueRequest) -> list[QueueInfo]:
-        from fusee.engine.queues.runs import change_queue, describe_queues  # A late import (LI-1).
+        from fusee.client import audit  # Late imports (LI-1).
+        from fusee.engine.queues.runs import change_queue, describe_queues
 
         request.check_level(self.format_level)
         await self.admit()
         verb, bounds = request.verb, request.bounds
         await self.call_or_refuse(change_queue, self.core, verb, bounds, request.request_id)
         queues = [info for info in describe_queues(self.core) if info.name == bounds.name]
+        given = audit.bounds_text({**asdict(bounds), "name": None})
+        await audit.record(self, "queue", bounds.name, verb, request, given)
         await self.committed(self.core.log.appended)
-        given = [f"{name}={value}" for name, value in asdict(bounds).items() if value][1:]
         done = {"pause": "paused", "resume": "resumed"}.get(verb, verb)
-        text = f"{done} queue {bounds.name!r}{' to ' if given else ''}{', '.join(given)}"
+        text = f"{done} queue {bounds.name!r}{' to ' if given else ''}{given}"
         log_action(text, request.by, request.reason)
-        return queues
+        return await audit.with_changes(self, "queue", queues, hides_data=True)
 
     async def _accept_outcomes(self, request: requests.OutcomesRequest) -> None:
         """Record the step outcomes of an earlier primary, for the steps that are still pending.
@@ -805,6 +855,14 @@ class LocalDispatcher:
         await self.confirmed()  # A primary that is itself deposed may not know these steps.
 
     async def _query(self, request: requests.QueryRequest) -> bytes:
+        if request.name != DESCRIBE_QUERY or not request.workflow_id.startswith(SCHEDULE_ID_PREFIX):
+            return await self._ask_run(request)
+        from fusee.client import audit  # A late import (LI-1).
+
+        name = request.workflow_id.removeprefix(SCHEDULE_ID_PREFIX)
+        return await audit.describe_schedule(self, name, self._ask_run(request))
+
+    async def _ask_run(self, request: requests.QueryRequest) -> bytes:
         """Call a query handler; the answer waits until the state that it read is durable."""
         self._check_usable()
         if self.core.is_paused:  # A query needs the run's code to run.
@@ -819,10 +877,16 @@ class LocalDispatcher:
         assert isinstance(answer, bytes)
         return answer
 
-    async def _not_found(self, workflow_id: str, ordinal: int | None) -> FuseeError:
+    async def _not_found(
+        self, workflow_id: str, ordinal: int | None, *, hides_data: bool = True
+    ) -> FuseeError:
         """Return the error for a run that is not there, once that fact is durable."""
         error = not_found(self.core.table, workflow_id, ordinal)
         await self.committed(self.core.log.appended)
+        if error.gone:
+            from fusee.client.audit import with_deletion  # A late import (LI-1).
+
+            error = await with_deletion(self, workflow_id, error, hides_data=hides_data)
         await self.confirmed()
         return error
 
@@ -841,7 +905,9 @@ class LocalDispatcher:
 
         if request.signal_id is not None and (brief := await self._signal_state(request)):
             return brief, []
-        info, entries = await self._read_run(request.workflow_id, request.ordinal, read)
+        info, entries = await self._read_run(
+            request.workflow_id, request.ordinal, read, hides_data=request.hides_data
+        )
         if info.later_runs:
             await self.committed(self.core.log.appended)
         return info, entries
@@ -874,7 +940,7 @@ class LocalDispatcher:
             self._check_usable()
             run = journals.find(core.table, workflow_id, ordinal, hides_data=hides_data)
             if run is None:
-                raise await self._not_found(workflow_id, ordinal)
+                raise await self._not_found(workflow_id, ordinal, hides_data=hides_data)
             if journals.advance(run, hides_data=hides_data):
                 break
             await asyncio.sleep(0)
@@ -894,12 +960,17 @@ class LocalDispatcher:
         return await self._read_run(request.workflow_id, None, lambda found: found.ordinal)
 
     async def _read_run(
-        self, workflow_id: str, ordinal: int | None, read: Callable[[RunState | FinishedRun], T]
+        self,
+        workflow_id: str,
+        ordinal: int | None,
+        read: Callable[[RunState | FinishedRun], T],
+        *,
+        hides_data: bool = True,
     ) -> T:
         self._check_usable()
         found = self.core.table.find(workflow_id, ordinal)
         if found is None:
-            raise await self._not_found(workflow_id, ordinal)
+            raise await self._not_found(workflow_id, ordinal, hides_data=hides_data)
         value = read(found)
         await self.committed(_ticket_of(found))
         await self.confirmed()
@@ -957,7 +1028,7 @@ class LocalDispatcher:
         table, workflow_id, asked = self.core.table, request.workflow_id, request.ordinal
         found = table.find(workflow_id, asked) or table.follow(workflow_id, asked)
         if found is None:
-            raise await self._not_found(workflow_id, asked)
+            raise await self._not_found(workflow_id, asked, hides_data=False)
         ordinal = asked or found.ordinal
         if found.closed_status not in (None, _CONTINUED) and not request.is_exact:
             found = table.follow(workflow_id, found.ordinal) or found  # It may have been reset.

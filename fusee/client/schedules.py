@@ -145,7 +145,9 @@ class ScheduleClient:
     async def pause(self, name: str, note: str) -> bool:
         """Pause a schedule, and return whether it was active."""
         _, reason = ACTOR.get() or ("", "")
-        return await self._update(name, messages.PAUSE, check_reason(note) or reason)
+        note = check_reason(note) or reason
+        payload = messages.PAUSE.encode_input(note)
+        return await self._send(name, messages.PAUSE, payload, self._new_id(), note)
 
     async def resume(self, name: str) -> bool:
         """Resume a schedule, and return whether it was paused."""
@@ -196,10 +198,12 @@ class ScheduleClient:
     async def _update(self, name: str, update: Update[I, O], value: I) -> O:
         return await self._send(name, update, update.encode_input(value), self._new_id())
 
-    async def _send(self, name: str, update: Update[Any, O], payload: bytes, update_id: str) -> O:
-        request = attributed(UpdateRequest(id_of(name), None, update.name, payload, update_id))
-        if update is messages.PAUSE:  # Its reason is the note, which is encrypted and not logged.
-            request = replace(request, reason="")
+    async def _send(
+        self, name: str, update: Update[Any, O], payload: bytes, update_id: str, reason: str = ""
+    ) -> O:
+        request = attributed(
+            UpdateRequest(id_of(name), None, update.name, payload, update_id), reason
+        )
         try:
             reply = await send_update(self._caller, request)
             return update.decode_result(result_of(request.workflow_id, update.name, reply))
@@ -216,7 +220,9 @@ class ScheduleClient:
         request = QueryRequest(id_of(name), None, query.name, query.encode(value))
         try:
             answer = query.decode(await self._caller.call(request))
-        except RunNotFound:
+        except RunNotFound as error:
+            if str(error).startswith(str(_not_found(name))):  # It says who has deleted it.
+                raise ScheduleNotFound(str(error)) from None
             answer = None
         if answer is None:
             raise _not_found(name)

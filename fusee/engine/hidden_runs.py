@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
     from fusee.record.kinds import (
+        AuditPage,
         CallStored,
         LeasesChanged,
         LimitsChanged,
@@ -28,7 +29,13 @@ if TYPE_CHECKING:
     )
 
     HiddenRecord = (
-        CallStored | LeasesChanged | LimitsChanged | NamespaceChosen | QueuesChanged | RatesUsed
+        AuditPage
+        | CallStored
+        | LeasesChanged
+        | LimitsChanged
+        | NamespaceChosen
+        | QueuesChanged
+        | RatesUsed
     )
 
 

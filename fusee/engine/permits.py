@@ -24,6 +24,7 @@ import msgspec
 
 from fusee.base.checksum import hash128
 from fusee.base.limits import LIMIT_NAMES_MAX, PERMIT_MISSES_MAX, RATE_UNRECORDED_NS_MAX
+from fusee.engine.reports.control_info import ControlEvent
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -55,6 +56,7 @@ class LimitInfo(msgspec.Struct, frozen=True):
         waiting: How many attempts use this limit and wait for their permits.
         granted: How many permits this process has handed out.
         waited_s: The total time for which those attempts had waited.
+        control_events: Its newest 20 changes, oldest first, with who made them and why.
     """
 
     name: str
@@ -68,6 +70,7 @@ class LimitInfo(msgspec.Struct, frozen=True):
     waiting: int = 0
     granted: int = 0
     waited_s: float = 0.0
+    control_events: list[ControlEvent] = []
 
 
 class RateStore(Protocol):

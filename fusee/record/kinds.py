@@ -825,6 +825,36 @@ class CallStored(Record, frozen=True, tag=60):
     refusal: str = ""
 
 
+AuditKind = Literal["run", "schedule", "limit", "queue"]
+"""What an entry of the audit trail is about."""
+
+
+class AuditEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """An action that no run records. `subject` and `request` are digests of a name and an ID."""
+
+    at_us: Annotated[int, msgspec.Meta(ge=0, le=LATEST_US)]
+    subject: bytes
+    request: bytes
+    action: str
+    detail: str
+    by: str
+    reason: bytes
+    is_encrypted: bool
+    """Whether `reason` is a ciphertext, and not UTF-8."""
+
+
+class AuditPage(Record, frozen=True, tag=64):
+    """A page of the audit trail. From format level 5 on (K-4).
+
+    `older` has the ordinals of the runs with the earlier pages. The record belongs to no user's
+    run; see `engine.audit_trail`.
+    """
+
+    at_us: int
+    entries: tuple[AuditEntry, ...]
+    older: tuple[int, ...]
+
+
 class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The lease of one shard. `worker` is its holder's ID in hexadecimal."""
 
@@ -876,6 +906,7 @@ AnyRecord = (
     | NamespaceChosen
     | LeasesChanged
     | CallStored
+    | AuditPage
     | Configured
     | Queued
     | Debounced

@@ -20,6 +20,8 @@ MissReason = Literal["overlap", "buffer_full", "catchup", "id_in_use"]
 STARTED, START_FAILED = "started", "start_failed"
 """The other events that a schedule counts."""
 
+DESCRIBE_QUERY = "describe"
+"""The query for a schedule's description, to which the engine adds who has changed it."""
 REOPEN_UPDATE = "reopen"
 """The update through which the engine tells a schedule that one of its runs is open again."""
 

@@ -19,6 +19,7 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import BATCH_CLOSE_BYTES, ID_BYTES_MAX, KIB
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import (
+    AUDIT_IDS,
     LEASES_ID,
     QUEUES_ID,
     RATES_ID,
@@ -53,7 +54,7 @@ if TYPE_CHECKING:
 TICKET_BYTES_MAX = BATCH_BYTES_MAX - 4 * KIB
 """The groups of one ticket must fit in one batch, with its header and its table of sections."""
 UNUSED_IDS_MAX = 10_000
-_SERVER_IDS = (LEASES_ID, QUEUES_ID, RATES_ID, WAITING_CALLS_ID, REFUSED_CALLS_ID)
+_SERVER_IDS = (LEASES_ID, QUEUES_ID, RATES_ID, WAITING_CALLS_ID, REFUSED_CALLS_ID, *AUDIT_IDS)
 _FINAL_STATUSES = frozenset(Status) - {Status.RUNNING}
 
 Head = tuple[int, int, bool]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -20,7 +21,8 @@ def test_limits_are_listed_changed_and_reset(fusee, tmp_path):
         listed = fusee("limit", "list", "-o", "tsv", *target)
         raised = fusee("limit", "set", "single", "2", "-o", "json", *target)
         slowed = fusee("limit", "set", "rate", "1", "--per", "1h", "--burst", "5", *target)
-        reset = fusee("limit", "reset", "rate", *target)
+        reset = fusee("limit", "reset", "rate", "--reason", "over\x1b[2J", *target)
+        last_changes = fusee("limit", "list", *target).stdout.splitlines()[-2:]
 
     assert "1 waits for limit single" in shown.stdout
     assert "single\tconcurrency\t1\t\t\t1\tno\t1\t2" in listed.stdout.splitlines()
@@ -28,6 +30,8 @@ def test_limits_are_listed_changed_and_reset(fusee, tmp_path):
     assert (info["size"], info["is_changed"], info["in_use"], info["waiting"]) == (2, True, 2, 1)
     assert " ".join(slowed.stdout.splitlines()[1].split()) == "rate rate 1 3600 5 6 yes 0"
     assert " ".join(reset.stdout.splitlines()[1].split()) == "rate rate 6 60 2 6 no 0"
+    assert re.fullmatch(r"rate: reset at .* by .*@.*: over\\x1b\[2J", last_changes[0])
+    assert last_changes[1].startswith("single: set size=2 at ")
     assert fusee("limit", "list", *target).exit_code == 4
     assert fusee("runs", "count", *target).stdout.strip() == "3"
 

@@ -33,6 +33,7 @@ def test_a_schedule_is_created_controlled_and_deleted(fusee, tmp_path):
         resumed, paused = run("resume", "eu"), run("pause", "eu", "--note", "audit", "-o", "json")
         shown = json.loads(run("show", "eu", "-o", "json").stdout)
         assert "catchup       365d\njitter        2m\n" in run("show", "eu").stdout
+        assert "\nchange        put at " in run("show", "eu").stdout
         upcoming = run("next", "eu", "--count", "3", "-o", "tsv")
     offline, needs_engine = run("list", "-o", "tsv"), run("show", "eu")
     with live(tmp_path, [nightly]):
@@ -54,6 +55,7 @@ def test_a_schedule_is_created_controlled_and_deleted(fusee, tmp_path):
     row = "eu\tnightly\tcron 30 2 * * * Europe/Berlin\tpaused\t\t\t2\t2\t1"
     assert (offline.stdout.splitlines()[1], needs_engine.exit_code) == (row, 4)
     assert deleted.stdout == "deleted eu (durable)\n"
+    assert " deleted it at " in gone[0].stderr
     assert [(one.exit_code, "no schedule 'eu'" in one.stderr) for one in gone] == [(9, True)] * 2
 
 

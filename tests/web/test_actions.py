@@ -192,7 +192,9 @@ def test_a_schedule_is_paused_triggered_backfilled_and_resumed(served, caplog):
     assert all("accepted 1 run." in followed(browser, trigger()) for _ in range(2))
     assert "is no time" in problem_in(form("backfill")(**period | {"to": "soon"}))
     assert "accepted 3 runs." in followed(browser, form("backfill")(**period))
-    assert "The resume is recorded" in followed(browser, form("resume")(reason="fixed"))
+    page = followed(browser, form("resume")(reason="fixed"))
+    assert "The resume is recorded" in page
+    assert (page.count("<td>trigger </td>"), page.count(">INC-2</td>")) == (1, 1)
 
     shop.until(lambda: engine.sync.count("schedule = 'n'") == 4)
     assert not schedules.describe("n").is_paused
@@ -210,10 +212,11 @@ def test_a_limit_is_changed_and_restored(served, caplog):
     assert "whole number from 0" in problem_in(send(size="-1"))
     assert "changed from 8" in followed(browser, send(size="0", reason="INC-3"))
     assert engine.sync.limits.list()[0].size == 0
-    followed(browser, send(restore="1"))
+    page = followed(browser, send(restore="1", reason="<b>over"))
 
     assert engine.sync.limits.list()[0].size == 8
     assert "set limit 'payment-gateway' to 0, with the reason 'INC-3'" in caplog.text
+    assert page.index("&lt;b&gt;over") < page.index("INC-3")
 
 
 def test_a_queue_is_paused_resized_and_restored(served, caplog):
@@ -229,11 +232,12 @@ def test_a_queue_is_paused_resized_and_restored(served, caplog):
         browser, send(concurrency="7", rate="2", per="60")
     )
     followed(browser, send(verb="resume"))
-    followed(browser, send(verb="reset"))
+    page = followed(browser, send(verb="reset"))
 
     (info,) = engine.sync.queues.list()
     assert (info.concurrency, info.rate, info.is_paused) == (20, None, False)
-    assert "set queue 'invoices' to concurrency=7, rate=2, per_us=60000000" in caplog.text
+    assert "set queue 'invoices' to concurrency=7, rate=2, per=1m" in caplog.text
+    assert "<td>set concurrency=7, rate=2, per=1m</td><td>localhost</td>" in page
     assert "has paused queue 'invoices'" in caplog.text
 
 

@@ -110,6 +110,7 @@ def test_a_run_is_read_counted_and_deleted(api, caplog):
     assert [branch["id"] for branch in tree["branches"]] == ["gone"]
     assert [one["deleted"] for one in deleted] == [True, False]
     assert api.get("/runs/gone").status == 404
+    assert b"'localhost' deleted it at" in api.get("/runs/gone").data
     assert caplog.text.count("'localhost' has deleted run 'gone/1', with the reason 'GDPR'") == 1
 
 
@@ -162,6 +163,8 @@ def check_schedule(api):
     assert [row["is_paused"] for row in api.get("/schedules").json["schedules"]] == [True]
     if (described := api.get(path)).status != 403:
         assert described.json["note"] == "audit"
+        actions = [one["action"] for one in described.json["control_events"]]
+        assert actions == ["put", "put", "pause", "trigger", "trigger", "backfill"]
         assert api.get(f"{path}/next?count=1").json["times"][0].endswith("-02-29T02:00:00Z")
     assert api.post(f"{path}/resume").json == {"changed": True}
     assert api.send("DELETE", path).status == 200
@@ -173,7 +176,9 @@ def check_limits(api):
     (changed,) = put(api, "/limits/mail", {"size": 5, "per": "1h", "burst": 2}).json["limits"]
     assert (changed["size"], changed["per_s"], changed["burst"]) == (5, 3600, 2)
     assert api.post("/limits/mail/reset", {"reason": "over"}).status == 200
-    assert [one["size"] for one in api.get("/limits").json["limits"]] == [2, 10]
+    limits = api.get("/limits").json["limits"]
+    assert [one["size"] for one in limits] == [2, 10]
+    assert [one["reason"] for one in limits[1]["control_events"]] == ["", "over"]
     assert put(api, "/limits/other", {"size": 1}).error == (404, "UnknownLimit")
 
 

@@ -21,6 +21,7 @@ from fusee.cli.output import (
     TSV,
     PayloadCell,
     duration,
+    event_text,
     print_json,
     print_table,
     print_tsv,
@@ -265,10 +266,7 @@ def _print_control(info: RunInfo) -> None:
         if text:
             click.echo(f"{label}: {visible(text)}")
     for event in info.control_events:
-        reason = f": {visible(event.reason)}" if event.reason else ""
-        action = f"{event.action.replace('_', ' ')} {visible(event.name)}".rstrip()
-        by = f" by {visible(event.by)}" if event.by else ""
-        click.echo(f"{action} at {timestamp(event.at)}{by}{reason}")
+        click.echo(visible(event_text(event)))
 
 
 def _children_text(info: RunInfo) -> str:

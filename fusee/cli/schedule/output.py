@@ -7,8 +7,17 @@ from typing import TYPE_CHECKING
 
 import click
 
-from fusee.cli.output import JSON, TSV, print_json, print_table, print_tsv, timestamp, visible
-from fusee.sdk.schedules.calendar import duration_text
+from fusee.base.durations import duration_text
+from fusee.cli.output import (
+    JSON,
+    TSV,
+    event_text,
+    print_json,
+    print_table,
+    print_tsv,
+    timestamp,
+    visible,
+)
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -83,6 +92,7 @@ def print_info(info: ScheduleInfo, output: str) -> None:
     rows += [("running", run_id) for run_id in info.running_ids]
     rows += [("recent", run_id) for run_id in info.recent_ids]
     rows += [("next", timestamp(moment)) for moment in info.upcoming]
+    rows += [("change", event_text(event)) for event in info.control_events]
     if output == TSV:
         print_tsv(("FIELD", "VALUE"), rows)
         return

@@ -10,7 +10,7 @@ from msgspec.structs import astuple, replace
 
 from fusee.admin.messages import RunReply, TreeReply
 from fusee.api import requests
-from fusee.base.errors import FuseeError
+from fusee.base.errors import FuseeError, RunNotFound
 from fusee.engine.lookup import not_found
 from fusee.engine.reports.describe import RunStatus, describe, journal
 from fusee.engine.reports.list_types import ListRequest
@@ -150,7 +150,7 @@ class OfflineCaller:
         journals = self._journals
         run = journals.find(table, request.workflow_id, request.ordinal, hides_data=False)
         if run is None:
-            raise not_found(table, request.workflow_id, request.ordinal)
+            raise _not_found(table, request.workflow_id, request.ordinal)
         while not journals.advance(run, hides_data=False):
             pass
         first, limit = request.first, request.limit
@@ -164,8 +164,22 @@ def _search(runs: OfflineRuns) -> SearchExecutor:
 def _find(table: RunTable, workflow_id: str, ordinal: int | None) -> RunState | FinishedRun:
     run = table.find(workflow_id, ordinal)
     if run is None:
-        raise not_found(table, workflow_id, ordinal)
+        raise _not_found(table, workflow_id, ordinal)
     return run
+
+
+def _not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNotFound:
+    """Return the error for a run that is not there, with who has deleted it."""
+    error = not_found(table, workflow_id, ordinal)
+    if not error.gone:
+        return error
+    from fusee.engine import audit_trail  # A late import (LI-1).
+
+    run = f"{workflow_id}/{error.gone}"
+    (entries,) = audit_trail.find_entries(
+        table, "run", [audit_trail.subject_of("run", run)]
+    ).values()
+    return audit_trail.with_deletion(error, run, audit_trail.events_of(entries, table.codec.cipher))
 
 
 def _describe(table: RunTable, request: requests.ShowRequest) -> tuple[RunInfo, list[JournalEntry]]:

@@ -48,7 +48,6 @@ def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, 
         if not error.gone:
             raise CommandRefusal(error, core.log.appended)
         return Deleted(error.gone, was_there=False), core.log.appended
-    check_not_schedule(core, run, "delete a run of")
     _check_deletable(core, run)
     send_before_deletion(core, run)
     shard = ShardId(shard_of(workflow_id, core.table.shard_count))
@@ -58,6 +57,15 @@ def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, 
     return Deleted(run.ordinal), ticket
 
 
+def find_deletable(core: Core, workflow_id: str, ordinal: int | None) -> int | None:
+    """Return the ordinal of the run that `delete` would delete, if any. Raises `CommandRefusal`."""
+    run = core.table.find(workflow_id, ordinal)
+    if run is None:
+        return None
+    _check_deletable(core, run)
+    return run.ordinal
+
+
 def _is_committed(deleted: tuple[Core, RunState | FinishedRun]) -> None:
     core, run = deleted
     core.table.delete(run.workflow_id, run.ordinal, core.log.committed_op)
@@ -65,6 +73,7 @@ def _is_committed(deleted: tuple[Core, RunState | FinishedRun]) -> None:
 
 def _check_deletable(core: Core, run: RunState | FinishedRun) -> None:
     """Refuse to delete an open run, or one whose successor has not copied all of its signals."""
+    check_not_schedule(core, run, "delete a run of")
     key = f"{run.workflow_id}/{run.ordinal}"
     if run.closed_status is None:
         text = f"run {key} is open; delete it when it has ended"

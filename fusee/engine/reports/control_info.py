@@ -22,17 +22,19 @@ _EVENT_KINDS = frozenset((Controlled, Reset, Resumed, SignalReceived))
 
 
 class ControlEvent(msgspec.Struct, frozen=True):
-    """A change of a run's state from outside its code.
+    """A change of a run from outside its code, or a change of a schedule, a limit or a queue.
 
     Attributes:
         action: "cancel", "terminate", "pause", "resume", "reset", "retry", "signal" for an
             operator's signal, or "time_out" at the run's deadline. A reset or a retry that starts
-            a new run is an event of that run.
+            a new run is an event of that run. A schedule has "put", "pause", "resume", "trigger",
+            "backfill" and "delete"; a limit "set" and "reset"; a queue also "pause" and "resume".
         at: When it was recorded.
         reason: The reason that the caller gave, or "".
         by: Who asked for it; see `acting_as`. It is "" if the engine or another run did, or if the
             group could not record names yet.
         name: The name of a signal, or "".
+        detail: The bounds that a "set" has given, such as "size=5, per=1m", or "".
     """
 
     action: str
@@ -40,6 +42,7 @@ class ControlEvent(msgspec.Struct, frozen=True):
     reason: str = ""
     by: str = ""
     name: str = ""
+    detail: str = ""
 
 
 def event_of(record: AnyRecord) -> ControlEvent | None:

@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
+from fusee.engine.reports.control_info import ControlEvent
 from fusee.engine.reports.describe import RunListRow
 
 T = TypeVar("T")
@@ -150,6 +151,7 @@ class QueueInfo(msgspec.Struct, frozen=True):
         paused: How many of those are paused. They keep their slots.
         admitted: How many runs were admitted since this process began to lead.
         waited_s: The total time for which those runs had waited.
+        control_events: Its newest 20 changes, oldest first, with who made them and why.
     """
 
     name: str
@@ -167,3 +169,4 @@ class QueueInfo(msgspec.Struct, frozen=True):
     paused: int
     admitted: int
     waited_s: float
+    control_events: list[ControlEvent] = []

@@ -49,6 +49,7 @@ ENCRYPTED = frozenset(
 )
 CLEAR = frozenset(
     {
+        "AuditPage.entries",  # Each has its reason encrypted.
         "CallStored.call",  # Its client has encrypted it as a whole.
         "Controlled.request_id",
         "Debounced.request_id",

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Literal, get_args
 
 from msgspec.structs import replace
 
-from fusee.base.durations import LATEST_US, instant, instant_us, to_us
+from fusee.base.durations import LATEST_US, duration_text, instant, instant_us, to_us
 from fusee.base.limits import CRON_CHARS_MAX, SCHEDULE_TIMES_MAX
 from fusee.sdk.schedules.state import AtRule, CronRule, EveryRule
 
@@ -224,13 +224,3 @@ def text_of(rule: Rule) -> str:
         case AtRule():
             first_s, *others = rule.times_s
             return f"at {time_text(first_s)}" + (f" and {len(others):,} more" if others else "")
-
-
-def duration_text(seconds: int) -> str:
-    """Return a positive number of seconds in the form `1h30m`."""
-    parts: list[str] = []
-    for unit, size in (("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)):
-        amount, seconds = divmod(seconds, size)
-        if amount:
-            parts.append(f"{amount}{unit}")
-    return "".join(parts)

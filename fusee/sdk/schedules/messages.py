@@ -11,7 +11,8 @@ from datetime import datetime, timedelta
 import msgspec
 
 from fusee.base.errors import Reject
-from fusee.record.schedules import REOPEN_UPDATE, ReopenedRun
+from fusee.engine.reports.control_info import ControlEvent
+from fusee.record.schedules import DESCRIBE_QUERY, REOPEN_UPDATE, ReopenedRun
 from fusee.sdk.messages import Query, Update
 from fusee.sdk.schedules.state import Definition, Overlap
 
@@ -70,6 +71,7 @@ class ScheduleInfo(ScheduleListRow, frozen=True, kw_only=True):
         start_error: Why the last attempt to start a run failed, or "".
         last_failure: The error of the last run that failed or timed out, if none has completed
             since.
+        control_events: Its newest 20 changes, oldest first, with who made them and why.
     """
 
     version: str | None
@@ -87,6 +89,7 @@ class ScheduleInfo(ScheduleListRow, frozen=True, kw_only=True):
     recent_ids: list[str]
     start_error: str
     last_failure: str | None
+    control_events: list[ControlEvent] = []
 
 
 class Put(msgspec.Struct, frozen=True):
@@ -152,6 +155,6 @@ BACKFILL = Update[Backfill, BackfillResult]("backfill")
 DELETE = Update[None, None]("delete")
 REOPEN = Update[ReopenedRun, None](REOPEN_UPDATE)
 """Only the engine sends this one."""
-DESCRIBE = Query[None, ScheduleInfo | None]("describe")
+DESCRIBE = Query[None, ScheduleInfo | None](DESCRIBE_QUERY)
 NEXT = Query[int, list[datetime] | None]("next")
 """The input is the number of times. Both queries answer None if there is no schedule."""

@@ -119,3 +119,5 @@ def test_a_run_shows_the_user_and_the_reason_of_each_command(fusee, shop_dir, ca
         ("terminate", ""),
     ]
     assert f"{me!r} has deleted run 'order-1/1', with the reason 'old'" in caplog.text
+    gone = fusee("runs", "show", "order-1/1", "--dir", shop_dir).stderr
+    assert re.search(f"{re.escape(repr(me))} deleted it at .*, with the reason 'old'", gone)

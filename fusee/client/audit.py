@@ -1,0 +1,183 @@
+"""Write and read the audit trail for the handlers of requests (CT-15).
+
+An engine or a server has the trail in its own log. A worker asks its server, and encrypts and
+decrypts the reasons itself. A damaged trail is logged, and fails no call.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, ParamSpec, Protocol, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from fusee.api.requests import AppendAuditRequest, ReadAuditRequest
+from fusee.base.durations import duration_text
+from fusee.base.errors import RunNotFound, RunStoreDamaged, ScheduleNotFound
+from fusee.base.format_levels import FormatLevel
+from fusee.base.logging import logger
+from fusee.engine import audit_trail
+from fusee.engine.audit_trail import TRAIL_IDS, subject_of
+from fusee.engine.hidden_runs import append_hidden
+from fusee.record.kinds import Actor
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Mapping, Sequence
+
+    from fusee.api.requests import (
+        Caller,
+        ChangeLimitRequest,
+        ChangeQueueRequest,
+        DeleteRequest,
+        UpdateRequest,
+    )
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.permits import LimitInfo
+    from fusee.engine.reports.control_info import ControlEvent
+    from fusee.engine.reports.list_types import QueueInfo
+    from fusee.record.kinds import AuditEntry, AuditKind
+
+T = TypeVar("T")
+P = ParamSpec("P")
+Info = TypeVar("Info", "LimitInfo", "QueueInfo")
+
+LOGGER = logger("fusee")
+_decode_object = msgspec.json.Decoder(dict[str, msgspec.Raw] | None).decode
+
+
+class Dispatcher(Protocol):
+    """What this module needs of a `LocalDispatcher`."""
+
+    core: Core
+    router: Caller | None
+    append_audit: Callable[[AuditKind, AuditEntry], None] | None
+
+    def check_usable(self) -> None:
+        """See `LocalDispatcher.check_usable`."""
+
+    def guarded(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
+        """See `LocalDispatcher.guarded`."""
+        ...
+
+    async def committed(self, ticket: Ticket) -> None:
+        """See `LocalDispatcher.committed`."""
+
+
+# ---------------------------------------------------------------- writing
+
+
+async def record(
+    local: Dispatcher,
+    kind: AuditKind,
+    name: str,
+    action: str,
+    request: ChangeLimitRequest | ChangeQueueRequest | DeleteRequest | UpdateRequest,
+    detail: str = "",
+) -> None:
+    """Append the entry of an action, which then commits before anything that is appended later.
+
+    Only a worker suspends here, so elsewhere the entry is next to its action in the log.
+    """
+    if local.core.log.format_level < FormatLevel.AUDIT_TRAIL:
+        return
+    actor = Actor(request.by, request.reason)
+    request_id = repr(actor) if kind == "run" else request.identity  # A deletion has no own ID.
+    subject = subject_of(kind, name)
+    entry = audit_trail.new_entry(local.core, subject, action, detail, actor, request_id)
+    if local.router is None:
+        append(local, kind, entry)
+    else:
+        await local.router.call(AppendAuditRequest(kind, entry))
+
+
+def append(local: Dispatcher, kind: AuditKind, entry: AuditEntry) -> None:
+    """Append an entry to the log of this engine or server."""
+    try:
+        if local.append_audit is None:
+            local.guarded(_append_to_engine, local.core, kind, entry)
+        else:
+            local.append_audit(kind, entry)
+    except RunStoreDamaged as error:
+        LOGGER.warning("an action could not be added to the audit trail: %s", error)
+
+
+def _append_to_engine(core: Core, kind: AuditKind, entry: AuditEntry) -> None:
+    newest, trail_id = audit_trail.newest_page(core.table, kind), TRAIL_IDS[kind]
+    page, obsolete = audit_trail.next_page(newest, core.table.last_ordinal(trail_id), entry)
+    append_hidden(core, trail_id, [page], obsolete)
+
+
+def bounds_text(bounds: Mapping[str, int | None]) -> str:
+    """Return the given bounds of a limit or a queue as a user writes them: `rate=5, per=1m`."""
+    return ", ".join(
+        f"per={_period_text(value)}" if name == "per_us" else f"{name}={value}"
+        for name, value in bounds.items()
+        if value
+    )
+
+
+def _period_text(per_us: int) -> str:
+    seconds, rest_us = divmod(per_us, 1_000_000)
+    return duration_text(seconds) + (f"{rest_us / 1000:g}ms" if rest_us else "")
+
+
+# ---------------------------------------------------------------- reading
+
+
+async def read(local: Dispatcher, request: ReadAuditRequest) -> list[list[AuditEntry]]:
+    """Return the entries of each subject, once they are committed."""
+    if local.router is not None:
+        return await local.router.call(request)
+    local.check_usable()  # A call between two waits misses a stop or a failover.
+    core = local.core
+    try:
+        found = audit_trail.find_entries(core.table, request.kind, request.subjects)
+    except RunStoreDamaged as error:
+        LOGGER.warning("the audit trail could not be read: %s", error)
+        found = {}
+    if any(found.values()):
+        await local.committed(core.log.appended)
+    return [found.get(subject, []) for subject in request.subjects]
+
+
+async def _events(
+    local: Dispatcher, kind: AuditKind, names: Sequence[str], *, hides_data: bool
+) -> list[list[ControlEvent]]:
+    if local.core.log.format_level < FormatLevel.AUDIT_TRAIL:
+        return [[] for _ in names]
+    found = await read(local, ReadAuditRequest(kind, [subject_of(kind, name) for name in names]))
+    cipher = None if hides_data else local.core.table.codec.cipher
+    return [audit_trail.events_of(entries, cipher) for entries in found]
+
+
+async def with_changes(
+    local: Dispatcher, kind: AuditKind, infos: list[Info], *, hides_data: bool
+) -> list[Info]:
+    """Add to the descriptions of limits or queues who has changed them."""
+    events = await _events(local, kind, [info.name for info in infos], hides_data=hides_data)
+    return [replace(info, control_events=own) for info, own in zip(infos, events, strict=True)]
+
+
+async def with_deletion(
+    local: Dispatcher, workflow_id: str, error: RunNotFound, *, hides_data: bool
+) -> RunNotFound:
+    """Add to the error about a run that is gone who has deleted it."""
+    run = f"{workflow_id}/{error.gone}"
+    (events,) = await _events(local, "run", [run], hides_data=hides_data)
+    return audit_trail.with_deletion(error, run, events)
+
+
+async def describe_schedule(local: Dispatcher, name: str, query: Awaitable[bytes]) -> bytes:
+    """Add to a schedule's own description who has changed it, or raise who has deleted it."""
+    try:
+        answer = await query
+    except RunNotFound:
+        answer = b"null"
+    (events,) = await _events(local, "schedule", [name], hides_data=False)
+    if (fields := _decode_object(answer or b"null")) is not None:
+        return msgspec.json.encode({**fields, "control_events": events})
+    if events and events[-1].action == "delete":
+        text = f"there is no schedule {name!r}: {audit_trail.deletion_text(events[-1])}"
+        raise ScheduleNotFound(text)
+    return answer

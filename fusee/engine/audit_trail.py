@@ -1,0 +1,135 @@
+"""The audit trail: who has deleted a run, or changed a schedule, a limit or a queue (CT-15).
+
+These actions leave no run that could record them, so their entries are kept in hidden runs. Every
+list of runs must skip those, and so one run holds a whole page of entries.
+
+    full page, full page, ..., newest page      each action replaces the newest page
+
+The newest page names the others. When there are too many, the oldest is deleted.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from fusee.base.checksum import hash128
+from fusee.base.durations import instant
+from fusee.base.errors import KeyMissing, RunNotFound
+from fusee.base.limits import KIB
+from fusee.engine.encryption import is_confidential
+from fusee.engine.reports.control_info import EVENTS_MAX, ControlEvent
+from fusee.engine.run_state import records_of
+from fusee.engine.run_table import DELETIONS_ID, SCHEDULE_CHANGES_ID, SETTING_CHANGES_ID
+from fusee.record.encryption.cipher import BadCiphertext, decrypt, key_id_of
+from fusee.record.encryption.turns import Unreadable
+from fusee.record.group import encode_records
+from fusee.record.kinds import AuditEntry, AuditPage
+
+if TYPE_CHECKING:
+    from collections.abc import Iterable, Sequence
+
+    from fusee.engine.core import Core
+    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.engine.run_table import RunTable
+    from fusee.record.encryption.cipher import Cipher
+    from fusee.record.kinds import Actor, AuditKind
+
+PAGE_BYTES = 8 * KIB
+"""A page with this many bytes of entries is full."""
+FULL_PAGES_MAX = 64
+TRAIL_IDS: dict[AuditKind, str] = {
+    "run": DELETIONS_ID,
+    "schedule": SCHEDULE_CHANGES_ID,
+    "limit": SETTING_CHANGES_ID,
+    "queue": SETTING_CHANGES_ID,
+}
+"""The trails are separate, so that a bulk deletion does not displace the changes of a limit."""
+_CONTEXT = b"fusee audit"
+_NO_PAGE = AuditPage(0, (), ())
+
+
+def _digest(text: str) -> bytes:
+    return hash128(text.encode())[:8]
+
+
+def subject_of(kind: AuditKind, name: str) -> bytes:
+    """Return the digest by which entries name their subject. A deleted run's ID is not kept."""
+    return _digest(f"{kind} {name}")
+
+
+def new_entry(
+    core: Core, subject: bytes, action: str, detail: str, actor: Actor, request_id: str
+) -> AuditEntry:
+    """Return the entry of an action. If a needed key is missing, it has no reason (EN-4)."""
+    reason, cipher = actor.reason.encode(), core.table.codec.cipher
+    is_encrypted = bool(reason) and is_confidential(core)
+    if is_encrypted:
+        reason = b"" if cipher is None else cipher.encrypt(reason, _CONTEXT + subject)
+    request = _digest(request_id)
+    return AuditEntry(
+        core.log.now_us(), subject, request, action, detail, actor.by, reason, is_encrypted
+    )
+
+
+def newest_page(table: RunTable, kind: AuditKind) -> AuditPage:
+    """Return the page that the next entry joins. Raises `RunStoreDamaged`."""
+    return _page_in(table.latest(TRAIL_IDS[kind]))
+
+
+def _page_in(run: RunState | FinishedRun | None) -> AuditPage:
+    records = [] if run is None else records_of(run)[0]
+    return next((record for record in records if type(record) is AuditPage), _NO_PAGE)
+
+
+def next_page(newest: AuditPage, ordinal: int, entry: AuditEntry) -> tuple[AuditPage, list[int]]:
+    """Return the page after the one in run `ordinal`, and the runs that it makes obsolete."""
+    if len(encode_records(newest.entries)) < PAGE_BYTES:
+        page = AuditPage(entry.at_us, (*newest.entries, entry), newest.older)
+        return page, [ordinal] if ordinal else []
+    older = (*newest.older, ordinal)
+    return AuditPage(entry.at_us, (entry,), older[-FULL_PAGES_MAX:]), [*older[:-FULL_PAGES_MAX]]
+
+
+def find_entries(
+    table: RunTable, kind: AuditKind, subjects: Iterable[bytes]
+) -> dict[bytes, list[AuditEntry]]:
+    """Return the newest entries of each subject, oldest first. Raises `RunStoreDamaged`."""
+    newest = newest_page(table, kind)
+    pages = [*(_page_in(table.find(TRAIL_IDS[kind], ordinal)) for ordinal in newest.older), newest]
+    found: dict[bytes, dict[bytes, AuditEntry]] = {subject: {} for subject in subjects}
+    for page in pages:
+        for entry in page.entries:
+            if entry.subject in found:  # Of a repeated request, the first attempt counts.
+                found[entry.subject].setdefault(entry.request, entry)
+    return {subject: [*entries.values()][-EVENTS_MAX:] for subject, entries in found.items()}
+
+
+def events_of(entries: Sequence[AuditEntry], cipher: Cipher | None) -> list[ControlEvent]:
+    """Describe entries. A reason that `cipher` cannot decrypt becomes a placeholder."""
+    return [
+        ControlEvent(one.action, instant(one.at_us), _reason(one, cipher), one.by, "", one.detail)
+        for one in entries
+    ]
+
+
+def _reason(entry: AuditEntry, cipher: Cipher | None) -> str:
+    reason = entry.reason
+    if reason and entry.is_encrypted:
+        try:
+            reason = decrypt(cipher, reason, _CONTEXT + entry.subject)
+        except (KeyMissing, BadCiphertext) as error:
+            return Unreadable(key_id_of(reason), is_damaged=isinstance(error, BadCiphertext)).text
+    return reason.decode(errors="replace")
+
+
+def deletion_text(event: ControlEvent) -> str:
+    """Return who has deleted something, when and why, for an error about it."""
+    why = f", with the reason {event.reason!r}" if event.reason else ""
+    return f"{event.by or 'an unnamed client'!r} deleted it at {event.at:%Y-%m-%d %H:%M:%SZ}{why}"
+
+
+def with_deletion(error: RunNotFound, run: str, events: Sequence[ControlEvent]) -> RunNotFound:
+    """Return the error for a run that is gone, with its deletion if the trail has that."""
+    if not events:
+        return error
+    return RunNotFound(f"run {run} is gone: {deletion_text(events[-1])}", error.gone)
