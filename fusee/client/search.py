@@ -23,7 +23,6 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.reports.list_types import HoldReasons, ListRequest, RunCount, RunPage
     from fusee.engine.reports.page_types import Overview, PeriodName, StatusCounts
-    from fusee.engine.run_table import RunTable
     from fusee.io.host.environment import BackgroundJob
     from fusee.io.host.wakeup import Wake
     from fusee.store.location import DatabaseLocation
@@ -125,7 +124,7 @@ class SearchService:
             async with self._lock:
                 self._stored.index.check_trusted()
                 core = self._core
-                held, now_us = held_of(core.table), core.log.now_us()
+                held, now_us = core.table.hold_reasons(), core.log.now_us()
                 executor = self._executor = self._executor or self._connect()
                 executor.code = self.code
 
@@ -191,9 +190,3 @@ class SearchService:
                     self._in_use.release()
                 return
             self._executor.interrupt()
-
-
-def held_of(table: RunTable) -> HoldReasons:
-    """Return the reason for each run that is held."""
-    runs = table.held_runs()
-    return {(run.workflow_id, run.ordinal): run.held.reason for run in runs if run.held}

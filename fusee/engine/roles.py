@@ -208,7 +208,7 @@ def _reset_to_records(core: Core, run: RunState) -> None:
     run.heartbeats = run.completions = None
     run.queries = ()
     run.updates = None
-    run.held = None
+    core.table.end_hold(run)
     run.links = None
     run.queued = run.viewing = False
     run.blocked_turns = 0

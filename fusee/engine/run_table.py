@@ -71,7 +71,7 @@ class RunTable:
         "_absent",
         "_gone",
         "_gone_ops",
-        "_held_ids",
+        "_holds",
         "_is_encrypted",
         "_latest",
         "_leaving",
@@ -119,8 +119,8 @@ class RunTable:
         """The last ID that was looked up and has no newest run (it is unused, or that run was
         deleted), with its last ordinal. This is a cache: a start looks its ID up several times.
         """
-        self._held_ids: dict[str, None] = {}
-        """The IDs of the open runs that have been held. Some may have been released since."""
+        self._holds: dict[tuple[str, int], str] = {}
+        """By ID and ordinal, why each open run is held."""
         self._gone: dict[str, set[int]] = {}
         """By ID, the runs that were deleted and that the store may still have."""
         self._gone_ops: deque[tuple[int, str, int]] = deque()
@@ -133,6 +133,7 @@ class RunTable:
         self.open_count = index.open_count
         for known in (self._latest, self._older, self._requests, self._gone, self.sending):
             known.clear()
+        self._holds.clear()
         self._leaving.clear()
         self._gone_ops.clear()
         self._absent = "", 0
@@ -320,12 +321,9 @@ class RunTable:
         runs = self._latest.values()
         return [run for run in runs if isinstance(run, RunState) and run.closed_status is None]
 
-    def held_runs(self) -> list[RunState]:
-        """Return the open runs in memory that are held. This does not look at the other runs."""
-        runs = map(self._latest.get, self._held_ids)
-        held = [run for run in runs if isinstance(run, RunState) and run.held and run.is_open]
-        self._held_ids = {run.workflow_id: None for run in held}
-        return held
+    def hold_reasons(self) -> dict[tuple[str, int], str]:
+        """Return why each open run is held, by ID and ordinal. This does not look at any run."""
+        return self._holds.copy()
 
     def all(self) -> Iterator[RunState | FinishedRun]:
         """Iterate over all users' runs: first copies of the stored ones, then those in memory."""
@@ -367,14 +365,23 @@ class RunTable:
         assert run.closed_status is None
         run.closed_status = status
         self.open_count -= 1
-        if self._held_ids:
-            self._held_ids.pop(run.workflow_id, None)
+        if self._holds:
+            self._forget_hold(run)
 
     def hold(self, run: RunState, held: Hold) -> None:
         """Note that a run is held."""
         run.held = held
-        if run.is_open:
-            self._held_ids[run.workflow_id] = None
+        if run.is_open and self._latest.get(run.workflow_id) is run:
+            self._holds[run.workflow_id, run.ordinal] = held.reason
+
+    def end_hold(self, run: RunState) -> None:
+        """Note that a run is not held."""
+        run.held = None
+        self._forget_hold(run)
+
+    def _forget_hold(self, run: RunState) -> None:
+        if self._latest.get(run.workflow_id) is run:
+            self._holds.pop((run.workflow_id, run.ordinal), None)
 
     def undo_close(self, run: RunState) -> None:
         """Reopen a run whose end was not committed."""
@@ -390,6 +397,7 @@ class RunTable:
         assert run.is_open
         assert self._latest.get(workflow_id) is run, "the newest goes first"
         self.open_count -= 1
+        self._forget_hold(run)
         before = self._older.pop((workflow_id, run.ordinal - 1), None)
         if before is None:
             del self._latest[workflow_id]  # There is no earlier run, or only the store has it.
@@ -483,6 +491,7 @@ class RunTable:
 
     def undo_recall(self, run: RunState) -> None:
         """Put back a run that `on_recalled` could not prepare. It must not have changed."""
+        self._forget_hold(run)
         del self._latest[run.workflow_id]
 
     def remove_shards(self, shards: Container[int]) -> list[RunState]:
@@ -495,6 +504,7 @@ class RunTable:
 
         removed = list(filter(is_removed, self.in_memory()))
         for run in removed:
+            self._holds.pop((run.workflow_id, run.ordinal), None)
             self._drop(run)
         whole = [run for run in removed if isinstance(run, RunState)]
         self.open_count -= sum(run.is_open for run in whole)

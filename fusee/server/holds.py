@@ -46,7 +46,7 @@ class HeldRuns:
                 self._core.table.hold(run, Hold(reason, f"worker {session.name} holds this run"))
                 self._by_shard[run.shard].add(run)
             else:
-                run.held = None
+                self._core.table.end_hold(run)
                 self._by_shard[run.shard].discard(run)
         self._count_change()
 
@@ -69,7 +69,7 @@ class HeldRuns:
         """End the holds of a shard, because its next owner replays the runs."""
         for run in self._by_shard.pop(shard, ()):
             self._missing.pop(run, None)
-            run.held = None
+            self._core.table.end_hold(run)
             self._count_change()
 
     def _count_change(self) -> None:

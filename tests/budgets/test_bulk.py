@@ -23,6 +23,11 @@ async def waits(ctx: Context) -> None:
     await ctx.wait_for("never")
 
 
+@workflow(hold_on=(ValueError,))
+async def holds(ctx: Context) -> None:
+    raise ValueError("a bug")
+
+
 async def work_of(directory, count):
     """Return the work of each call: its Python calls, and the instructions of its queries."""
     work, ticks = Counter(), []
@@ -44,6 +49,20 @@ async def work_of(directory, count):
             assert result.done == count
             work[verb, "calls"], work[verb, "sqlite"] = calls.own.total(), len(ticks)
     return work
+
+
+@in_loop
+async def test_the_python_calls_of_a_list_do_not_grow_with_the_held_runs():
+    async def calls_with(count):
+        async with Engine.open(":memory:", workflows=[holds]) as engine:
+            await asyncio.gather(*(engine.start(holds, f"r{n}") for n in range(count)))
+            await until(lambda: not engine.runtime.core.ready)
+            assert await engine.count("held IS NOT NULL") == count
+            with counted_calls() as calls:
+                assert len([row async for row in engine.runs("id IN ('r0', 'r1')")]) == 2
+            return calls.own.total()
+
+    assert await calls_with(300) < await calls_with(30) + 100
 
 
 @pytest.mark.slow

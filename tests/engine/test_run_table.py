@@ -6,6 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.base.limits import SHARD_COUNT
+from fusee.engine.run_state import Hold
 from fusee.engine.run_table import RunTable
 from fusee.record.kinds import Continues, Started, Status
 from sim.store.run_log import RunLog
@@ -63,3 +64,21 @@ def test_a_handle_of_a_deleted_run_reads_few_of_the_later_ones():
 
     assert stored.recovery.table.follow("a", 1) is None
     assert len(statements) < 100
+
+
+def test_the_hold_reasons_follow_each_change_of_a_run():
+    table = RunTable(SHARD_COUNT)
+    names = ("stays", "released", "closed", "reopened", "undone")
+    runs = {name: table.add(name, Started("w", "1", b"", b"", 0)) for name in names}
+    for name, run in runs.items():
+        table.hold(run, Hold(name, ""))
+
+    table.end_hold(runs["released"])
+    table.close(runs["closed"], Status.TERMINATED)
+    table.close(runs["reopened"], Status.TERMINATED)
+    table.undo_close(runs["reopened"])
+    table.undo_start(runs["undone"])
+
+    assert table.hold_reasons() == {("stays", 1): "stays", ("reopened", 1): "reopened"}
+    table.remove_shards(range(SHARD_COUNT))
+    assert table.hold_reasons() == {}

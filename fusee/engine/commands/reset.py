@@ -334,7 +334,8 @@ def _has_new_failure(history: History) -> bool:
 
 def _release(core: Core, run: RunState, request_id: bytes, actor: Actor) -> Ticket:
     """Load a held run again. The record also clears its count of crashes."""
-    run.held, run.blocked_turns = None, 0
+    core.table.end_hold(run)
+    run.blocked_turns = 0
     ticket = core.append(run, [Resumed(core.log.now_us(), 0, request_id, actor.by, actor.reason)])
     core.wake()
     core.queue(run)
