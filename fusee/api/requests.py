@@ -1305,6 +1305,8 @@ class StoreCallRequest(Request[None], frozen=True, tag="store-call"):
     key_ids: list[Name] = []
     """The client's keys, if it has encrypted the call."""
     is_retry: bool = False
+    lane: Annotated[int, Meta(ge=0)] = 0
+    """See `CallStored.lane`."""
 
     traits = replace(_STORED_CALLS, retry="flagged", clear_fields=("call",))
 

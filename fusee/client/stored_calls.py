@@ -11,11 +11,14 @@ from fusee.api.encryption import encrypt_call
 from fusee.api.envelopes import Unread
 from fusee.api.requests import (
     AnyRequest,
+    CheckStartRequest,
+    ListQueuesRequest,
     SignalRequest,
     StartRequest,
     StoreCallRequest,
     StoredOutcome,
 )
+from fusee.base.checksum import hash128
 from fusee.base.errors import (
     Backlogged,
     EngineError,
@@ -24,6 +27,7 @@ from fusee.base.errors import (
     UnknownWorkflow,
 )
 from fusee.base.limits import STORED_CALL_BYTES_MAX
+from fusee.client.deferred_starts import check_debounce, check_queue, lane_of, undefined_queue
 from fusee.client.encryption import decrypt_request, encode_message
 from fusee.engine.encryption import NO_KEY, has_marker, is_confidential
 from fusee.wire.body import body_decoder
@@ -74,17 +78,34 @@ def _can_store(request: Request[Any]) -> bool:
 
 
 async def store_call(
-    send: Callable[[StoreCallRequest], Awaitable[None]],
+    send: Callable[[Request[Any]], Awaitable[Any]],
     core: Core,
     entropy: Callable[[int], bytes],
     request: Any,
 ) -> Any:
     """Have the server store a start or a signal. A start's reply then has the ordinal 0."""
     first = request.for_first_attempt(entropy)
-    if not isinstance(request, StartRequest):
+    if isinstance(request, StartRequest):
+        check_debounce(request)
+        if name := undefined_queue(request):
+            check_queue(name, await _queues_of_server(send, request))
+    else:
         first = replace(first, call_id=entropy(8).hex())
     await send(pack_call(core, first))
     return StartReply(0, False, False) if isinstance(request, StartRequest) else False
+
+
+async def _queues_of_server(
+    send: Callable[[Request[Any]], Awaitable[Any]], start: StartRequest
+) -> list[str] | None:
+    """Return the names of the server's queues, or None if no worker may have declared its own."""
+    if not (queues := await send(ListQueuesRequest())):
+        try:
+            await send(CheckStartRequest(start.workflow, start.version, None))
+        except UnknownWorkflow:
+            return None
+        queues = await send(ListQueuesRequest())  # That worker may have connected just now.
+    return [queue.name for queue in queues]
 
 
 def pack_call(core: Core, request: StartRequest | SignalRequest) -> StoreCallRequest:
@@ -99,7 +120,10 @@ def pack_call(core: Core, request: StartRequest | SignalRequest) -> StoreCallReq
     elif has_marker(core):
         raise KeyMissing(NO_KEY)
     name, version = request.needed_code or (getattr(request, "name", ""), None)
-    return StoreCallRequest(request.workflow_id, name, version, call, request.identity, key_ids)
+    stored = StoreCallRequest(request.workflow_id, name, version, call, request.identity, key_ids)
+    if isinstance(request, StartRequest) and (lane := lane_of(request)):
+        return replace(stored, lane=int.from_bytes(hash128(lane.encode())[:7], "big"))
+    return stored
 
 
 def unpack_call(core: Core, stored: ExecuteStoredRequest, who: str) -> Request[Any] | Unread:

@@ -823,6 +823,8 @@ class CallStored(Record, frozen=True, tag=60):
     is_repeat: bool
     """Whether the client has sent it before, so that another copy may have taken effect."""
     refusal: str = ""
+    lane: int = 0
+    """A hash of the queue, the key and the priority of a start that keeps its order, or 0."""
 
 
 AuditKind = Literal["run", "schedule", "limit", "queue"]

@@ -3,7 +3,8 @@
     stored ──committed──> waiting ──first of its ID──> sent ──executed──> deleted
                              ^──── no answer, or a temporary error ──┴──refused──> kept
 
-Memory has only the number and the size of each waiting call. The log has the rest (SQ-1 to SQ-5).
+A start in a queue also waits for the earlier starts of its lane. Memory has only the number, the
+size and the lane of each waiting call. The log has the rest (SQ-1 to SQ-7).
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from fusee.base.errors import KeyMissing, Overloaded, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import MIB
 from fusee.base.logging import logger
+from fusee.client.deferred_starts import holds_lane
 from fusee.client.forwarding import value_of
 from fusee.engine.encryption import has_marker
 from fusee.engine.hidden_runs import hidden_groups
@@ -37,6 +39,7 @@ from fusee.record.kinds import CallStored
 from fusee.server.keys import newest_key_id
 from fusee.server.routing import reply_of
 from fusee.server.session import PendingCall
+from fusee.server.stored_lanes import StoredLanes
 from fusee.wire.worker_messages import Retry
 
 if TYPE_CHECKING:
@@ -71,6 +74,8 @@ class _Line:
     """Whether a worker may have executed the first."""
     is_sent: bool = False
     """Whether the first is with a worker, or its deletion is under way."""
+    is_behind_lane: bool = False
+    """Whether the first waits for an earlier start of its lane."""
     pause_ns: int = 0
     error: str = ""
     """The temporary error of the first."""
@@ -95,6 +100,7 @@ class StoredCalls:
         self._key = key
         self._key_of_data: str | None = None
         self._lines: dict[str, _Line] = {}
+        self._lanes = StoredLanes()
         self._ready: dict[int, dict[str, None]] = {}
         """By shard, the IDs whose first call can be sent."""
         self._paused: list[tuple[int, str]] = []
@@ -122,6 +128,7 @@ class StoredCalls:
         for number, call in found:
             line = self._lines.setdefault(call.workflow_id, _Line(may_have_begun=True))
             line.calls.appendleft((number, len(call.call)))
+            self._lanes.add(call.lane, number, call.workflow_id, is_oldest=True)
             self._count(1, len(call.call))
         if len(found) == LOADED_MAX:
             self._core.wake()
@@ -161,6 +168,7 @@ class StoredCalls:
             request.call,
             is_encrypted=bool(request.key_ids),
             is_repeat=request.is_retry,
+            lane=request.lane,
         )
         return self._append_waiting(call, [])
 
@@ -189,6 +197,7 @@ class StoredCalls:
         if line.calls[0] != entry:
             line.calls.remove(entry)
             self._count(-1, -len(call.call))
+            self._leave_lane(number)
         elif not line.is_sent:
             self._ready.get(self._shard_of(workflow_id), {}).pop(workflow_id, None)
             self._paused = sorted(one for one in self._paused if one[1] != workflow_id)
@@ -218,13 +227,16 @@ class StoredCalls:
         (group,) = hidden_groups(WAITING_CALLS_ID, last, [call], [], _LEVEL)
         ticket = self._log.append_own_groups([(WAITING_CALLS_ID, group), *others])
         self._count(1, len(call.call))
-        self._core.gate.when(ticket, self._on_stored, (call.workflow_id, last + 1, len(call.call)))
+        stored = call.workflow_id, last + 1, len(call.call), call.lane
+        self._core.gate.when(ticket, self._on_stored, stored)
         return ticket
 
-    def _on_stored(self, stored: tuple[str, int, int]) -> None:
-        workflow_id, number, size_bytes = stored
+    def _on_stored(self, stored: tuple[str, int, int, int]) -> None:
+        workflow_id, number, size_bytes, lane = stored
         line = self._lines.setdefault(workflow_id, _Line())
         line.calls.append((number, size_bytes))
+        if holds_lane(line.error):
+            self._lanes.add(lane, number, workflow_id)
         if len(line.calls) == 1:
             self._offer(workflow_id)
 
@@ -263,9 +275,22 @@ class StoredCalls:
         return shard_of(workflow_id, self._core.table.shard_count)
 
     def _offer(self, workflow_id: str) -> None:
-        shard = self._shard_of(workflow_id)
-        self._ready.setdefault(shard, {})[workflow_id] = None
-        self._send_ready(shard)
+        self._make_ready(workflow_id)
+        self._send_ready(self._shard_of(workflow_id))
+
+    def _make_ready(self, workflow_id: str) -> None:
+        line = self._lines[workflow_id]
+        line.is_behind_lane = self._lanes.must_wait(line.calls[0][0])
+        if not line.is_behind_lane:
+            self._ready.setdefault(self._shard_of(workflow_id), {})[workflow_id] = None
+
+    def _leave_lane(self, number: int, *, may_send: bool = True) -> None:
+        """Let the next start of a call's lane go ahead, now or at the next tick (SQ-7)."""
+        following = self._lanes.remove(number)
+        if following is not None and self._lines[following].is_behind_lane:
+            self._make_ready(following)
+            if may_send:
+                self._send_ready(self._shard_of(following))
 
     def _send_ready(self, shard: int) -> None:
         has_owner = self._leases.owner_of(shard) is not None
@@ -277,7 +302,7 @@ class StoredCalls:
             try:
                 self._send(workflow_id, shard)
             except RunStoreDamaged as error:
-                self._pause(workflow_id, f"RunStoreDamaged: {error}")
+                self._pause(workflow_id, f"RunStoreDamaged: {error}", is_answer=False)
         if not self._ready.get(shard):
             self._ready.pop(shard, None)
 
@@ -319,13 +344,16 @@ class StoredCalls:
         else:
             self._end(call, outcome.error)
 
-    def _pause(self, workflow_id: str, error: str) -> None:
+    def _pause(self, workflow_id: str, error: str, *, is_answer: bool = True) -> None:
         line = self._lines[workflow_id]
         line.error, line.pause_ns = error, min(max(2 * line.pause_ns, PAUSE_NS_MIN), PAUSE_NS_MAX)
         line.is_sent = False
         if not self._paused:
             LOGGER.warning("a stored call for %r waits: %s", workflow_id, error)
         heappush(self._paused, (self._clock.monotonic_ns() + line.pause_ns, workflow_id))
+        if not holds_lane(error):
+            for number, _ in list(line.calls):
+                self._leave_lane(number, may_send=is_answer)
 
     def _end(self, call: CallStored, refusal: str) -> None:
         """Delete the first call of an ID, and keep a copy if it was refused (SQ-3)."""
@@ -345,6 +373,7 @@ class StoredCalls:
         else:
             ticket = self._log.append_own_groups(groups)
         self._core.gate.when(ticket, self._on_ended, call.workflow_id)
+        self._leave_lane(number)
 
     def _report(self, refused: tuple[int, CallStored]) -> None:
         number, call = refused
@@ -361,10 +390,12 @@ class StoredCalls:
     def _on_ended(self, workflow_id: str) -> None:
         """Go on with an ID's next call. Only now can no primary repeat the last one (SQ-2)."""
         calls, shard = self._lines.pop(workflow_id).calls, self._shard_of(workflow_id)
-        self._count(-1, -calls.popleft()[1])
+        number, size_bytes = calls.popleft()
+        self._count(-1, -size_bytes)
         if calls:
             self._lines[workflow_id] = _Line(calls)
-            self._ready.setdefault(shard, {})[workflow_id] = None
+            self._make_ready(workflow_id)
+        self._leave_lane(number)
         if not self._is_closed:
             self._router.send_queued(shard)
             self._send_ready(shard)

@@ -1,4 +1,4 @@
-"""A client's starts and signals with `wait_for_worker=False` (SQ-1 to SQ-5)."""
+"""A client's starts and signals with `wait_for_worker=False` (SQ-1 to SQ-7)."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from fusee.offline.key_usage import read_key_usage
 from tests.server.scripted import with_manual_time
 from tests.support.aio import spin
 from tests.worker.deployment import deployed, in_time, pass_time, until
+from tests.worker.test_shards import never_done
 
 SECRET = "card-4242-4242"
 KEY, OTHER_KEY = os.urandom(32), os.urandom(32)
@@ -30,6 +31,15 @@ async def collect(ctx: Context, first: str) -> list[str]:
 @workflow
 async def other(ctx: Context) -> None:
     pass
+
+
+ORDERS = fusee.Queue("orders", concurrency_per_key=1)
+shipped = []
+
+
+@workflow(queue=ORDERS)
+async def ship(ctx: Context) -> None:
+    await ctx.step(shipped.append, ctx.info.id)
 
 
 def stored_in(site):
@@ -247,3 +257,83 @@ async def test_a_server_below_level_5_stores_no_call(tmp_path, monkeypatch):
     async with deployed(tmp_path) as site:
         with pytest.raises(fusee.UpgradeRequired, match="wait_for_worker=False needs format level"):
             await send(await site.join(), "run", "a")
+
+
+@pytest.mark.parametrize("keys", [(), (KEY,)], ids=["clear", "encrypted"])
+@with_manual_time
+async def test_the_stored_starts_of_a_key_are_admitted_in_their_order(tmp_path, keys):
+    shipped.clear()
+    async with deployed(tmp_path) as site:
+        client = await site.join(keys=keys)
+        later = client.options(wait_for_worker=False)
+        names = {key: [f"{key}-{n}" for n in range(12)] for key in ("anna", "ben")}
+        for number in range(12):
+            for key, of_key in names.items():
+                await later.options(queue=ORDERS.key(key)).start(ship, of_key[number])
+            if number == 3:  # No worker has its code, which must not stop the others.
+                await later.options(queue=ORDERS.key("anna")).start(other, "stuck")
+            if number == 6:
+                await site.stop_server()
+                await site.start_server()
+        assert await client.runtime.client.call(ChangeStoredCallRequest(1, False))
+        del names["anna"][0]
+
+        await site.workers(2, ship, keys=keys)
+        await in_time(until(lambda: len(shipped) == 23))
+
+        assert {key: [one for one in shipped if key in one] for key in names} == names
+
+
+@with_manual_time
+async def test_a_start_that_finds_its_queue_full_keeps_its_place(tmp_path):
+    shipped.clear()
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, ship)
+        await worker.queues.set(ORDERS, max_waiting=1)
+        await worker.queues.pause(ORDERS)
+        later = (await site.join()).options(wait_for_worker=False)
+        for name in "ab":
+            await later.start(ship, name)
+        await in_time(until(lambda: stored_in(site)._paused))
+
+        await worker.queues.set(ORDERS, max_waiting=10)
+        await later.start(ship, "c")
+        await worker.queues.resume(ORDERS)
+        await in_time(until(lambda: len(shipped) == 3))
+
+        assert shipped == list("abc")
+
+
+@with_manual_time
+async def test_a_bad_queue_or_debounce_is_refused_before_it_is_stored(tmp_path, monkeypatch):
+    async with deployed(tmp_path) as site:
+        later = (await site.join()).options(wait_for_worker=False)
+        with pytest.raises(fusee.UnknownQueue, match="no queue 'ordres'"):
+            await later.options(queue="ordres").start(ship, "misspelt")
+        with pytest.raises(fusee.PayloadTooLarge):
+            await later.options(debounce=1).start(collect, "large", "a" * 2**20)
+        with pytest.raises(ValueError, match="cannot be debounced"):
+            await later.options(debounce=1).signal_with_start(collect, "both", "item", "a", "a")
+        assert await listed(later) == []
+
+        monkeypatch.setattr("fusee.sdk.queues.DEFINED_NAMES", set())  # As in a web tier.
+        run = await later.options(queue="orders").start(ship, "before any worker")
+        (worker,) = await site.workers(1, ship)
+        await in_time(run.result())
+        await worker.close()
+
+        with pytest.raises(fusee.UnknownQueue, match=r"no queue 'exports' \(known: orders\)"):
+            await later.options(queue="exports").start(ship, "unknown")
+        await later.options(queue="orders").start(ship, "by name")
+        await later.options(queue=fusee.Queue("exports")).start(ship, "before its deploy")
+        assert len(await listed(later)) == 2
+
+
+@with_manual_time
+async def test_a_worker_without_queues_shows_that_a_queue_is_unknown(tmp_path):
+    async with deployed(tmp_path) as site:
+        await site.workers(1, never_done)
+        later = (await site.join()).options(wait_for_worker=False, queue="nowhere")
+
+        with pytest.raises(fusee.UnknownQueue, match="known: none"):
+            await later.start(never_done, "run")
