@@ -15,11 +15,10 @@ if TYPE_CHECKING:
 
 _DEPTH_MAX: Final = 48
 """A deeper value is not simple. The general path finds cycles, and the limits of JSON parsers."""
-_INT_MAX: Final = 10**1000
-"""A larger int is not simple, because JSON parsers limit the number of digits."""
-_INT_MIN: Final = -_INT_MAX
+_INT_BITS_MAX: Final = 3321
+"""A larger int may have over 1,000 digits. It is not simple, because JSON parsers limit them."""
 
-IS_INT: Final = "type(item) is int and INT_MIN < item < INT_MAX"
+IS_INT: Final = f"type(item) is int and item.bit_length() <= {_INT_BITS_MAX}"
 IS_FLOAT: Final = "type(item) is float and item - item == 0.0"
 """The difference is NaN for NaN and for infinity."""
 
@@ -49,8 +48,8 @@ class Source:
 
     def __init__(self) -> None:
         self._lines: list[str] = []
-        self._globals: dict[str, Any] = {"INT_MIN": _INT_MIN, "INT_MAX": _INT_MAX}
-        self._globals |= {"give_up": give_up, "copy_json": copy_json, "new": object.__new__}
+        self._globals: dict[str, Any] = {"give_up": give_up, "copy_json": copy_json}
+        self._globals["new"] = object.__new__
 
     def name(self, thing: Any = None) -> str:
         """Return a new global name for an object, or for a function that is defined later."""
@@ -75,17 +74,22 @@ class Source:
 def copy_json(value: Any, depth: int) -> Any:
     """Return a deep copy of a value that has only JSON's own types. Raises `NotSimple`."""
     cls: Any = type(value)  # pyright: ignore[reportUnknownVariableType]
-    if cls is not dict and cls is not list:
+    if cls is dict:
+        copy = value.copy()
+        items, key_class = copy.items(), str
+    elif cls is list:
+        copy = value.copy()
+        items, key_class = enumerate(copy), int
+    else:
         return copy_json([value], depth)[0]
-    copy, has_keys = value.copy(), cls is dict
-    for key, item in copy.items() if has_keys else enumerate(copy):
-        if has_keys and type(key) is not str:
+    for key, item in items:
+        if type(key) is not key_class:
             raise NotSimple
-        cls = type(item)  # pyright: ignore[reportUnknownVariableType]
-        if cls is str:
+        if type(item) is str:
             continue
+        cls = type(item)  # pyright: ignore[reportUnknownVariableType]
         if cls is int:
-            if not _INT_MIN < item < _INT_MAX:
+            if item.bit_length() > _INT_BITS_MAX:
                 raise NotSimple
         elif cls is float:
             if item - item != 0.0:
