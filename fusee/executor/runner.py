@@ -63,6 +63,8 @@ if TYPE_CHECKING:
     from fusee.executor.process_pool import ProcessPool
     from fusee.io.host.environment import Environment, Threads
 
+_JSON_CLASSES = frozenset({type(None), bool, int, float, str, list, dict})
+"""Results of these classes are spared the slow test for an awaitable."""
 LOGGER = logger("fusee")
 _STOP_STEPS, _VALUE = Pressure.STOP_STEPS, Outcome.VALUE
 """Looking up an enum member takes 0.1 µs on Python 3.11."""
@@ -615,7 +617,7 @@ class StepRunner:
         self._in_threads.discard(attempt)
         if self._admission is not None:
             self._admission.ended(attempt.spec.name, others_wait=bool(self._waiting_sync))
-        if error is None and inspect.isawaitable(value):
+        if error is None and type(value) not in _JSON_CLASSES and inspect.isawaitable(value):
             if attempt.is_lost or self.closing:
                 # It timed out or the engine is closing, so do not start the awaitable.
                 close: Any = getattr(value, "close", None)
