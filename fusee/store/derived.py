@@ -55,7 +55,7 @@ DERIVED = (
     DerivedTable(rollups.NAMES, rollups.SCHEMA, rollups.fill, rollups.write, rollups.delete),
 )
 
-REVISION = 1
+REVISION = 2
 """Raise it when the same journals must give other rows in tables whose schema stays the same."""
 _VERSION = crc32(repr((REVISION, [table.schema for table in DERIVED])).encode())
 _CREATE = f"CREATE TABLE derived (version INTEGER NOT NULL, op INTEGER NOT NULL) {STRICT}"

@@ -1,8 +1,8 @@
 """Maintain the derived table `summaries`: the states of open runs, and the errors of failed ones.
 
-Each failed run has a row. The two most common kinds of open run need none: one that only calls
-steps is active, and one that is parked without another reason is waiting. The row of an open run
-holds its whole `Summary`, so that only its new turns must be decoded (RS-33).
+Each failed run has a row. The most common kinds of open run need none: one that only calls steps is
+active, and one that has only been started, or is parked without another reason, is waiting. The row
+of an open run holds its whole `Summary`, so that only its new turns must be decoded (RS-33).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from msgspec.structs import astuple
 from fusee.base.errors import RunStoreDamaged
 from fusee.engine.projection.fold import checksum_of, digest_of, paced
 from fusee.engine.projection.summary import OpenState, Summary, only_calls_steps
-from fusee.record.group import join_journal, split_journal
+from fusee.record.group import ONE_RECORD, join_journal, split_journal
 from fusee.record.kinds import Status
 from fusee.store.failures import is_damage
 from fusee.store.row_packer import RowPacker, Value
@@ -82,6 +82,8 @@ LATER_RUN_EXISTS = (
     "EXISTS (SELECT 1 FROM runs AS later WHERE later.id = runs.id AND later.ordinal > runs.ordinal)"
 )
 """A condition on a row of `runs`."""
+IMPLIED_STATE = f"iif(runs.awake AND runs.turns > 1, '{OpenState.ACTIVE}', '{OpenState.WAITING}')"
+"""The state of an open run that has no row."""
 _FAILED = int(Status.FAILED)
 _PLAIN = (OpenState.ACTIVE, OpenState.WAITING)
 _SUMMARIZED = (0, _FAILED)
@@ -170,12 +172,17 @@ def _write_some(
     unread: list[int] = []
     for change in paced([one for one in changes if one.row.status in _SUMMARIZED], pause):
         row, groups = change.row, change.groups
+        if row.number not in stored and _needs_no_row(change):
+            continue
         summary = _summary_before(change, stored)
         # A row is given up only if the journal has doubled, which pays for reading it again.
-        is_plain = row.number not in stored or (
-            summary is not None and summary.state in _PLAIN and change.start <= len(change.journal)
-        )
-        if is_plain and not row.status and only_calls_steps(groups, change.journal):
+        if (
+            row.number in stored
+            and summary is not None
+            and summary.state in _PLAIN
+            and change.start <= len(change.journal)
+            and _needs_no_row(change)
+        ):
             continue
         if summary is None:
             unread.append(row.number)
@@ -187,6 +194,15 @@ def _write_some(
     if unread:
         values += _values_from_journals(connection, unread, pause)
     _INSERT.execute(connection, values, pause)
+
+
+def _needs_no_row(change: Change) -> bool:
+    """Return whether a run that was new, active or waiting has its implied state after a change."""
+    if change.row.status:
+        return False
+    if change.row.turns == 1:
+        return change.journal[0] == ONE_RECORD  # It is `Started`.
+    return only_calls_steps(change.groups)
 
 
 def _summary_before(change: Change, stored: dict[int, tuple[str, int]]) -> Summary | None:
@@ -225,7 +241,7 @@ def _row(run: RunRow, summary: Summary) -> SummaryRow:
 def _values(run: RunRow, summary: Summary) -> tuple[Value, ...]:
     """Return the values of a run's row, or none if it needs no row."""
     row = _row(run, summary)
-    if not run.awake and row.state == OpenState.WAITING:
+    if row.state == OpenState.WAITING == _implied_state(run):
         return ()
     text = "" if run.status or summary == Summary() else _encode_json(summary).decode()
     checksum = 0 if run.status else checksum_of(digest_of(_Stored(run.number, run.turns, text)))
@@ -287,8 +303,12 @@ def read_summaries(connection: sqlite3.Connection, runs: Sequence[RunRow]) -> li
 
 
 def _implied_row(run: RunRow) -> SummaryRow:
-    state = OpenState.ACTIVE if run.awake else OpenState.WAITING
-    return SummaryRow(run.number, run.workflow, "" if run.status else state.value)
+    return SummaryRow(run.number, run.workflow, "" if run.status else _implied_state(run).value)
+
+
+def _implied_state(run: RunRow) -> OpenState:
+    """Return the state of an open run that has no row. `IMPLIED_STATE` says the same in SQL."""
+    return OpenState.ACTIVE if run.awake and run.turns > 1 else OpenState.WAITING
 
 
 def check_summaries(

@@ -25,6 +25,9 @@ from fusee.record.kinds import (
     Finishing,
     OpKind,
     Outcome,
+    Queued,
+    QueueOptions,
+    QueueStage,
     Scheduled,
     Stage,
     Status,
@@ -213,11 +216,43 @@ def test_the_work_of_finding_retrying_runs_does_not_grow_with_finished_runs(quer
     assert work(1000) <= 1.2 * work(10)
 
 
-def test_notable_records_begin_with_the_bytes_that_are_searched_for():
-    for kind in summary.NOTABLE.values():
-        record = kind(*[0] * len(kind.__struct_fields__))
+@pytest.mark.parametrize(
+    ("record", "state"),
+    [
+        (AttemptFailed(1, 1, T0, DOWN, T0 + HOUR_US, T0), "retrying"),
+        (Controlled(Action.PAUSE, T0), "paused"),
+        (Finishing(Stage.MAIN_ENDED, T0), "finishing"),
+        (Queued(T0, QueueStage.WAITING, QueueOptions("reports")), "queued"),
+    ],
+)
+def test_a_notable_record_counts_although_a_call_of_a_step_follows(record, state):
+    log = RunLog()
+    log.start("run")
+    call(log, "run")
+    log.add("run", record)
+    call(log, "run", 2)
 
-        assert summary.NOTABLE[encode_records([record])[1:3]] is kind
+    with store_of(log) as database:
+        assert [row.state for row in rows_of(database)] == [state]
+
+
+@pytest.mark.parametrize(
+    ("more", "state"),
+    [((), "waiting"), ((Scheduled(1, OpKind.STEP, "step1", T0),), "active")],
+)
+def test_a_run_that_has_just_been_started_needs_no_row(more, state):
+    log = RunLog()
+    log.start("new")
+
+    with store_of(log) as database:
+        for record in more:
+            log.add("new", record)
+            database.apply([log.seal()])
+
+        assert [row.state for row in rows_of(database, f"state = '{state}'")] == [state]
+        assert groups_of(database, "GROUP BY state") == {state: 1}
+        assert summary_count(database) == 0
+        scrub(database)
 
 
 def test_a_run_that_is_paused_before_its_copied_turns_is_not_active():
@@ -233,7 +268,7 @@ def test_a_run_that_is_paused_before_its_copied_turns_is_not_active():
 def test_a_payload_that_looks_like_a_failed_attempt_gets_no_row():
     log = RunLog()
     log.start("chain")
-    log.work("chain", b"".join(summary.NOTABLE))
+    log.work("chain", encode_records([AttemptFailed(1, 1, T0, DOWN, T0, T0)]))
     call(log, "chain", 2)
 
     with store_of(log) as database:
@@ -243,6 +278,7 @@ def test_a_payload_that_looks_like_a_failed_attempt_gets_no_row():
 def test_a_run_that_has_waited_loses_its_row_when_it_only_calls_steps():
     log = RunLog()
     log.start("chain")
+    log.add("chain", Scheduled(0, OpKind.SLEEP, "sleep", T0))
 
     with store_of(log) as database:
         before = summary_count(database)

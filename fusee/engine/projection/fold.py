@@ -116,13 +116,15 @@ class StoreState(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 _encode = msgspec.msgpack.Encoder().encode
+_new_digest = blake2b(digest_size=DIGEST_BYTES).copy  # Faster than making a hash.
 _records_of = attrgetter("records")
 
 
 def digest_of(row: msgspec.Struct) -> int:
     """Return a row's share of `StoreState.content`. It includes the row's type."""
-    named = _encode((type(row).__name__, row))
-    return int.from_bytes(blake2b(named, digest_size=DIGEST_BYTES).digest())
+    digest = _new_digest()
+    digest.update(_encode((type(row).__name__, row)))
+    return int.from_bytes(digest.digest())
 
 
 def checksum_of(digest: int) -> int:

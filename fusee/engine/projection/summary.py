@@ -8,12 +8,13 @@ from collections.abc import Iterable, Sequence
 from enum import StrEnum
 from itertools import chain
 from operator import attrgetter
-from typing import NamedTuple
+from types import GenericAlias
+from typing import Any, Literal, NamedTuple, cast
 
 import msgspec
 
 from fusee.record.failure.brief import BriefError, brief_errors
-from fusee.record.group import Group, decode_records, has_head
+from fusee.record.group import Group, decode_records
 from fusee.record.kinds import (
     Action,
     AttemptFailed,
@@ -35,22 +36,19 @@ from fusee.record.kinds import (
     StoredRecord,
 )
 
-NOTABLE = {
-    b"\x97\x05": AttemptFailed,
-    b"\x95\x0d": Controlled,  # Before it had the field `by`.
-    b"\x96\x0d": Controlled,
-    b"\x93\x30": Finishing,
-    b"\x95\x38": Queued,
-}
-"""The records that can keep a run from being `ACTIVE` although a call of a step follows them.
-
-The keys are the bytes that begin their encodings: the length of the array, and the tag.
-"""
+NOTABLE = (AttemptFailed, Controlled, Finishing, Queued)
+"""The records that can keep a run from being `ACTIVE` although a call of a step follows them."""
 FAILED_STEPS_MAX = 16
 """How many different errors of steps a summary keeps, to find the one that fails its run."""
 _CALLS_A_FUNCTION = (OpKind.STEP, OpKind.COMPLETION)
 _FAILURE = Outcome.FAILURE
 _records_of = attrgetter("records")
+_OTHER_TAGS = sorted({*range(128)} - {kind.__struct_config__.tag for kind in NOTABLE})
+_OtherRecord = msgspec.defstruct(
+    "_OtherRecord", [("tag", cast("Any", Literal)[*_OTHER_TAGS])], array_like=True, gc=False
+)
+_check_tags = msgspec.msgpack.Decoder(GenericAlias(list, _OtherRecord)).decode
+"""Raises if a turn has a `NOTABLE` record. It skips the fields, whose size makes no difference."""
 
 
 class OpenState(StrEnum):
@@ -214,11 +212,11 @@ def _records_in(turn: bytes | memoryview | msgspec.Raw) -> list[StoredRecord]:
         return []  # A damaged journal holds its run, and must not stop the store.
 
 
-def only_calls_steps(groups: Sequence[Group], turns: bytes) -> bool:
+def only_calls_steps(groups: Sequence[Group]) -> bool:
     """Return whether new turns leave a run `ACTIVE`, if it was active or waiting before.
 
-    `turns` are the records of `groups`, concatenated. As a rule only the last turn is decoded, so a
-    chain of steps needs no summary and no work for each step (RS-33).
+    It decodes the last turn, and only the tags of the others, so a chain of steps needs no summary
+    and runs no Python code for each step (RS-33).
     """
     for record in reversed(_records_in(groups[-1].records)):
         if type(record) is Scheduled and record.op == OpKind.STEP:
@@ -227,11 +225,7 @@ def only_calls_steps(groups: Sequence[Group], turns: bytes) -> bool:
             return False
     else:
         return False
-    found = [start for start in NOTABLE if has_head(turns, start)]
-    if not found:
-        return True
-    # A time or a payload may have the same bytes.
-    each = map(bytes, map(_records_of, groups))
-    suspects = [turn for turn in each if any(start in turn for start in found)]
-    kinds = {type(record) for turn in suspects for record in _records_in(turn)}
-    return kinds.isdisjoint(NOTABLE.values())
+    try:
+        return all(map(_check_tags, map(_records_of, groups)))
+    except msgspec.MsgspecError:
+        return False

@@ -37,7 +37,7 @@ from fusee.search.resolve import (
     STEP,
     kind_of,
 )
-from fusee.store.summaries import LATER_RUN_EXISTS
+from fusee.store.summaries import IMPLIED_STATE, LATER_RUN_EXISTS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -112,8 +112,7 @@ COMPUTED = {
     STATE: (
         "CASE WHEN runs.status != 0 THEN NULL"
         f" WHEN runs.number IN (SELECT number FROM held) OR {_LACKS_CODE} THEN '{OpenState.HELD}'"
-        f" ELSE coalesce((SELECT state {_OF_SUMMARY}),"
-        f" iif(runs.awake, '{OpenState.ACTIVE}', '{OpenState.WAITING}')) END"
+        f" ELSE coalesce((SELECT state {_OF_SUMMARY}), {IMPLIED_STATE}) END"
     ),
     HAS_LATER_RUN: f"({LATER_RUN_EXISTS})",
     QUEUE: "(SELECT queue FROM queued_runs WHERE queued_runs.number = runs.number)",
