@@ -93,10 +93,6 @@ class Attempt(ObservedStep):
 
     started_us = 0
     """The group time at which the function started."""
-    timed_since_ns: int | None = None
-    """When the function was called, if this attempt is a sample of the step duration (MX-5)."""
-    timer: asyncio.TimerHandle | None = None
-    """Fires at the attempt's timeout."""
     asyncio_task: asyncio.Task[None] | None = None
     """Set once an async function has suspended."""
     has_beaten = False
@@ -104,10 +100,6 @@ class Attempt(ObservedStep):
     sent_details: bytes | None = None
     """The payload of the newest details that the function has sent."""
     recorded_details: bytes | None = None
-    is_watched = False
-    """Whether the heartbeat monitor has been told of this attempt."""
-    has_permits = False
-    """Whether the attempt has permits of limits, which must be returned."""
     namespace: str | None = None
     """The engine's namespace. Only the attempt of a transactional step gets it."""
     cipher: Cipher | None = None
@@ -117,6 +109,15 @@ class Attempt(ObservedStep):
         self.task = task
         self._monitor = monitor
         self.spec: StepSpec = task.call.spec
+        # The runner reads these for every attempt, and a default in the class is slower to read.
+        self.timed_since_ns: int | None = None
+        """When the function was called, if this attempt is a sample of the step duration (MX-5)."""
+        self.timer: asyncio.TimerHandle | None = None
+        """Fires at the attempt's timeout."""
+        self.is_watched = False
+        """Whether the heartbeat monitor has been told of this attempt."""
+        self.has_permits = False
+        """Whether the attempt has permits of limits, which must be returned."""
 
     @property
     def attempt(self) -> int:  # type: ignore[override]
