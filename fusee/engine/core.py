@@ -125,7 +125,7 @@ class RunQueues(Protocol):
         ...
 
     def note_start(self, run: RunState, following: Sequence[AnyRecord]) -> None:
-        """Follow a start whose records `plan` has returned."""
+        """Follow a start whose records `plan` has returned, and give the run a turn if needed."""
         ...
 
     def note(self, run: RunState, records: Sequence[AnyRecord]) -> None:

@@ -272,6 +272,8 @@ class RunControl(msgspec.Struct, eq=False):
     state: ControlState
     waiting_steps: list[PendingOp] | None = None
     """While a cancellation is in the inbox: the steps whose start waits for its delivery (CT-3)."""
+    plain_groups: int = 0
+    """How many of the run's first groups hold only its start and what `state` has."""
 
 
 class RunState:

@@ -97,7 +97,9 @@ def load(core: Core, run: RunState) -> None:
     history = None
     signals = Signals()
     first_turn_us = started.at_us
-    if len(run.groups) > 1 or run.groups[0][0] != ONE_RECORD:
+    if run.control is not None and run.control.plain_groups == len(run.groups):
+        first_turn_us = max(first_turn_us, run.control.state.admitted_us)  # Nothing else to read.
+    elif len(run.groups) > 1 or run.groups[0][0] != ONE_RECORD:
         try:
             history = build_history(records_of(run, strict=True))
             history.check_copy()
@@ -123,12 +125,8 @@ def load(core: Core, run: RunState) -> None:
             run.control, run.started = RunControl(history.control), history.started  # QU-9
             if not run.viewing and not control.may_load(core, run):
                 return
-        first_turn_us, signals.stage = history.first_turn_us, history.stage
-        for number, signal in sorted(history.signals.items()):
-            signals.add(signal, unread=number not in history.consumed)
-        run.attempts = history.attempts
-        run.heartbeats = history.heartbeats or run.heartbeats  # Some may be only in memory.
-        run.completions = history.completions
+        first_turn_us = history.first_turn_us
+        _restore(run, signals, history)
         if history.has_update_requests and run.is_open:
             index_of(core, run)  # It finds the requests that are not validated yet.
         if len(history.hangs) >= HANGS_MAX and run.is_open and not run.viewing:
@@ -141,6 +139,16 @@ def load(core: Core, run: RunState) -> None:
     run.signals = signals
     machine = Machine(facts, history, first_turn_us, core.journal_limits)
     _begin(core, run, machine)
+
+
+def _restore(run: RunState, signals: Signals, history: History) -> None:
+    """Take a run's signals and the state of its operations from its history."""
+    signals.stage = history.stage
+    for number, signal in sorted(history.signals.items()):
+        signals.add(signal, unread=number not in history.consumed)
+    run.attempts = history.attempts
+    run.heartbeats = history.heartbeats or run.heartbeats  # Some may be only in memory.
+    run.completions = history.completions
 
 
 def _begin(core: Core, run: RunState, machine: Machine) -> None:

@@ -114,6 +114,12 @@ class ControlState(msgspec.Struct, eq=False):
         return start_us if self.cancel is None else min(start_us, self.cancel.at_us)
 
     @property
+    def admitted_us(self) -> int:
+        """When the code of a run that has just been admitted begins."""
+        assert self.queued is not None
+        return max(self.queued.at_us, self.start_us)
+
+    @property
     def limit_us(self) -> int:
         """The deadline or, once that was noticed, the end of the grace period; 0 for none.
 

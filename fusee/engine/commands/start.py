@@ -212,9 +212,10 @@ def _begin(
         ticket = core.append_together([(run, [started, *following], STARTS), *along])
     else:
         ticket = core.append(run, [started, *following], STARTS)
-    if core.queues is not None:
+    if core.queues is None:
+        core.queue(run)
+    else:
         core.queues.note_start(run, following)
-    core.queue(run)
     return StartAdmission(run, ticket, True)
 
 
@@ -231,9 +232,10 @@ def _replace(
     fresh = core.table.add(run.workflow_id, started)
     ticket = core.append_together([end, (fresh, [started, *following], STARTS), *along])
     finish_termination(core, run)
-    if core.queues is not None:
+    if core.queues is None:
+        core.queue(fresh)
+    else:
         core.queues.note_start(fresh, following)
-    core.queue(fresh)
     return StartAdmission(fresh, ticket, True)
 
 

@@ -5,7 +5,7 @@
              pause, or its end   v   │  resume
                                  LEFT
 
-A run without a slot is suspended like a delayed one, and is parked at once (QU-1).
+A run without a slot is suspended like a delayed one. Behind a backlog, it is parked at once (QU-1).
 """
 
 from __future__ import annotations
@@ -40,6 +40,11 @@ if TYPE_CHECKING:
 
     Defaults = Mapping[tuple[str, str], QueueOptions]
     """By name and version, the queue that a workflow declares."""
+
+STAYING_RUNS_MAX, STAYING_BYTES_MAX = 2_000, 4_096
+"""While so few runs wait, one with so small a start is left to the parking scan. It may well be
+admitted before that, which spares it a record and two readings of its journal.
+"""
 
 
 class QueuedRuns:
@@ -140,14 +145,31 @@ class QueuedRuns:
 
     def note_start(self, run: RunState, following: Sequence[AnyRecord]) -> None:
         """See `RunQueues.note_start`."""
-        state = ControlState()
+        state, is_plain = ControlState(), True
         for record in following:
-            if isinstance(record, Configured | Queued):
+            if type(record) is Queued or type(record) is Configured:
                 state.apply(record)
+            else:
+                is_plain = False
         if state.queued is not None:
             self.note(run, (state.queued,))
             if state.needs_slot:
-                run.control = RunControl(state)  # Parking it then needs no look at its journal.
+                # Parking or admitting it then needs no look at its journal.
+                run.control = RunControl(state, plain_groups=int(is_plain))
+                if is_plain and self._may_stay(run, state):
+                    self._core.wake()
+                    return
+        self._core.queue(run)
+
+    def _may_stay(self, run: RunState, state: ControlState) -> bool:
+        """Return whether a new run may wait in memory, without a timer, until the next scan."""
+        if self.admitter is None or state.queued is None or not state.is_waiting or state.limit_us:
+            return False
+        name = state.queued.options.name
+        queue = self.admitter.queues.get(name)
+        if queue is None or queue.waiting > STAYING_RUNS_MAX or self.admitter.is_paused(name):
+            return False
+        return len(run.groups[0]) <= STAYING_BYTES_MAX
 
     # ------------------------------------------------------------ later records
 
@@ -230,6 +252,8 @@ class QueuedRuns:
         if state.is_paused or self._end_without_slot(state, now_us) is not None:
             self.settle(run, state)  # The request is recorded, and the run has had no turn since.
             return
+        if run.control is not None and run.control.plain_groups == len(run.groups):
+            run.control.plain_groups += 1
         self._append(run, state, replace(queued, at_us=now_us, stage=QueueStage.ADMITTED))
         if run.timers:
             core.disarm_timer(run, PARKED_POSITION)

@@ -12,6 +12,8 @@ import fusee
 from fusee import Context, Engine, Queue, Signal
 from fusee.engine.queues.admitter import Admitter
 from fusee.engine.queues.runs import QueuedRuns
+from fusee.engine.residency.park import RunParker
+from fusee.runtime.store_sync.eviction import EvictionScanner
 from tests.support.aio import in_loop, spin
 
 LINE = Queue("line", concurrency=1)
@@ -33,6 +35,11 @@ async def task(ctx: Context, waits: bool = False) -> None:
     await ctx.step(note, ctx.info.id)
     if waits:
         await ctx.wait_for(go)
+
+
+@fusee.workflow(queue=LINE)
+async def large(ctx: Context, text: str) -> None:
+    pass
 
 
 async def enqueue(engine, names):
@@ -59,6 +66,44 @@ async def drain(engine, count):
     await engine.queues.resume(LINE)
     while len(order) < count:
         await asyncio.sleep(0.001)
+
+
+@in_loop
+async def test_only_the_front_of_a_moving_queue_waits_in_memory_until_a_scan(tmp_path, monkeypatch):
+    monkeypatch.setattr("fusee.engine.queues.runs.STAYING_RUNS_MAX", 2)
+    monkeypatch.setattr(EvictionScanner, "schedule", lambda _: None)  # Only this test scans.
+    async with Engine.open(tmp_path, workflows=[task, large]) as engine:
+        table, parking = engine.runtime.core.table, engine.runtime.scheduler.parking
+        first = await engine.start(task, "first", True)
+        while not order:
+            await asyncio.sleep(0.001)
+        runs = [await engine.start(large, "large", "x" * 5_000)]
+        runs += await enqueue(engine, ["a-0", "a-1", "a-2"])
+        while len(table.open_runs()) > 2:
+            await leave_memory(engine)
+        assert {run.workflow_id for run in table.open_runs()} == {"first", "a-0"}
+
+        parking.begin_pass()
+        parking.scan(10)
+        while table.remembered("a-0") is not None:
+            await leave_memory(engine)
+
+        await first.signal(go, None)
+        await asyncio.gather(*(run.result() for run in runs))
+        assert order == ["first", "a-0", "a-1", "a-2"]
+
+
+@in_loop
+async def test_a_run_that_waits_briefly_is_neither_parked_nor_read_again(tmp_path, monkeypatch):
+    calls = []
+    monkeypatch.setattr("fusee.engine.turns.build_history", calls.append)
+    monkeypatch.setattr(RunParker, "park", lambda _, run: calls.append(run))
+    monkeypatch.setattr(EvictionScanner, "schedule", lambda _: None)
+    async with Engine.open(tmp_path, workflows=[task]) as engine:
+        for run in await enqueue(engine, ["a-0", "a-1", "a-2"]):
+            await run.result()
+
+    assert (order, calls) == (["a-0", "a-1", "a-2"], [])
 
 
 @in_loop
