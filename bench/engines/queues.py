@@ -1,71 +1,72 @@
 """Compare the throughput of Fusee's queue with that of DBOS, at the same durability.
 
-    python -m bench.engines --install-only --only dbos-sqlite --only dbos-postgresql
-    python -m bench.engines.queues [RUNS]
-
-Each engine enqueues RUNS runs of one step (default: 2,000) in a queue with a concurrency of 100.
-The time is from the first start to the last result. The exit code is 1 unless Fusee has ten times
-the rate of DBOS's better database.
+The first run installs DBOS and PostgreSQL. The exit code is 1 unless Fusee has ten times the rate
+of DBOS on its better database. bench/METHOD.md has the method.
 """
 
 from __future__ import annotations
 
-import asyncio
-import importlib
-import os
+import argparse
 import subprocess
 import sys
 import tempfile
-from contextlib import closing
 from pathlib import Path
-from time import perf_counter
+from typing import Any
 
-from bench.engines.servers import Servers
+from bench.__main__ import new_parser, run
+from bench.deployment import ROOT, BenchmarkError
+from bench.engines.__main__ import install_all
+from bench.engines.catalog import CONTENDERS, Contender
+from bench.rows import Limit, Row, progress
+from bench.stats import p50
 
-NAMES = ("fusee-local", "dbos-sqlite", "dbos-postgresql")
-RUNS = 2_000
+NAMES = FUSEE, *_ = "fusee-local", "dbos-sqlite", "dbos-postgresql"
+RUNS, RUNS_QUICK = 1_000, 200
 TRIALS = 3
-RATIO_MIN = 10
 
 
-async def trial(name: str, directory: str, cache: str, runs: str) -> None:
-    """Print the runs a second of one engine, and exit."""
-    module, _, variant = name.partition("-")
-    driver = importlib.import_module(f"bench.engines.drivers.{module}").DRIVER()
-    with closing(Servers(Path(directory), Path(cache))) as servers:
-        await driver.start(variant, servers)
-        await driver.run_queued(range(-20, 0))  # Warm-up.
-        began = perf_counter()
-        assert await driver.run_queued(range(int(runs))) == int(runs)
-        print(int(runs) / (perf_counter() - began), flush=True)
-    os._exit(0)
+def trial_rate(name: str, place: Path, cache: Path, runs: int) -> float:
+    """Return the runs a second of an engine, from a new process on a new directory."""
+    python = sys.executable if name == FUSEE else cache / "dbos-sdk" / "bin" / "python"
+    with tempfile.TemporaryDirectory(dir=place) as directory:
+        command = [python, "-m", "bench.engines.queue_trial", name, directory, cache, str(runs)]
+        done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise BenchmarkError(f"a trial of {name} failed: {done.stderr[-2000:]}")
+    return float(done.stdout.split()[-1])
 
 
-def best_rate(name: str, cache: Path, runs: int) -> float:
-    """Return the best rate of an engine in some trials, each in a new directory."""
-    python = sys.executable if name == NAMES[0] else cache / "dbos-sdk" / "bin" / "python"
-    rates: list[float] = []
-    for _ in range(TRIALS):
-        with tempfile.TemporaryDirectory(dir=Path.cwd(), prefix=".fusee-bench-") as directory:
-            command = [python, "-m", "bench.engines.queues", name, directory, cache, str(runs)]
-            output = subprocess.run(command, stdout=subprocess.PIPE, check=True).stdout
-            rates.append(float(output.split()[-1]))
-    return max(rates)
+def rate_row(engine: Contender, rates: list[float]) -> Row:
+    """Return the row of one engine."""
+    text = f"{p50(rates):,.0f} ({min(rates):,.0f}-{max(rates):,.0f})"
+    return Row(engine.name, f"Queued runs a second: {engine.title}", text, {"rate": p50(rates)})
 
 
-def main(runs: int) -> int:
-    """Print each engine's rate and the ratio, and return the exit code."""
-    cache = Path(__file__).resolve().parents[2] / ".fusee-engines"
-    rates: list[float] = []
-    for name in NAMES:
-        rates.append(best_rate(name, cache, runs))
-        print(f"{name}: {rates[-1]:,.0f} queued runs a second", flush=True)
-    ratio = rates[0] / max(rates[1:])
-    print(f"Fusee over DBOS: {ratio:.1f}; the bound is at least {RATIO_MIN}")
-    return int(ratio < RATIO_MIN)
+def measure(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> list[Row]:
+    """Return each engine's rate and, if both were measured, Fusee's over that of DBOS."""
+    cache = options.cache.resolve()
+    engines = [one for one in CONTENDERS if one.name in (options.only or NAMES)]
+    if install_all(engines, cache, may_install=True):
+        raise BenchmarkError("an engine could not be installed")
+    place.chmod(0o711)  # Under root, PostgreSQL runs as another user.
+    runs, trials = (RUNS_QUICK, 1) if options.quick else (RUNS, TRIALS)
+    rates: dict[Contender, list[float]] = {engine: [] for engine in engines}
+    for _ in range(trials):
+        for engine in engines:
+            with progress(engine.name):
+                rates[engine].append(trial_rate(engine.name, place, cache, runs))
+    rows = [rate_row(*item) for item in rates.items()]
+    if len(rows) > 1 and rows[0].name == FUSEE:
+        ratio = rows[0].figures["rate"] / max(row.figures["rate"] for row in rows[1:])
+        text = "Fusee's rate over that of DBOS on its better database"
+        limits = [Limit("ratio", "", at_least=10)]
+        rows.append(Row("queue_rate", text, f"{ratio:.1f}", {"ratio": ratio}, limits))
+    return rows
 
 
 if __name__ == "__main__":
-    if len(sys.argv) > 2:
-        asyncio.run(trial(*sys.argv[1:]))
-    sys.exit(main(int(sys.argv[1]) if sys.argv[1:] else RUNS))
+    parser = new_parser("bench.engines.queues", __doc__, list(NAMES))
+    parser.add_argument(
+        "--cache", type=Path, default=ROOT / ".fusee-engines", help="install the engines here"
+    )
+    sys.exit(run(parser.parse_args(), measure))
