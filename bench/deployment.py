@@ -172,17 +172,21 @@ class ChildProcess:
 class Deployment:
     """A standalone engine or an initialised group, on new directories. Call `start` and `close`."""
 
-    def __init__(self, tree: Path, directory: Path, *, is_replicated: bool) -> None:
-        self._tree, self._directory = tree.resolve(), directory
+    def __init__(
+        self, tree: Path, directory: Path, *, is_replicated: bool, module: str = "bench.worker"
+    ) -> None:
+        self._tree, self._directory, self._module = tree.resolve(), directory, module
         self._addresses = group_addresses() if is_replicated else {}
         self.workers: list[ChildProcess] = []
 
-    def start(self) -> None:
-        """Start the processes and wait until each answers calls."""
+    def start(self, *init_options: str) -> None:
+        """Start the processes and wait until each answers calls. After `close`, restart them."""
         names: Sequence[str] = list(self._addresses) or ["local"]
+        is_new = not self.workers
+        self.workers.clear()
         self.workers.extend(map(self._spawn, names))
-        if self._addresses:
-            cluster_command(self._tree, self._addresses, "init")
+        if self._addresses and is_new:
+            cluster_command(self._tree, self._addresses, "init", *init_options)
         for worker in self.workers:
             check_source(worker.call("source"), self._tree)
 
@@ -220,6 +224,19 @@ class Deployment:
             if time.monotonic() > deadline:
                 raise BenchmarkError(f"the engine is still busy {SETTLE_S_MAX:g} s after its load")
 
+    def failover_ms(self, rest_s: float) -> float:
+        """Kill the primary, and return the time until a survivor's `commit`. Then restart it."""
+        primary = self.primary()
+        survivors = [worker for worker in self.workers if worker is not primary]
+        killed_at = time.clock_gettime(time.CLOCK_MONOTONIC)
+        primary.kill()
+        for survivor in survivors:
+            survivor.send("commit")
+        committed_at: float = min([survivor.receive() for survivor in survivors])
+        self.restart(primary)
+        self.settle(rest_s)
+        return (committed_at - killed_at) * 1000
+
     def restart(self, worker: ChildProcess) -> None:
         """Replace a worker with a new process on its directory, and wait until that answers."""
         worker.close()
@@ -233,5 +250,5 @@ class Deployment:
 
     def _spawn(self, name: str) -> ChildProcess:
         group = [name, *map("=".join, self._addresses.items())] if self._addresses else []
-        arguments = ["-m", "bench.worker", str(self._directory / name), *group]
+        arguments = ["-m", self._module, str(self._directory / name), *group]
         return ChildProcess(self._tree, arguments, self._directory / f"{name}.log")

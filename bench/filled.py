@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
+from msgspec.structs import replace
 
 from bench.parked import id_of, impatient, until_parked, waits
 from fusee import Context, SearchKey, WorkflowFailed, workflow
@@ -69,11 +70,19 @@ def read(directory: Path) -> tuple[StoreState, dict[str, list[Journaled]]]:
     connection.close()
     state = chunks[0].state
     assert state is not None
-    runs: dict[str, list[Journaled]] = {"waits": [], "ends": []}
+    runs: dict[str, list[Journaled]] = {}
     for chunk in chunks:
         for run in chunk.runs:
-            runs[run[0].workflow].append(run)
+            runs.setdefault(run[0].workflow, []).append(run)
     return state, runs
+
+
+def copy_of(run: Journaled, workflow_id: str, number: int, started_us: int) -> Journaled:
+    """Return a run under another ID."""
+    row, start, journal = run
+    shard = shard_of(workflow_id, SHARD_COUNT)
+    copy = replace(row, number=number, id=workflow_id, shard=shard, started_us=started_us)
+    return copy, start, journal
 
 
 def copies(
@@ -83,16 +92,18 @@ def copies(
     number = 0
     for nth in range(max(counts.values())):
         for kind in (kind for kind, count in counts.items() if nth < count):
-            row, start, journal = runs[kind][nth % CUSTOMERS]
             number += 1
-            copy = msgspec.structs.replace(
-                row,
-                number=number,
-                id=id_of(kind, nth),
-                shard=shard_of(id_of(kind, nth), SHARD_COUNT),
-                started_us=started_us,
-            )
-            yield copy, start, journal
+            yield copy_of(runs[kind][nth % CUSTOMERS], id_of(kind, nth), number, started_us)
+
+
+def rebuild(directory: Path, state: StoreState, runs: Iterator[Journaled], last: int) -> None:
+    """Replace the store of a directory with one of these runs, whose last has the number `last`."""
+    builder = StoreBuilder(FileLocation(directory, "filled.db"))
+    builder.add(msgspec.msgpack.encode(StoreChunk(replace(state, last_number=last))))
+    while chunk := list(islice(runs, CHUNK_RUNS)):
+        builder.add(msgspec.msgpack.encode(StoreChunk(runs=chunk)))
+    builder.finish().close()
+    (directory / "filled.db").replace(directory / FILE)
 
 
 def fill(directory: Path, parked: int, finished: int) -> None:
@@ -101,14 +112,7 @@ def fill(directory: Path, parked: int, finished: int) -> None:
     assert min(counts.values()) >= CUSTOMERS, "the runs that are copied stay"
     asyncio.run(run_some(directory))
     state, runs = read(directory)
-    builder = StoreBuilder(FileLocation(directory, "filled.db"))
-    state = msgspec.structs.replace(state, last_number=parked + finished)
-    builder.add(msgspec.msgpack.encode(StoreChunk(state)))
-    copied = copies(runs, counts, state.last_started_us)
-    while chunk := list(islice(copied, CHUNK_RUNS)):
-        builder.add(msgspec.msgpack.encode(StoreChunk(runs=chunk)))
-    builder.finish().close()
-    (directory / "filled.db").replace(directory / FILE)
+    rebuild(directory, state, copies(runs, counts, state.last_started_us), parked + finished)
 
 
 if __name__ == "__main__":

@@ -156,14 +156,14 @@ async def waiting(ctx: Context, name: str, steps: int, lines: int) -> None:
 
 
 async def _repeat_runs(
-    engine: Engine, load: Load, cpu_s: Callable[[], float]
+    engine: Engine, load: Load, cpu_s: Callable[[], float], **options: Any
 ) -> AsyncIterator[float]:
-    ids = map(str, count())
+    ids, calls = map(str, count()), engine.options(**options) if options else engine
     runs, steps = max(1, load.runs // 4), min(load.steps, 30)
     while True:
         began_s = cpu_s()
         await asyncio.gather(
-            *(engine.run(chain, next(ids), load.step, steps, load.lines) for _ in range(runs))
+            *(calls.run(chain, next(ids), load.step, steps, load.lines) for _ in range(runs))
         )
         await engine.count("id = 'none'")  # The run store must catch up to answer.
         yield (cpu_s() - began_s) / (runs * steps)
@@ -174,6 +174,16 @@ async def local_runs(load: Load, directory: Path) -> AsyncIterator[float]:
     """Measure runs on a standalone engine, with the work of all its threads."""
     async with Engine.open(directory, workflows=[chain], blocked_after=None) as engine:
         async for cpu_s in _repeat_runs(engine, load, time.process_time):
+            yield cpu_s
+
+
+async def queued_runs(load: Load, directory: Path) -> AsyncIterator[float]:
+    """Measure the same runs in a queue with a concurrency of 100."""
+    queue = fusee.Queue("bench", concurrency=100)
+    async with Engine.open(
+        directory, workflows=[chain], queues=[queue], blocked_after=None
+    ) as engine:
+        async for cpu_s in _repeat_runs(engine, load, time.process_time, queue=queue):
             yield cpu_s
 
 
@@ -259,6 +269,7 @@ async def listings(load: Load, directory: Path) -> AsyncIterator[float]:
 
 KINDS = {
     "runs": local_runs,
+    "queued": queued_runs,
     "server": served_runs,
     "replay": replays,
     "first_result": first_results,

@@ -64,16 +64,7 @@ def failover_ms(deployment: Deployment, sizes: Sizes) -> float:
     """Kill the primary of many open runs, and return the time until a survivor commits a start."""
     if deployment.primary().call("keep_open", sizes.open_runs):
         deployment.settle(sizes.rest_s)
-    primary = deployment.primary()
-    survivors = [worker for worker in deployment.workers if worker is not primary]
-    killed_at = time.clock_gettime(time.CLOCK_MONOTONIC)
-    primary.kill()
-    for survivor in survivors:
-        survivor.send("commit")
-    committed_at: float = min([survivor.receive() for survivor in survivors])
-    deployment.restart(primary)
-    deployment.settle(sizes.rest_s)
-    return (committed_at - killed_at) * 1000
+    return deployment.failover_ms(sizes.rest_s)
 
 
 @dataclass(frozen=True)

@@ -28,6 +28,7 @@ RESULTS = ROOT / "bench" / "results"
 SECTION = re.compile(r"(<!-- begin (\w+) -->\n).*?(<!-- end \2 -->)", re.DOTALL)
 COMMANDS = {
     "engines": 'make bench-engines ARGS="{}"',
+    "queue_rates": "python -m bench.engines.queues {}",
     "costs": 'make bench-costs ARGS="{}"',
     "server": 'make bench-server ARGS="{}"',
     "scale": 'make bench ARGS="--only scale {}"',
@@ -104,6 +105,16 @@ def _of_rows(table: Callable[[Sequence[Row]], str]) -> Callable[[Rows], str]:
     return lambda document: table(document.rows)
 
 
+def _of_features(*prefixes: str) -> Callable[[Rows], str]:
+    """Return the writer of the features' rows whose names begin with one of these."""
+
+    def write(features: Rows) -> str:
+        rows = [row for row in features.rows if row.name.startswith(prefixes)]
+        return tables.plain_table(rows) if rows else how_to_measure("features")
+
+    return write
+
+
 PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
     "README.md": {"headline": ("engines", headline)},
     "docs/performance.md": {
@@ -120,11 +131,14 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "capacity": ("server", _of_rows(tables.capacity_table)),
         "server": ("server", _of_rows(tables.server_table)),
         "scale": ("scale", _of_rows(tables.plain_table)),
+        "queue_rates": ("queue_rates", _of_rows(tables.plain_table)),
+        "queues": ("features", _of_features("queue")),
+        "remote_and_bulk": ("features", _of_features("remote", "bulk")),
     },
     "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {
         name: (name, _of_rows(tables.bounds_table))
-        for name in ("ratios", "scale", "server", "features")
+        for name in ("ratios", "scale", "server", "features", "queue_rates")
     },
 }
 """By page and section: the results that the section shows, and the function that writes it."""

@@ -82,9 +82,9 @@ async def locate(ctx: Context) -> int:
     return await ctx.step(process_id)
 
 
-def open_engine(directory: Path, cluster: Cluster | None) -> Engine:
+def open_engine(directory: Path, cluster: Cluster | None, *more: Workflow[Any, Any]) -> Engine:
     """Return an engine with default settings. Entering it waits until it answers calls."""
-    workflows = [chain, order_chain, waiting, locate]
+    workflows = [chain, order_chain, waiting, locate, *more]
     return Engine.open(directory, workflows=workflows, cluster=cluster, wait="ready")
 
 
@@ -99,6 +99,8 @@ class Worker:
 
     That happens when a busy machine makes a group change its primary during a measurement.
     """
+
+    more_workflows: tuple[Workflow[Any, Any], ...] = ()
 
     def __init__(self, engine: Engine) -> None:
         self._engine, self._ids = engine, run_ids()
@@ -152,24 +154,24 @@ class Worker:
         return rate if len(stamps) == runs * RUN_STEPS else None
 
 
-async def serve(directory: Path, cluster: Cluster | None) -> None:
+async def serve(directory: Path, cluster: Cluster | None, kind: type[Worker]) -> None:
     """Open the engine and answer requests until standard input ends."""
     requests = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(
         lambda: asyncio.StreamReaderProtocol(requests), sys.stdin
     )
-    async with open_engine(directory, cluster) as engine:
-        worker = Worker(engine)
+    async with open_engine(directory, cluster, *kind.more_workflows) as engine:
+        worker = kind(engine)
         async for line in requests:
             method, *args = json.loads(line)
             print(json.dumps(await getattr(worker, method)(*args)), flush=True)
 
 
-def main() -> None:
+def main(kind: type[Worker] = Worker) -> None:
     """Read the command line and serve."""
     directory, *group = sys.argv[1:]
     replicas = {name: address for name, _, address in (one.partition("=") for one in group[1:])}
-    asyncio.run(serve(Path(directory), Cluster(group[0], replicas) if group else None))
+    asyncio.run(serve(Path(directory), Cluster(group[0], replicas) if group else None, kind))
 
 
 if __name__ == "__main__":

@@ -39,7 +39,13 @@ ROWS = {
         Row("lists", "a list", "1.2 ms", {"gain": 0.8}, [MISSED], ["aim 3"]),
         failed_row("reopen", "no space"),
     ],
-    "features": [failed_row("backup", "no space")],
+    "features": [
+        failed_row("backup", "no space"),
+        Row("queue_open", "opening", "1.10"),
+        Row("remote_chain", "a remote step", "4.0"),
+        Row("bulk_pause_growth", "a bulk pause", "9.0"),
+    ],
+    "queue_rates": [Row("queue_rate", "over DBOS", "20.0")],
     "costs": [
         Row("step_dict_10kb", "", "", {"cpu_us": 1500, "empty_steps": 30}),
         Row("advice_gc_pydantic", "", "", {"gain": 1.07}),
@@ -104,6 +110,14 @@ def test_the_page_gets_costs_advice_and_capacity(tmp_path: Path) -> None:
     assert "| 10 | 20 µs | 50 µs | 50,000 | 2.5 | 52.5 |" in page
     assert "first new commit | 41 ms |" in page
     assert "| reopen | - (the measurement failed) |" in page
+
+
+def test_both_pages_get_queues_remote_steps_and_bulk_calls(tmp_path: Path) -> None:
+    pages = generate(tmp_path)
+
+    for row in ("opening | 1.10", "a remote step | 4.0", "a bulk pause | 9.0", "over DBOS | 20.0"):
+        assert [page for page, text in pages.items() if row in text] == [PAGE, "bench/BOUNDS.md"]
+    assert "| backup |" not in pages[PAGE]
 
 
 def test_bounds_and_verdicts_stay_out_of_the_manual(tmp_path: Path) -> None:
