@@ -37,10 +37,12 @@ from fusee.record.kinds import (
     Described,
     LinkRecord,
     MessageScheduled,
+    NextStart,
     Outcome,
     Parked,
     Patched,
     Queued,
+    QueueStage,
     Reset,
     Resumed,
     Scheduled,
@@ -107,11 +109,13 @@ class Facts:
         self.record_count = 0
         self.batches: list[list[tuple[str, AnyRecord]]] = []
         """The records of each batch, with their runs."""
+        self.batch_times_us: list[int] = []
 
     def add(self, batch: Batch) -> None:
         """Add what a durable batch holds."""
         self.batch_count += 1
         self.batches.append([])
+        self.batch_times_us.append(batch.ts_us)
         decoded = [decode_section(section) for _, section in sections(batch)]
         # Sections are sorted by shard, so the marker may follow ciphertext of its own batch.
         self._may_encrypt |= any(g.workflow_id == ENCRYPTION_MARKER for s in decoded for g in s)
@@ -154,8 +158,10 @@ class Facts:
         """Add one record."""
         if run in self.closed:
             self.contradictions.append(f"{run}: {record!r} after its end")
-        if not self._is_from_outbox(run, record) and not isinstance(
-            record, SignalReceived | Controlled | Resumed | Debounced | Queued
+        if isinstance(record, Debounced | Queued):
+            self._precedes_code(run, record)
+        elif not self._is_from_outbox(run, record) and not isinstance(
+            record, SignalReceived | Controlled | Resumed
         ):
             # These can arrive during a replay, so the run's next turn may have an earlier time.
             self._passes(run, record)
@@ -231,6 +237,19 @@ class Facts:
         if back_us > 0:
             self.contradictions.append(f"{run}: time goes back by {back_us} us")
         self._at_us[run] = at_us
+
+    def _precedes_code(self, run: str, record: Debounced | Queued) -> None:
+        """Like `_passes`, but in two cases a turn with an earlier time may follow.
+
+        A `NextStart` can arrive during a replay, and a reset run goes on in a copied turn (QU-12).
+        """
+        back_us = self._at_us.get(run, 0) - record.at_us
+        if back_us > 0:
+            self.contradictions.append(f"{run}: time goes back by {back_us} us")
+        if type(record) is not NextStart and run not in self.resets:
+            self._at_us[run] = record.at_us
+            if type(record) is Queued and record.stage == QueueStage.ADMITTED:
+                self._turn_us.pop(run, None)  # The first turn is still to come.
 
     def _reads(self, run: str, number: int) -> None:
         """Record that a wait received a signal, which must be the oldest unread one of its name."""

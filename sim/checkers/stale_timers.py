@@ -13,6 +13,7 @@ from fusee.engine.timers import (
     TimerKey,
 )
 from sim.checkers.parked_runs import stored_dues
+from sim.checkers.stalled_queues import admitter_of
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -24,7 +25,10 @@ def leftover_timers(core: Core) -> Iterator[str]:
     """Yield a message for each armed timer that no open run owns."""
     only_stored: list[TimerKey] = []
     for key in sorted(core.timers.live):
-        if key.position == QUEUES_POSITION and core.queues is not None:
+        if key.position == QUEUES_POSITION:
+            admitter = admitter_of(core)
+            if admitter is None or key != admitter._timer:
+                yield "a timer of the queues is not the one that their admitter has set"
             continue
         if key.position in (PREFETCH_POSITION, TRIAL_POSITION):
             continue  # The engine's own timers.

@@ -20,6 +20,7 @@ from fusee.engine.timers import (
 )
 from fusee.record.kinds import OpKind
 from sim.checkers.parked_runs import stored_dues
+from sim.checkers.stalled_queues import stalled_queues
 
 STORED_MAX = 20
 """How many of the runs that are only in the run store are checked."""
@@ -38,6 +39,7 @@ def lost_wakeups(core: Core) -> Iterator[str]:
     for (workflow_id, ordinal), closed in core.table.sending.items():
         if not _posted_by(core, closed):
             yield f"run {workflow_id}/{ordinal} has ended, and nothing will deliver its messages"
+    yield from stalled_queues(core)
     in_memory = core.table.open_runs()
     for run in in_memory:
         if run.held is not None:
@@ -53,7 +55,7 @@ def lost_wakeups(core: Core) -> Iterator[str]:
             if CONTROL_POSITION in run.timers or (state.is_paused and not state.limit_us):
                 continue  # It is paused or delayed.
             if state.is_waiting and not state.limit_us:
-                continue  # Its queue admits it; `sim.checkers.queues` checks that.
+                continue  # Its queue admits it; `stalled_queues` checks that.
         if program is None and _posted_by(core, run):
             continue  # The receipt of its notice to its parent loads it.
         if program is None:
