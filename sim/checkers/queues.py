@@ -7,18 +7,22 @@ it. The checker derives that from the ends and starts of runs, and not from `Que
 from __future__ import annotations
 
 import json
+from bisect import insort
 from collections import Counter, defaultdict
 from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.engine.queues.settings import rule_in_force
 from fusee.record.kinds import (
+    ChildScheduled,
     Closed,
     Continues,
     Debounced,
     NextStart,
+    Outcome,
     Queued,
     QueuesChanged,
     QueueStage,
+    Reset,
     Scheduled,
     Started,
 )
@@ -47,13 +51,35 @@ def broken_rules(
 ) -> Iterator[str]:
     """Yield each admission that breaks a bound or the order, and each lost input."""
     checker = _Checker(has_workers=has_workers)
-    for batch in facts.batches:
-        yield from checker.add(batch)
+    for batch, batch_us in zip(facts.batches, facts.batch_times_us, strict=True):
+        yield from checker.add(batch, batch_us)
+    yield from _outdated_results(facts)
     for workflow_id, number in last_inputs.items():
         newest = f"{workflow_id}/{facts.newest.get(workflow_id)}"
-        given = json.loads(checker.inputs.get(newest) or b"{}").get("number")
+        given = _number_in(checker.inputs.get(newest, b""))
         if given != number:
             yield f"the last debounced start had the input {number}, but {newest} has {given}"
+
+
+def _outdated_results(facts: Facts) -> Iterator[str]:
+    """Yield each debounced child whose result, its `number`, is of an input before its own."""
+    order: dict[int, int] = {}
+    calls: dict[str, ChildScheduled] = {}
+    for run, record in (one for batch in facts.batches for one in batch):
+        if isinstance(record, Started | Debounced):
+            order.setdefault(_number_in(record.input), len(order))
+        elif isinstance(record, ChildScheduled) and record.debounce_us:
+            calls[f"{run}/{record.position}"] = record
+    for key, call in calls.items():
+        end = facts.completed.get(key)
+        if end is not None and end.outcome == Outcome.VALUE:
+            own, found = _number_in(call.input), json.loads(end.payload)
+            if order[found] < order.get(own, len(order)):
+                yield f"{key} has debounced the input {own}, and got the result of {found}"
+
+
+def _number_in(arguments: bytes) -> int:
+    return json.loads(arguments or b"{}").get("number", 0)
 
 
 class _Checker:
@@ -61,7 +87,7 @@ class _Checker:
 
     def __init__(self, *, has_workers: bool) -> None:
         self._has_workers = has_workers
-        self._number = 0
+        self._number = self._batch_us = 0
         self._rules: dict[str, QueueRule] = {}
         self._paused: set[str] = set()
         self._concurrency_max: Counter[str] = Counter()
@@ -69,16 +95,19 @@ class _Checker:
         self._queue_of: dict[str, QueueOptions] = {}
         self._slots: set[str] = set()
         self._waiting: dict[str, _Wait] = {}
-        self._admitted: set[str] = set()
+        self._admitted: dict[str, int] = {}
+        """The batch in which each admitted run had begun to wait."""
         self._times: dict[str, list[int]] = defaultdict(list)
         self._passed: dict[tuple[str, int, int], Counter[int]] = defaultdict(Counter)
         """By queue, priority and key: how often each other key was served while it waited."""
+        self._reset_us: dict[str, int] = {}
+        self._admitted_us: dict[str, int] = {}
         self._begun: set[str] = set()
         self.inputs: dict[str, bytes] = {}
 
-    def add(self, batch: Batch) -> Iterator[str]:
+    def add(self, batch: Batch, batch_us: int) -> Iterator[str]:
         """Take the next batch."""
-        self._number += 1
+        self._number, self._batch_us = self._number + 1, batch_us
         if not self._has_workers:  # A server's grant may be recorded long after a change.
             self._concurrency_max = Counter({n: r.concurrency for n, r in self._rules.items()})
         was_paused, rules = set(self._paused), dict(self._rules)
@@ -95,9 +124,8 @@ class _Checker:
             if name in was_paused and not has_changes and not self._has_workers:
                 yield f"{run} was admitted while queue {name} was paused"
             yield from self._check_bounds(run, record, rules.get(name, self._rules[name]))
-            if not self._has_workers:  # Workers record their admissions in any order.
-                blocked |= {(one.options.name, one.options.key) for _, one in admissions}
-                yield from self._check_order(run, record, blocked)
+            blocked |= {(one.options.name, one.options.key) for _, one in admissions}
+            yield from self._check_order(run, record, blocked)
 
     def _add_record(
         self, run: str, record: AnyRecord, admissions: list[tuple[str, Queued]], ended: set[str]
@@ -118,10 +146,16 @@ class _Checker:
                 before = f"{workflow_id}/{int(ordinal) - 1}"
                 if before in self._queue_of:
                     self._queue_of[run] = self._queue_of[before]
+            case Reset():
+                self._reset_us[run] = record.at_us
             case Queued():
                 yield from self._add_queued(run, record, admissions, ended)
             case Scheduled():
                 self._begun.add(run)
+                if record.at_us == self._reset_us.get(run) and (
+                    record.at_us < self._admitted_us.get(run, 0)
+                ):
+                    yield f"{run} goes on at the time of its reset, and not of its admission"
                 if run in self._queue_of and run not in self._slots and ordinal == "1":
                     yield f"{run} has run code without a slot of its queue"
             case Closed():
@@ -139,6 +173,9 @@ class _Checker:
             self._waiting[run] = _Wait(record.options, record.order, self._number)
             if run in self._slots:
                 yield f"{run} has a slot, and waits to be admitted again"
+        elif record.stage == QueueStage.LEFT and self._has_workers:
+            options = record.options  # The run may have used its key's turn for a slot in advance.
+            self._passed.pop((options.name, options.priority, options.key), None)
         elif record.stage == QueueStage.KEPT:
             workflow_id, _, ordinal = run.rpartition("/")
             before = f"{workflow_id}/{int(ordinal) - 1}"
@@ -148,7 +185,8 @@ class _Checker:
         elif record.stage == QueueStage.ADMITTED:
             if wait is None or run in self._admitted:
                 yield f"{run} was admitted twice, or without waiting"
-            self._admitted.add(run)
+            self._admitted[run] = 0 if wait is None else wait.batch
+            self._admitted_us[run] = record.at_us
             self._slots.add(run)
             admissions.append((run, record))
 
@@ -170,39 +208,64 @@ class _Checker:
             yield f"with {run}, {holders.total()} runs have a slot of queue {name}"
         if 0 < rule.concurrency_per_key < holders[record.options.key]:
             yield f"with {run}, {holders[record.options.key]} runs of one key of {name} have a slot"
+        # A worker's clock lags. The server had given the slot by the time of the batch, though.
+        until_us = max(record.at_us, self._batch_us) if self._has_workers else record.at_us
         times = self._times[name]
-        times.append(record.at_us)
-        if rule.rate and not self._has_workers:  # The clocks of workers differ.
-            for count, first_us in enumerate(reversed(times), start=1):
-                if (count - rule.burst) * rule.interval_us > record.at_us - first_us:
-                    yield f"with {run}, queue {name} has admitted {count} runs too quickly"
-                    break
+        insort(times, record.at_us)
+        for count, first_us in enumerate(reversed(times) if rule.rate else (), start=1):
+            if (count - rule.burst) * rule.interval_us > max(until_us, times[-1]) - first_us:
+                yield f"with {run}, queue {name} has admitted {count} runs too quickly"
+                break
 
     def _check_order(
         self, run: str, record: Queued, blocked: set[tuple[str, int]]
     ) -> Iterator[str]:
-        """Compare an admission with the runs that waited before its batch, and still do."""
-        mine = record.options
-        has_key_bound = bool(self._rules[mine.name].concurrency_per_key)
-        passed_keys: set[int] = set()
+        """Yield a message if an admission has passed over other runs.
+
+        Workers record their admissions in any order, so a run that was passed over may have a slot
+        in advance (QU-11). There must then be room for that slot.
+        """
+        rule, key = self._rules[record.options.name], record.options.key
+        passed = list(self._passed_over(run, record, blocked))
+        holders = self._holders(rule.name)
+        of_key = holders[key] + sum(one == key for one, _ in passed)
+        if (
+            not self._has_workers
+            or 0 < self._concurrency_max[rule.name] < holders.total() + len(passed)
+            or 0 < rule.concurrency_per_key < of_key
+            or (rule.rate and rule.burst <= len(passed))
+        ):
+            yield from (text for _, text in passed)
+
+    def _passed_over(
+        self, run: str, record: Queued, blocked: set[tuple[str, int]]
+    ) -> Iterator[tuple[int, str]]:
+        """Yield the key of each run that should have gone before an admitted one, and why."""
+        mine, rule = record.options, self._rules[record.options.name]
+        # A server may have chosen this run at any time since it began to wait.
+        chosen_batch = self._admitted[run] if self._has_workers else self._number
+        others: set[int] = set()
         for other, wait in self._waiting.items():
-            theirs = wait.options
+            theirs, was_known = wait.options, wait.batch < chosen_batch
             if theirs.name != mine.name or wait.batch == self._number:
                 continue
             if (theirs.key, theirs.priority) == (mine.key, mine.priority):
-                if wait.order < record.order:
-                    yield f"{run} was admitted before {other}, which has its key and is older"
-            elif has_key_bound and (theirs.name, theirs.key) in blocked:
+                if was_known and wait.order < record.order:
+                    yield mine.key, f"{run} was admitted before {other}, an older run of its key"
+            elif rule.concurrency_per_key and (
+                self._has_workers or (theirs.name, theirs.key) in blocked
+            ):
                 self._passed.pop((theirs.name, theirs.priority, theirs.key), None)
-            elif theirs.priority > mine.priority:
-                yield f"{run} was admitted before {other}, which has a higher priority"
+            elif theirs.priority > mine.priority and was_known:
+                yield theirs.key, f"{run} was admitted before {other}, which has a higher priority"
             elif theirs.priority == mine.priority:
-                passed_keys.add(theirs.key)
+                others.add(theirs.key)
         for lane in [lane for lane in self._passed if lane[:2] == (mine.name, mine.priority)]:
-            if lane[2] not in passed_keys:
+            if lane[2] not in others:
                 del self._passed[lane]
-        for key in passed_keys:
+        in_advance = max(self._concurrency_max[mine.name], rule.burst) if self._has_workers else 0
+        for key in others:
             passed = self._passed[mine.name, mine.priority, key]
             passed[mine.key] += 1
-            if passed[mine.key] > TURNS_PASSED_MAX:
-                yield f"a key of {mine.name} starves, while {run} is served"
+            if passed[mine.key] > TURNS_PASSED_MAX + in_advance:
+                yield key, f"a key of {mine.name} starves, while {run} is served"

@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
+from fusee.base.format_levels import NEWEST_LEVEL
 from sim.levels import full
 from sim.levels.model import LEFT_OUT
 from sim.levels.schedules import Options
+from sim.model.upgrade import Upgrade, first_level
 from sim.workloads import queues
-from sim.workloads.schedules import keys_of
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
@@ -24,6 +26,12 @@ LIFE_S: Final = 20
 class Seed(full.Seed):
     """One seed of this level."""
 
+    def __init__(self, seed: int, options: Options) -> None:
+        level = self._first_level = first_level(seed, options.without)
+        without, keys = options.without | LEFT_OUT, queues.keys_at(seed, level)
+        super().__init__(seed, full.Options(without, options.events_max, keys=keys))
+        self.world.settings = replace(self.world.settings, format_level=level)
+
     def make_workflows(self) -> list[Workflow[Any, Any]]:
         """Return the workflows that the clients start."""
         return queues.WORKFLOWS
@@ -31,8 +39,9 @@ class Seed(full.Seed):
     def make_clients(self) -> list[Any]:
         """Return the clients that use the queues."""
         without = self.options.without
+        planned = Upgrade([self.world]) if self._first_level < NEWEST_LEVEL else None
         self.workload = queues.QueueClients(
-            self.seed, self.world, self.ledger, without, life_s=LIFE_S
+            self.seed, self.world, self.ledger, without, life_s=LIFE_S, planned=planned
         )
         return [self.workload]
 
@@ -43,10 +52,7 @@ class Seed(full.Seed):
 
 def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     """Run one seed to its verdict."""
-    options = options or Options()
-    lived = Seed(
-        seed, full.Options(options.without | LEFT_OUT, options.events_max, keys=keys_of(seed))
-    )
+    lived = Seed(seed, options or Options())
     outcome = lived.run()
     lived.world.dismantle()
     return outcome

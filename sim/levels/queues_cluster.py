@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any, Final
 
+from fusee.base.format_levels import NEWEST_LEVEL
+from sim.cluster.fault_plan import AWAY
 from sim.levels import cluster
 from sim.levels.model_cluster import LEFT_OUT
 from sim.levels.schedules_cluster import Options
+from sim.model.upgrade import Upgrade, first_level
 from sim.workloads import queues
 from sim.workloads.interpreter import workflows
-from sim.workloads.schedules import keys_of
 
 if TYPE_CHECKING:
     from fusee.sdk.workflow import Workflow
@@ -34,8 +36,16 @@ class Seed(cluster.Seed):
     def make_clients(self) -> list[Any]:
         """Return the clients that use the queues."""
         ledger, without = self.group.ledger, self.options.without
-        self.workload = queues.QueueClients(self.seed, self.callers, ledger, without, life_s=LIFE_S)
+        is_old = self.group.machines[0].settings.format_level < NEWEST_LEVEL
+        planned = self.make_upgrade() if is_old else None
+        self.workload = queues.QueueClients(
+            self.seed, self.callers, ledger, without, life_s=LIFE_S, planned=planned
+        )
         return [self.workload]
+
+    def make_upgrade(self) -> Upgrade:
+        """Return the upgrade of a seed that begins at an old format level."""
+        return Upgrade(self.group.machines, self.group.operator)
 
     def check_workload(self) -> None:
         """Check the admissions, and the inputs of the debounced runs."""
@@ -45,8 +55,11 @@ class Seed(cluster.Seed):
 def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     """Run one seed to its verdict."""
     options = options or Options()
-    without = options.without | LEFT_OUT
-    lived = Seed(seed, cluster.Options(without, options.events_max, keys=keys_of(seed)))
+    without, level = options.without | LEFT_OUT, first_level(seed, options.without)
+    if level < NEWEST_LEVEL:
+        without |= {AWAY}  # An upgrade needs every member.
+    keys = queues.keys_at(seed, level)
+    lived = Seed(seed, cluster.Options(without, options.events_max, keys=keys, format_level=level))
     outcome = lived.run()
     lived.group.dismantle()
     return outcome

@@ -5,9 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from fusee.base.format_levels import FormatLevel
 from sim.levels import queues_cluster, server
 from sim.levels.model_server import LEFT_OUT
 from sim.levels.server import Options
+from sim.model.upgrade import Upgrade, first_level
 from sim.workloads import queues
 
 if TYPE_CHECKING:
@@ -22,6 +24,12 @@ WORK: Final = {"workflows": 15, "grants": 5}
 class Seed(server.Seed, queues_cluster.Seed):
     """One seed of this level: the machines of the server level, and the clients of queues."""
 
+    def make_upgrade(self) -> Upgrade:
+        """Return the upgrade of a seed that begins at an old format level."""
+        group = self.group
+        operator = group.operator if len(group.machines) > 1 else None
+        return Upgrade(group.machines, operator, [group.client, *group.workers])
+
     def check_workload(self) -> None:
         """Check the admissions, and the inputs of the debounced runs."""
         self.workload.check(has_workers=True)
@@ -30,4 +38,6 @@ class Seed(server.Seed, queues_cluster.Seed):
 def run_seed(seed: int, options: Options | None = None) -> SeedOutcome:
     """Run one seed to its verdict."""
     options = options or Options()
-    return Seed(seed, replace(options, without=options.without | LEFT_OUT)).run()
+    level = first_level(seed, options.without, FormatLevel.SERVER_MODE)
+    options = replace(options, without=options.without | LEFT_OUT)
+    return Seed(seed, options, format_level=level).run()

@@ -14,7 +14,7 @@ from fusee.base.format_levels import INITIAL_LEVEL, NEWEST_LEVEL
 from sim.model.caller import address
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Awaitable, Callable, Sequence
     from random import Random
 
     from fusee.testing.world.world import World
@@ -51,8 +51,8 @@ class Upgrade:
         self._operator = operator
         self._workers = workers
 
-    async def carry_out(self, caller: Caller) -> None:
-        """Raise the level, and wait until every process that runs knows it."""
+    async def carry_out(self, pause: Callable[[float], Awaitable[object]]) -> None:
+        """Raise the level, and call `pause` until every process that runs knows it."""
         if self._operator is not None:
             self._operator.finalize_upgrade()
         else:
@@ -63,8 +63,7 @@ class Upgrade:
             else:
                 (await machine.serving()).close()
         while not self._is_done():
-            caller.require_no_crash()
-            await caller.gateway.sleep(POLL_S)
+            await pause(POLL_S)
             if self._operator is None:
                 await self._machines[0].serving()  # A restart may take an hour.
 
@@ -119,7 +118,7 @@ class UpgradeClient:
         for workflow_id in ids:
             await self._start(workflow_id)
         await caller.gateway.sleep(random.choice([0.01, 0.3, 1.0]) * random.random())
-        await self._upgrade.carry_out(caller)
+        await self._upgrade.carry_out(self._pause)
         self.done_index = caller.ledger.facts.record_count
         self.done_us = self._upgrade.stamped_us()
         for workflow_id in ids:
@@ -127,6 +126,10 @@ class UpgradeClient:
                 await self._clients.act(action, *address(f"{workflow_id}/1"))
             await caller.gateway.sleep(random.random() * 0.05)
             await caller.send(caller.signal(workflow_id, 1, SIGNAL))
+
+    async def _pause(self, time_s: float) -> None:
+        self._caller.require_no_crash()
+        await self._caller.gateway.sleep(time_s)
 
     async def _start(self, workflow_id: str) -> None:
         program = self._generator.waiting_program(SIGNAL, self._wait_us)

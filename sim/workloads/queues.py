@@ -2,6 +2,9 @@
 
 The runs sleep, fail, continue as new and start children, and a schedule adds more. An
 operator pauses and resizes the queues. At the end every run must have ended.
+
+Some seeds begin at an old format level, and are upgraded while the clients work. Runs of that level
+then start queued and debounced children, and debounced starts follow them.
 """
 
 from __future__ import annotations
@@ -15,12 +18,17 @@ import fusee.embed.queues
 import fusee.engine.commands.debounce
 import fusee.engine.queues.runs  # An engine would import these only during a seed.
 import fusee.sdk.schedules.workflow_v1
-from fusee import Context, Every, Queue
-from fusee.base.errors import FuseeError, Overloaded
+from fusee import Context, Every, Queue, Signal
+from fusee.base.errors import FuseeError, Overloaded, UpgradeRequired
+from fusee.base.format_levels import FormatLevel
+from fusee.record.failure.encode import decode_failure
+from fusee.record.kinds import Status
 from fusee.testing.world.outcome import Stuck
 from fusee.testing.world.seeds import stream
 from sim.checkers.queues import broken_rules
 from sim.checkers.run_states import misreported
+from sim.model import upgrade
+from sim.workloads.schedules import keys_of
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -32,6 +40,7 @@ if TYPE_CHECKING:
 FAMILIES: Final = (
     *("burst", "cancel-queued", "change-queue", "debounce", "list-queued", "pause-queued"),
     *("reset-queued", "retry-queued", "terminate-queued", "trigger-queued"),
+    upgrade.FAMILY,
 )
 """The client actions that `--without` can turn off."""
 QUEUES: Final = (
@@ -40,11 +49,23 @@ QUEUES: Final = (
     Queue("paced", rate=20, burst=2, max_waiting=6),
 )
 POLLS_MAX: Final = 1_000
+SHARED_ID: Final = "shared"
+"""The ID of all debounced children."""
+UPGRADED: Final = Signal[None]("upgraded")
+
+
+def keys_at(seed: int, format_level: int) -> tuple[bytes, ...]:
+    """Return the keys of a seed that begins at this level."""
+    return keys_of(seed) if format_level >= FormatLevel.ENCRYPTION else ()
 
 
 async def _job(ctx: Context, seconds: float, endings: list[str]) -> int:
     """Take some time, and then do what the first of `endings` says."""
-    await ctx.sleep(seconds)
+    if endings[:1] == ["upgraded"]:
+        await ctx.wait_for(UPGRADED)
+        endings = endings[1:]
+    for _ in range(2):  # A reset can cut between these.
+        await ctx.sleep(seconds / 2)
     if endings[:1] == ["continue"]:
         return ctx.continue_as_new(seconds, endings[1:])
     if endings[:1] == ["fail"]:
@@ -53,10 +74,17 @@ async def _job(ctx: Context, seconds: float, endings: list[str]) -> int:
         with suppress(FuseeError):  # Parents of the first queues wait only for the last one.
             child_id = f"{ctx.info.id}.{ctx.info.ordinal}"
             await ctx.options(queue=QUEUES[-1]).child(JOB, child_id, seconds, [])
+    if endings[:1] == ["debounce"]:
+        with suppress(FuseeError):
+            number = -ctx.rng.randrange(1, 2**50)
+            await ctx.options(debounce=seconds + 0.001).child(INDEX, SHARED_ID, number, seconds)
     return len(endings)
 
 
 async def _index(ctx: Context, number: int, seconds: float) -> int:
+    if not number:
+        with suppress(TimeoutError):  # A run that is reset after its end gets no signal.
+            await ctx.wait_for(UPGRADED, timeout="30s")
     await ctx.sleep(seconds)
     return number
 
@@ -71,13 +99,21 @@ class QueueClients:
     """The clients of a seed. `gateway` is a `World`, or the `Callers` of a group."""
 
     def __init__(
-        self, seed: int, gateway: Any, ledger: Ledger, without: frozenset[str], *, life_s: float
+        self,
+        seed: int,
+        gateway: Any,
+        ledger: Ledger,
+        without: frozenset[str],
+        *,
+        life_s: float,
+        planned: upgrade.Upgrade | None,
     ) -> None:
-        """The calls are spread over about `life_s` seconds."""
+        """The calls are spread over about `life_s` seconds. `planned` comes early among them."""
+        self._upgrade = planned
         self._random = stream(seed, "queues")
         self._gateway = gateway
         self._ledger = ledger
-        self._actions = ["start"] * 6 + [one for one in FAMILIES if one not in without]
+        self._actions = ["start"] * 6 + [one for one in FAMILIES[:-1] if one not in without]
         self._life_s = life_s
         self._ids: list[str] = []
         self._count = 0
@@ -86,7 +122,10 @@ class QueueClients:
 
     async def work(self, calls: int) -> None:
         """Make about so many calls from two clients, and wait until all runs have ended."""
-        await asyncio.gather(*(self._act_often(f"d{n}", calls // 2) for n in range(2)))
+        planned, self._upgrade = self._upgrade, None
+        old_ids = [] if planned is None else await self._start_old_runs()
+        acting = [self._act_often(f"d{n}", calls // 2) for n in range(2)]
+        await asyncio.gather(*acting, *([self._finalize(planned, old_ids)] if planned else []))
         pause_s = 0.05
         for _ in range(POLLS_MAX):
             facts = self._ledger.facts
@@ -109,6 +148,32 @@ class QueueClients:
         """Check the finished seed."""
         for text in broken_rules(self._ledger.facts, self._last_inputs, has_workers=has_workers):
             self._ledger.blame(text)
+        for run, end in self._ledger.facts.closed.items():
+            if end.status == Status.FAILED and str(decode_failure(end.payload)) != "planned":
+                self._ledger.blame(f"{run} has failed: {decode_failure(end.payload)!r}")
+
+    async def _start_old_runs(self) -> list[str]:
+        """Start parents of the old level, and a run under each ID that will be debounced."""
+        starts: dict[str, tuple[Any, ...]] = {
+            workflow_id: (INDEX, 0, self._seconds()) for workflow_id in ("d0", SHARED_ID)
+        }
+        for number, ending in enumerate(["child", "debounce"] * 2):
+            endings = ["upgraded", ending][number // 2 :]  # The last two race with the upgrade.
+            starts[f"old{number}"] = JOB, self._seconds(), endings
+        for workflow_id, (workflow, *args) in starts.items():
+
+            def start(engine: Engine, given: Any = (workflow, workflow_id, *args)) -> Any:
+                return engine.options(request_id=given[1]).start(*given)
+
+            await self._until_done(start)
+        return list(starts)
+
+    async def _finalize(self, planned: upgrade.Upgrade, old_ids: list[str]) -> None:
+        await self._gateway.sleep(self._seconds())
+        await planned.carry_out(self._gateway.sleep)
+        for workflow_id in old_ids:
+            await self._gateway.sleep(self._seconds())
+            await self._until_done(lambda e, one=workflow_id: e.get("any", one).signal(UPGRADED))
 
     async def _call(self, make: Callable[[Engine], Awaitable[Any]]) -> Any:
         """Repeat a call until it has a reply. Return its result, or an error of Fusee."""
@@ -120,7 +185,7 @@ class QueueClients:
         return value if error is None else error
 
     async def _until_done(self, make: Callable[[Engine], Awaitable[Any]]) -> None:
-        while isinstance(await self._call(make), Overloaded | fusee.UnknownQueue):
+        while isinstance(await self._call(make), Overloaded | fusee.UnknownQueue | UpgradeRequired):
             await self._gateway.sleep(0.1)
 
     async def _act_often(self, debounced_id: str, calls: int) -> None:
@@ -158,7 +223,7 @@ class QueueClients:
             "queue_timeout": random.choice([None] * 5 + [self._seconds() + 0.01]),
             "request_id": workflow_id,
         }
-        endings = random.choices(["end", "continue", "fail", "child"], k=2)
+        endings = random.choices(["end", "continue", "fail", "child", "debounce"], k=2)
         seconds = self._seconds()
         await self._call(lambda e: e.options(**options).start(JOB, workflow_id, seconds, endings))
         self._ids.append(workflow_id)
@@ -181,9 +246,10 @@ class QueueClients:
             await self._gateway.sleep(self._seconds())
 
     async def _control(self, verb: str, debounced_id: str) -> None:
-        workflow_id = self._random.choice([*self._ids[-8:], debounced_id])
+        workflow_id = self._random.choice([*self._ids[-8:], debounced_id, SHARED_ID])
         if verb == "reset":
-            await self._call(lambda e: e.get(JOB, workflow_id).reset(to=1, repeat_effects=True))
+            to = self._random.randint(1, 3)
+            await self._call(lambda e: e.get(JOB, workflow_id).reset(to=to, repeat_effects=True))
         else:
             await self._call(lambda engine: getattr(engine.get(JOB, workflow_id), verb)())
         if verb == "pause":

@@ -19,12 +19,18 @@ async def reindex(ctx: Context, number: int, rounds: int) -> int:
     return ctx.continue_as_new(number, rounds - 1) if rounds else number
 
 
+@fusee.workflow
+async def edit(ctx: Context, number: int) -> int:
+    return await ctx.options(debounce="1s").child(reindex, "doc", number, 0)
+
+
 class Editor:
     def workflows(self, service: Service) -> list:
-        return [reindex]
+        return [reindex, edit]
 
     async def drive(self, client: Client) -> None:
         await client.start(reindex, "doc", 1, 1)
+        await client.start(edit, "caller", 4)
         for number in (2, 3):
             debounced = client.engine.options(request_id=f"edit {number}", debounce="1s")
             await debounced.start(reindex, "doc", number, 0)
@@ -32,6 +38,7 @@ class Editor:
             client.die()
         for _ in range(2):  # The first chain, and the run that follows it.
             await client.engine.get(reindex, "doc").result()
+        await client.engine.get(edit, "caller").result()
         for text in broken_rules(client.ledger.facts, {"doc": 3}, has_workers=False):
             client.blame(text)
 
