@@ -1,6 +1,6 @@
 DESCRIPTION = "A relay delivers a row although an earlier row of its ID is still leased (DB-6)."
 MODULE = "fusee.integrations.outbox"
-FRAGMENT = "other.workflow_id = own.workflow_id"
-INSTEAD = "other.id = own.id"
+FRAGMENT = "other.workflow_id = own.workflow_id AND other.outbox = own.outbox\n    ) ORDER BY id"
+INSTEAD = "other.id = own.id) ORDER BY id"
 LEVEL = "database"
 SCENARIO = "an_order_is_booked_once"
