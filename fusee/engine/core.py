@@ -115,12 +115,23 @@ class RunQueues(Protocol):
         """Return the given queue of a start, or else its workflow's. Raises `CommandRefusal`."""
         ...
 
+    def check_ancestors(
+        self, workflow_id: str, options: QueueOptions, slots: Sequence[tuple[str, int]]
+    ) -> None:
+        """Refuse a child that needs room under a bound that an ancestor takes up (QU-7)."""
+        ...
+
     def plan(
-        self, workflow_id: str, started: Started, following: Sequence[AnyRecord]
+        self,
+        workflow_id: str,
+        started: Started,
+        following: Sequence[AnyRecord],
+        replaced: RunState | None,
     ) -> Sequence[AnyRecord]:
         """Return the records that follow `started` if the run has a queue, else `following`.
 
-        Raises `CommandRefusal` if the queue refuses the run, and on a worker `IndexMiss`.
+        `replaced` is the open run that the start will terminate. Raises `CommandRefusal` if the
+        queue refuses the run, and on a worker `IndexMiss`.
         """
         ...
 

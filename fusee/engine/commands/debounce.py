@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
     from fusee.journal.control import ControlState
-    from fusee.record.kinds import AnyRecord, Started
+    from fusee.record.kinds import AnyRecord, QueueOptions, Started
 
 
 def debounce(
@@ -61,14 +61,20 @@ def debounce(
         return admitted
     state, now_us = state_of(run), core.log.now_us()  # Reading the run may advance it (WK-6).
     _check(core, run, state, started)
+    options = next((one for one in following if type(one) is Configured), NO_OPTIONS)
+    queue = _queue_of(core, started, following)
     is_next = _has_begun(run, state, now_us) or run.facts().version != started.version
     if state.next_start is not None:
         is_next, since_us = True, state.next_start.since_us
     else:
         since_us = now_us if is_next else state.options.since_us or run.facts().at_us
     start_us = min(now_us + wait_us, since_us + wait_us_max if wait_us_max else LATEST_US)
+    if options.ancestor_slots and core.queues is not None:  # The caller will wait for the run.
+        needed = queue if is_next else state.queued and state.queued.options
+        if needed is not None:
+            core.queues.check_ancestors(workflow_id, needed, options.ancestor_slots)
     if is_next:
-        record: Debounced = _next_start(core, started, following, start_us, since_us)
+        record: Debounced = _next_start(core, started, options, queue, start_us, since_us)
     else:
         # A run in its queue keeps its place, and one that has had very many starts begins.
         is_fixed = now_us >= state.start_us or _is_over(state, share=2)
@@ -135,15 +141,23 @@ def _has_begun(run: RunState, state: ControlState, now_us: int) -> bool:
     return not (state.needs_slot or now_us < state.start_us)
 
 
-def _next_start(
-    core: Core, started: Started, following: Sequence[AnyRecord], start_us: int, since_us: int
-) -> NextStart:
-    options = next((one for one in following if type(one) is Configured), NO_OPTIONS)
+def _queue_of(core: Core, started: Started, following: Sequence[AnyRecord]) -> QueueOptions | None:
     queue = next((one.options for one in following if type(one) is Queued), None)
     if core.queues is not None:
-        queue = core.queues.resolve(started.workflow, started.version, queue)
-    elif queue is not None:
+        return core.queues.resolve(started.workflow, started.version, queue)
+    if queue is not None:
         raise no_queues(core, queue.name)
+    return None
+
+
+def _next_start(
+    core: Core,
+    started: Started,
+    options: Configured,
+    queue: QueueOptions | None,
+    start_us: int,
+    since_us: int,
+) -> NextStart:
     return NextStart(
         core.log.recent_us,
         started.request_id,

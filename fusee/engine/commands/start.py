@@ -227,7 +227,7 @@ def _replace(
     along: Sequence[Part],
 ) -> StartAdmission:
     """End the open run and begin the next one in one atomic group: no gap, no overlap."""
-    following = _with_queue(core, run.workflow_id, started, following)
+    following = _with_queue(core, run.workflow_id, started, following, run)
     end = begin_termination(core, run, "replaced by a newer start")
     fresh = core.table.add(run.workflow_id, started)
     ticket = core.append_together([end, (fresh, [started, *following], STARTS), *along])
@@ -240,11 +240,15 @@ def _replace(
 
 
 def _with_queue(
-    core: Core, workflow_id: str, started: Started, following: Sequence[AnyRecord]
+    core: Core,
+    workflow_id: str,
+    started: Started,
+    following: Sequence[AnyRecord],
+    replaced: RunState | None = None,
 ) -> Sequence[AnyRecord]:
     """Return the records that follow `started`, once its queue has accepted the run."""
     if core.queues is not None:
-        return core.queues.plan(workflow_id, started, following)
+        return core.queues.plan(workflow_id, started, following, replaced)
     for record in following:
         if type(record) is Queued:
             raise no_queues(core, record.options.name)

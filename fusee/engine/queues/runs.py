@@ -79,7 +79,11 @@ class QueuedRuns:
         return given
 
     def plan(
-        self, workflow_id: str, started: Started, following: Sequence[AnyRecord]
+        self,
+        workflow_id: str,
+        started: Started,
+        following: Sequence[AnyRecord],
+        replaced: RunState | None,
     ) -> Sequence[AnyRecord]:
         """See `RunQueues.plan`."""
         configured, given = NO_OPTIONS, None
@@ -96,8 +100,8 @@ class QueuedRuns:
             return following
         rule = self._rule_of(options.name)
         if configured.ancestor_slots:
-            self._check_ancestors(workflow_id, rule, options.key, configured.ancestor_slots)
-        if rule.max_waiting:
+            self.check_ancestors(workflow_id, options, configured.ancestor_slots)
+        if rule.max_waiting and (replaced is None or not _is_in(replaced, rule.name)):
             self._check_room(workflow_id, rule)
         if configured.start_us > started.at_us:
             queued = Queued(started.at_us, QueueStage.OUTSIDE, options)
@@ -113,13 +117,14 @@ class QueuedRuns:
         self.admitter.save_declarations()  # The format level may have been raised in this reign.
         return rule
 
-    def _check_ancestors(
-        self, workflow_id: str, rule: QueueRule, key: int, slots: Sequence[tuple[str, int]]
+    def check_ancestors(
+        self, workflow_id: str, options: QueueOptions, slots: Sequence[tuple[str, int]]
     ) -> None:
-        """Refuse a child that needs room under a bound that an ancestor takes up (QU-7)."""
+        """See `RunQueues.check_ancestors`."""
+        rule = self._rule_of(options.name)
         if rule.concurrency and any(name == rule.name for name, _ in slots):
             bound, advice = "concurrency", "another queue"
-        elif rule.concurrency_per_key and (rule.name, key) in slots:
+        elif rule.concurrency_per_key and (rule.name, options.key) in slots:
             bound, advice = "concurrency_per_key", "another key or queue"
         else:
             return
@@ -269,6 +274,14 @@ class QueuedRuns:
         """See `AdmissionHost.save`."""
         last = self._core.table.last_ordinal(QUEUES_ID)
         append_hidden(self._core, QUEUES_ID, [settings], [last] if last else [])
+
+
+def _is_in(run: RunState, name: str) -> bool:
+    """Return whether a run waits in a queue, or has one of its slots."""
+    state = state_of(run)
+    if state.queued is None or state.queued.options.name != name:
+        return False
+    return state.is_waiting or state.queued.has_slot
 
 
 def begin_queues(core: Core, rules: Sequence[QueueRule] | None, defaults: Defaults) -> None:

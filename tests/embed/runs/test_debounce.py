@@ -367,6 +367,23 @@ async def test_options_that_contradict_the_debounce_of_a_child_are_refused(optio
             await world.engine.run(edit, "caller", "text", options)
 
 
+@pytest.mark.parametrize("state", ["unused", "delayed", "begun"])
+@in_loop
+async def test_a_debounced_child_is_refused_in_the_queue_of_its_caller(state):
+    async with opened(edit, slow) as world:
+        if state != "unused":
+            view = world.engine.options(debounce="5s", queue=SINGLE if state == "delayed" else None)
+            await view.start(slow, "d", "old")
+            await pass_time(world, 5 if state == "begun" else 0)
+
+        caller = await world.engine.options(queue=SINGLE).start(edit, "e", "", {"queue": "single"})
+
+        await world.settle()
+        assert (await caller.describe()).status == "failed"
+        with pytest.raises(WorkflowFailed, match="ChildLimitExceeded"):
+            await caller.result()
+
+
 @in_loop
 async def test_a_schedule_refuses_a_debounce_and_its_runs_can_make_a_debounced_start():
     async with opened(touch, index) as world:

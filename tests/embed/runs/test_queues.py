@@ -208,6 +208,24 @@ async def test_max_waiting_refuses_only_the_starts_that_would_wait_beyond_it():
         await view.start(job, "f")
 
 
+@pytest.mark.parametrize("replaced", ["a", "c"], ids=["with a slot", "waiting"])
+@in_loop
+async def test_a_full_queue_accepts_a_start_that_replaces_one_of_its_runs(replaced):
+    async with opened(job) as world:
+        await start_all(world, SHORT, "a b c")
+        await start_all(world, ONE, "d e")
+        await start_all(world, TWO, "f", delay="1h")
+        view = world.engine.options(queue=SHORT, on_conflict="terminate_existing")
+
+        run = await view.start(job, replaced)
+
+        await world.settle()
+        assert (run.ordinal, await use_of(world.engine, SHORT)) == (2, (2, 1))
+        for other in "defg":
+            with pytest.raises(Overloaded):
+                await view.start(job, other)
+
+
 # ---------------------------------------------------------------- a run that waits
 
 
