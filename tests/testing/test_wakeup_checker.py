@@ -24,7 +24,7 @@ def core_of(*, is_listed: bool, is_armed: bool, due_us: int) -> Any:
         program=SimpleNamespace(pending={1: op}, continued_at=None),
     )
     table = SimpleNamespace(sending={}, open_runs=lambda: [run], open_count=1)
-    return SimpleNamespace(draining=False, remote=None, table=table)
+    return SimpleNamespace(draining=False, remote=None, queues=None, table=table)
 
 
 @pytest.mark.parametrize(

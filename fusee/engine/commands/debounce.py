@@ -14,10 +14,10 @@ from fusee.base.durations import LATEST_US
 from fusee.base.errors import AlreadyRunning, Backlogged, PayloadTooLarge, StorageFull
 from fusee.base.limits import DEBOUNCED_BYTES_MAX, DEBOUNCED_INPUT_BYTES_MAX, DEBOUNCED_STARTS_MAX
 from fusee.engine.commands.control import has_request
+from fusee.engine.commands.signal import runs_open_since
 from fusee.engine.commands.start import StartAdmission, StartPolicy, no_queues, start
 from fusee.engine.control import state_of
 from fusee.engine.lookup import CommandRefusal, ticket_of
-from fusee.engine.outbox.receiver import runs_open_since
 from fusee.engine.run_state import RunControl, records_of
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import NO_OPTIONS
@@ -70,7 +70,8 @@ def debounce(
         since_us = now_us if is_next else state.options.since_us or run.facts().at_us
     start_us = min(now_us + wait_us, since_us + wait_us_max if wait_us_max else LATEST_US)
     if options.ancestor_slots and core.queues is not None:  # The caller will wait for the run.
-        needed = queue if is_next else state.queued and state.queued.options
+        own = None if state.queued is None else state.queued.options
+        needed = queue if is_next else own
         if needed is not None:
             core.queues.check_ancestors(workflow_id, needed, options.ancestor_slots)
     if is_next:

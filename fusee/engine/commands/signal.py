@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from fusee.record.kinds import Actor
 
 
+CLOCK_MARGIN_US = 60_000_000
+"""The search for a first delivery allows for this difference between the clocks of two workers."""
 RUNS_SINCE_MAX = 100
 """How many earlier runs of an ID are searched for a repeated signal."""
 
@@ -123,3 +125,14 @@ def was_received(
     if first is None:
         return was_read_before(run, signal_id, name, payload)
     return first.name == name and is_same_payload(first.payload, payload, run.facts().format_level)
+
+
+def runs_open_since(core: Core, workflow_id: str, at_us: int) -> Iterator[RunState | FinishedRun]:
+    """Yield the kept runs of an ID that may have been open at or after a time, newest first."""
+    last = core.table.last_ordinal(workflow_id)
+    for ordinal in range(last, max(0, last - RUNS_SINCE_MAX), -1):
+        run = core.table.find(workflow_id, ordinal)
+        if run is not None:
+            yield run
+            if run.facts().at_us < at_us - CLOCK_MARGIN_US:
+                return

@@ -30,7 +30,7 @@ from fusee.base.limits import WAITERS_MAX
 from fusee.base.version import __version__
 from fusee.engine.commands.cancel import begin_cancel, cancel, finish_cancel
 from fusee.engine.commands.control import has_request
-from fusee.engine.commands.signal import RUNS_SINCE_MAX, was_received
+from fusee.engine.commands.signal import runs_open_since, was_received
 from fusee.engine.commands.start import StartPolicy, start
 from fusee.engine.commands.terminate import (
     begin_end_of_chain,
@@ -70,16 +70,13 @@ from fusee.record.kinds import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator, Sequence
+    from collections.abc import Sequence
 
     from fusee.engine.core import Core
     from fusee.engine.outbox.messages import AnyMessage, ClosePolicyDue
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.turn_split import Part
     from fusee.record.kinds import AnyRecord, Completed, OpRef
-
-CLOCK_MARGIN_US = 60_000_000
-"""The search for a first delivery allows for this difference between the clocks of two workers."""
 
 
 class Delivery:
@@ -173,17 +170,6 @@ def _append(core: Core, part: Part, receipt: Receipt, delivery: Delivery) -> Non
     # The receiver's group comes last, as `finish_cancel` expects, also if a run cancels itself.
     core.append_together([*delivery.parts(receipt), part])
     delivery.on_appended()
-
-
-def runs_open_since(core: Core, workflow_id: str, at_us: int) -> Iterator[RunState | FinishedRun]:
-    """Yield the kept runs of an ID that may have been open at or after a time, newest first."""
-    last = core.table.last_ordinal(workflow_id)
-    for ordinal in range(last, max(0, last - RUNS_SINCE_MAX), -1):
-        run = core.table.find(workflow_id, ordinal)
-        if run is not None:
-            yield run
-            if run.facts().at_us < at_us - CLOCK_MARGIN_US:
-                return
 
 
 def current_run(core: Core, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
