@@ -157,10 +157,10 @@ async def test_every_replica_of_an_encrypted_group_has_the_trail(tmp_path):
         await act(group.engines[backup])
         await group.lead(backup)
         await group.engines[backup].queues.resume(JOBS)
-        await group.engines[backup].run(job, "again")
 
         engine = group.engines[await group.backup()]
-        assert told((await engine.limits.list())[0])[0][1:] == ("anna", WHY)
+        first, _, last = told((await engine.queues.list())[0])
+        assert (first[1:], last[0]) == (("anna", WHY), "resume")
         assert WHY in await gone_text(engine, "private-id")
     assert not has_secret(tmp_path)
 
