@@ -3,7 +3,8 @@
     python -m bench.web_ui [--quick]
 
 Every figure is CPU time of the whole process, which has the engine, the UI and an HTTP client. The
-exit code is 1 if a bound is missed. `--quick` uses a tenth of the sizes.
+exit code is 1 if a bound is missed. `--quick` uses a tenth of the sizes, except for the smaller
+store: with fewer runs, most bars of the charts would be empty.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from contextlib import asynccontextmanager, suppress
 from functools import partial
 from pathlib import Path
 
-from bench import filled
+from bench import day_of_runs
 from bench.rows import Limit, Row, exit_code, table
 from fusee import Context, Engine, WorkflowFinished, workflow
 
@@ -43,7 +44,7 @@ async def chain(ctx: Context, steps: int) -> None:
 @asynccontextmanager
 async def served(directory: Path | str):
     """Yield an engine, and a function that fetches a page and returns the CPU time in ms."""
-    async with Engine.open(directory, workflows=[chain, *filled.WORKFLOWS]) as engine:
+    async with Engine.open(directory, workflows=[chain, *day_of_runs.WORKFLOWS]) as engine:
         port = int(engine.frontend.serve_ui(("127.0.0.1", 0)).rpartition(":")[2])
 
         def get(path: str) -> float:
@@ -75,10 +76,10 @@ async def run_page_cost(directory: Path, operations: int) -> tuple[float, float]
 
 
 def store_page_cost(place: Path, path: str, runs: int) -> tuple[float, float]:
-    """Half of the runs are parked. Of those that have ended, one in a hundred has failed."""
+    """Return the cost of a page over a day's history of so many runs."""
     directory = place / f"runs-{runs}"
     if not directory.exists():
-        filled.fill(directory, runs // 2, runs // 2)
+        day_of_runs.fill(directory, runs)
     return asyncio.run(page_cost(directory, [path]))
 
 
@@ -106,12 +107,12 @@ async def step_ratio() -> float:
         return statistics.median(ratios)
 
 
-def page_row(key: str, page: str, what: str, size: int, cost_of) -> Row:
-    """Compare the cost of a page at one size with that at a hundredth of it."""
-    (small_first, small), (large_first, large) = cost_of(size // 100), cost_of(size)
+def page_row(key: str, page: str, what: str, few: int, many: int, cost_of) -> Row:
+    """Compare the cost of a page at two sizes."""
+    (small_first, small), (large_first, large) = cost_of(few), cost_of(many)
     return Row(
         f"web_ui_{key}",
-        f"Web UI: CPU of {page} with {size // 100:,} {what}, and with {size:,}",
+        f"Web UI: CPU of {page} with {few:,} {what}, and with {many:,}",
         f"{small:.1f} ms, {large:.1f} ms; the first time {small_first:,.0f} ms, "
         f"{large_first:,.0f} ms",
         {"ratio": large / small},
@@ -127,11 +128,14 @@ def measure(place: Path, *, quick: bool) -> list[Row]:
             "operations",
             "a run's page",
             "operations",
+            OPERATIONS // 100 // scale,
             OPERATIONS // scale,
             lambda size: asyncio.run(run_page_cost(place / f"run-{size}", size)),
         ),
         *(
-            page_row(key, page, "runs", RUNS // scale, partial(store_page_cost, place, path))
+            page_row(
+                key, page, "runs", RUNS // 100, RUNS // scale, partial(store_page_cost, place, path)
+            )
             for key, page, path in (
                 ("runs", "the list", "/"),
                 ("overview", "the overview", "/overview"),
