@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.api.requests import Request
+    from fusee.engine.permits import PermitTable
     from fusee.wire.calls import OfferEvent
 
 
@@ -25,9 +26,10 @@ class BrokerService:
         answer: Callable[[asyncio.Future[None], None], None],
         wait_for: Callable[[asyncio.Future[None]], Awaitable[None]],
         lease_s: float,
+        permits: PermitTable[Any],
     ) -> None:
         """`answer` and `wait_for` are those of the `LocalDispatcher`, whose end fails a wait."""
-        self._broker = Broker()
+        self._broker = Broker(permits)
         self._answer = answer
         self._wait_for = wait_for
         self._loop = asyncio.get_running_loop()
@@ -50,7 +52,8 @@ class BrokerService:
         return self._broker.usage()
 
     def close(self) -> None:
-        """Stop the timer."""
+        """Stop the timer, and give up the broker's permits."""
+        self._broker.close()
         if self._timer is not None:
             self._timer.cancel()
 

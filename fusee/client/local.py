@@ -809,7 +809,8 @@ class LocalDispatcher:
             from fusee.client.broker_service import BrokerService  # Most applications need none.
 
             request.check_level(self.format_level)
-            self.broker = BrokerService(self.answer, self.wait_for, self.step_lease_s)
+            permits = permits_of(self.core)
+            self.broker = BrokerService(self.answer, self.wait_for, self.step_lease_s, permits)
         return await self.broker.call(request)
 
     async def _list_queues(self, request: requests.ListQueuesRequest) -> list[QueueInfo]:

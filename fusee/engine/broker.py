@@ -10,6 +10,8 @@ An *owner* is an engine that executes runs. It decides when an attempt begins an
 is. The broker only matches, and keeps nothing but memory: owners offer again, and step workers name
 what they run. Calls and outcomes may be encrypted, and the broker never reads them.
 
+While an attempt may be running and no owner has its permits, the broker holds them (RP-9).
+
 Time is counted in ticks, so a broker whose process was suspended lets no lease lapse (RP-4).
 docs/internals/remote-steps.md has the rules.
 """
@@ -19,17 +21,19 @@ from __future__ import annotations
 from collections import Counter, OrderedDict, deque
 from dataclasses import dataclass, field
 from itertools import count
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import MIB, PAYLOAD_BYTES_MAX
+from fusee.engine.permits import LimitUse
 from fusee.wire.calls import OfferEvent
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
 
+    from fusee.engine.permits import PermitTable
     from fusee.wire.calls import FinishStatus, Offer, OfferEventKind, StepPoll
 
 TICKS_PER_LEASE = 6
@@ -127,6 +131,7 @@ class _Attempt:
     """By token, the outcomes about which no owner has decided."""
     losses: int = 0
     orphan_ticks: int = 0
+    limits: tuple[LimitUse, ...] = ()
 
     def wanted_by(self) -> list[_Offered]:
         return [one for one in self.offers if one.offer.state not in _UNWANTED]
@@ -135,7 +140,10 @@ class _Attempt:
 class Broker:
     """The attempts of one reign. Call `tick` `TICKS_PER_LEASE` times in each lease period."""
 
-    def __init__(self) -> None:
+    def __init__(self, permits: PermitTable[Any]) -> None:
+        self._permits = permits
+        self._holders: dict[str, None] = {}
+        """The IDs of the attempts whose permits the broker holds."""
         self._sessions: dict[str, _Session] = {}
         self._attempts: dict[str, _Attempt] = {}
         self._active: dict[_Attempt, None] = {}
@@ -152,6 +160,7 @@ class Broker:
         self._ranks = count()
         self._outcome_bytes = 0
         self._quiet_ticks = TICKS_PER_LEASE
+        self._is_closed = False
 
     @property
     def is_idle(self) -> bool:
@@ -165,6 +174,12 @@ class Broker:
             pool: (sum(map(len, self._ready.get(pool, {}).values())), running[pool])
             for pool in self._pools
         }
+
+    def close(self) -> None:
+        """Give up the permits, because the reign ends. Calls that end later take none again."""
+        self._is_closed = True
+        while self._holders:
+            self._permits.drop(self._holders.popitem()[0])
 
     # ------------------------------------------------------------ owners
 
@@ -225,6 +240,8 @@ class Broker:
             session.offers[offer.number] = offered
             attempt.offers.append(offered)
             attempt.pool = offer.pool
+            if offer.limits:
+                attempt.limits = tuple(dict.fromkeys(LimitUse(*use) for use in offer.limits))
             self._note_pool(offer.pool)
             if offer.state not in _UNWANTED:
                 self._ended.pop(attempt.id, None)  # A restore may have undone its end.
@@ -393,12 +410,27 @@ class Broker:
             self._stop(attempt)
         for offered in list(attempt.offers):
             self._update_offer(offered, is_claimed=is_claimed)
+        if attempt.limits and not self._is_closed:
+            self._update_permits(attempt)
         if attempt.leases or attempt.outcomes:
             self._active[attempt] = None
             return
         self._active.pop(attempt, None)
         if not attempt.offers:
             del self._attempts[attempt.id]
+
+    def _update_permits(self, attempt: _Attempt) -> None:
+        """Hold an attempt's permits while it may be running and no owner has them (RP-9)."""
+        offers = [offered.offer for offered in attempt.offers]
+        is_unknown = self._quiet_ticks and not all(offer.is_new for offer in offers)
+        may_run = attempt.leases or (is_unknown and not attempt.outcomes)
+        if may_run and not any(offer.has_permits for offer in offers):
+            if attempt.id not in self._holders:
+                self._holders[attempt.id] = None
+                self._permits.adopt(attempt.id, attempt.limits)
+        elif attempt.id in self._holders:
+            del self._holders[attempt.id]
+            self._permits.release(attempt.id)
 
     def _update_offer(self, offered: _Offered, *, is_claimed: bool) -> None:
         attempt, offer = offered.attempt, offered.offer

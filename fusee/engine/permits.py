@@ -226,6 +226,9 @@ class PermitTable(Generic[W]):
         on_conflict: Takes a definition that differs from the first one of its name, and that one.
     """
 
+    is_remote = False
+    """Whether another process counts the permits."""
+
     def __init__(
         self,
         monotonic_ns: Callable[[], int],
@@ -385,6 +388,13 @@ class PermitTable(Generic[W]):
         """The waiters whose permits are counted, and handed out once their use is recorded."""
         return iter(self._delayed)
 
+    def holders(self) -> dict[W, list[tuple[str, str | None]]]:
+        """Return for each holder of permits the name and the key of its buckets."""
+        return {
+            holder: [(bucket.limit.rule.name, bucket.key) for bucket in buckets]
+            for holder, buckets in self._held.items()
+        }
+
     def reserved_by(self, waiter: W) -> list[tuple[str, str | None]]:
         """Return the name and the key of each bucket in which a waiter has reserved a permit."""
         number, lane = self._waiting[waiter]
@@ -419,6 +429,15 @@ class PermitTable(Generic[W]):
             bucket.taken += 1
         for limit in _limits_of(buckets):
             limit.in_use += not limit.rule.per_us
+
+    def drop(self, holder: W) -> None:
+        """Forget adopted permits as the reign ends. They are in use, so none is passed on."""
+        buckets = self._held.pop(holder)
+        for limit in _limits_of(buckets):
+            limit.in_use -= not limit.rule.per_us
+        for bucket in buckets:
+            bucket.taken -= 1
+            self._settle(bucket, self._monotonic_ns())
 
     def withdraw(self, waiter: W) -> bool:
         """Remove a waiter that has no permits yet; return whether there was one."""

@@ -50,7 +50,10 @@ from fusee.base.exceptions import add_note
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX
 from fusee.base.logging import logger
+from fusee.engine.commands.limits import permits_of
 from fusee.engine.inbox import record_now
+from fusee.engine.permits import key_digest
+from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.run_state import AttemptState
 from fusee.record.codec.exact import plain_payload
 from fusee.record.codec.plan import JsonSource
@@ -65,6 +68,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
+    from fusee.record.kinds import LimitRule
     from fusee.wire.calls import OfferEvent, OfferState
 
 T = TypeVar("T")
@@ -127,6 +131,8 @@ class _Remote:
     input: bytes
     is_running: bool = False
     """Whether a step worker has it, as far as the owner knows."""
+    is_early: bool = False
+    """It has limits, and its offer may be ahead of those of inherited attempts (RP-9)."""
 
 
 class RemoteAttempts:
@@ -183,15 +189,24 @@ class RemoteAttempts:
         attempt_id = hash128(msgspec.msgpack.encode(names), data).hex()
         size_bytes = len(data) + len(task.details)
         offer = Offer(next(self._numbers), 0, attempt_id, spec.pool, spec.name, size_bytes)
+        if task.call.limits:
+            offer = replace(offer, limits=self._limits_of(task))
         remote = self._by_task[task] = _Remote(attempt, offer, data)
         self._backlog[spec.pool][remote] = None
         self._admit(spec.pool)
 
+    def _limits_of(self, task: StepTask) -> list[tuple[LimitRule, str | None]]:
+        """Return the concurrency limits of a step. A server gets only the digest of a key."""
+        is_remote = permits_of(self._core).is_remote
+        return [
+            (rule, key_digest(key) if is_remote else key)
+            for rule, key in task.call.limits
+            if not rule.per_us
+        ]
+
     def on_permitted(self, attempt: Attempt) -> None:
         """Take an attempt that has got the permits of its limits."""
-        remote = self._by_task[attempt.task]
-        if not remote.is_running:
-            self._make_ready(remote)
+        self._make_ready(self._by_task[attempt.task])  # A running one only reports its permits.
 
     def cancel(self, task: StepTask) -> None:
         """Ask the step worker to stop. Only the broker knows whether there is one."""
@@ -229,8 +244,10 @@ class RemoteAttempts:
 
     def cut_off(self) -> None:
         """Forget all attempts, because this engine closes or is no longer the primary."""
-        for attempt in self:
-            self._host.end_remote(attempt)
+        # A server keeps the permits of a session that ends, and its broker takes them over (RP-9).
+        is_remote = permits_of(self._core).is_remote
+        for remote in list(self._by_number.values()):
+            self._host.end_remote(remote.attempt, keeps_permits=is_remote and remote.is_running)
         for known in (self._by_task, self._by_number, self._counts, self._backlog):
             known.clear()
         self._link.reset()
@@ -247,6 +264,20 @@ class RemoteAttempts:
             call = remote.attempt.task.call
             self._change(remote, "waiting" if call.limits else "ready", is_gated=call.read_only)
 
+    @property
+    def _is_takeover(self) -> bool:
+        guard = self._core.crash_guard
+        return isinstance(guard, CrashLoopGuard) and guard.is_takeover
+
+    def _offer_after_takeover(self, remote: _Remote, offer: Offer) -> None:
+        """Repeat an early offer behind those of the inherited attempts, unless it has changed."""
+        if remote.offer is not offer or offer.number not in self._by_number:
+            return
+        if self._is_takeover:
+            self._loop.call_later(RETRY_S, self._offer_after_takeover, remote, offer)
+        else:
+            self._change(remote, "waiting", is_gated=True)
+
     def _make_ready(self, remote: _Remote) -> None:
         if remote.attempt.task in self._by_task and remote.offer.state == "waiting":
             self._change(remote, "waiting" if remote.is_running else "ready")
@@ -262,6 +293,7 @@ class RemoteAttempts:
     ) -> None:
         """Tell the broker a new state. A gated one waits until all records so far are committed."""
         core, attempt = self._core, remote.attempt
+        remote.is_early = bool(remote.offer.limits) and self._is_takeover
         remote.offer = offer = replace(
             remote.offer,
             version=remote.offer.version + 1,
@@ -389,6 +421,8 @@ class RemoteAttempts:
                 f" '{task.name}'; look for a crash, a lack of memory or a blocked process"
             )
             self._fail(remote, StepWorkerLost(text), is_final=False)
+        elif remote.is_early and not remote.attempt.has_permits:
+            self._offer_after_takeover(remote, remote.offer)
         elif task.call.limits and not remote.attempt.has_permits:
             self._host.request_permits(remote.attempt)
         elif was_running:

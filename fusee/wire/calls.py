@@ -18,6 +18,7 @@ from fusee.base.limits import (
     PAYLOAD_BYTES_MAX,
     STEP_SLOTS_MAX,
 )
+from fusee.record.kinds import LimitRule
 
 Id = Annotated[str, Meta(min_length=1, max_length=ID_BYTES_MAX)]
 Name = Annotated[str, Meta(max_length=NAME_BYTES_MAX)]
@@ -105,6 +106,8 @@ class Offer(CallStruct, frozen=True):
     """With `call`, the token for the step worker. Else that of an outcome which is decided."""
     call: bytes = b""
     """In the answer to a claim: the `StepCall`, which may be encrypted."""
+    limits: list[tuple[LimitRule, str | None]] = []
+    """Its concurrency limits, each with its key as the broker's table of permits knows it."""
 
 
 class OfferEvent(CallStruct, frozen=True):

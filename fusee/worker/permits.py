@@ -26,6 +26,8 @@ class RemotePermits(PermitTable[W]):
     `send` drops a message if there is no session. `begin_session` makes up for that.
     """
 
+    is_remote = True
+
     def __init__(
         self,
         send: Callable[[ToServer], None],

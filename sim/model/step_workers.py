@@ -46,6 +46,10 @@ class StepWorkers:
         self.loss_chance = LOSS_CHANCE
         self.recorded: dict[str, str] = {}
         """By attempt, the token whose outcome was acknowledged."""
+        self.checks_limit = False
+        """Whether to check the limit "one". That needs a story in which no lease lapses."""
+        self._limited: dict[str, str] = {}
+        """By token, the key of each function that runs under that limit."""
         self._caller = caller
         self._ledger = caller.ledger
         self._random = random
@@ -122,6 +126,10 @@ class StepWorkers:
             data = encrypted(cipher, kind, token, json.dumps(content).encode())
             return StepReport(token, kind == "outcome", data)
 
+        if self.checks_limit and plan["limit"] == "one":
+            for other in self._limited.values():
+                self._ledger.blame(f"step {call['key']} began while {other} had its permit (RP-9)")
+            self._limited[token] = call["key"]
         renewing, stop = self._spawn(self._renew(token)), self._stops[token]
         for _ in range(2 if plan["time_us"] else 0):
             if plan["heartbeat_us"]:
@@ -129,6 +137,7 @@ class StepWorkers:
             with suppress(TimeoutError):
                 async with asyncio.timeout(plan["time_us"] / 2e6):
                     await (asyncio.Event() if plan["is_stubborn"] else stop).wait()
+        self._limited.pop(token, None)
         outcome: dict[str, Any] = {"value": value}
         if (stop.is_set() and not plan["is_stubborn"]) or self._random.random() < self.loss_chance:
             outcome = {"value": f"{value} in part", "partial": True}

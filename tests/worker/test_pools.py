@@ -8,6 +8,7 @@ import fusee
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import STEP_LEASE_S
 from fusee.engine.broker import TICKS_PER_LEASE, Broker
+from fusee.engine.permits import PermitTable
 from fusee.wire.calls import Offer, StepPoll
 from tests.embed.group.test_calls import three
 from tests.embed.steps.test_pools import embedding, started
@@ -46,6 +47,29 @@ async def test_an_attempt_goes_on_and_its_outcome_counts_when(event, tmp_path):
 
         assert await in_time(ScriptedWorker(client).finish(token, value=[1.0])) == "recorded"
         assert await client.get(embedding, workflow_id).result() == [1.0]
+
+
+@pytest.mark.parametrize("limited", [True, "customer-7"])
+@pytest.mark.parametrize("event", ["closes", "loses its connection"])
+@with_manual_time
+async def test_a_running_attempt_keeps_its_permit_when_its_owner(event, limited, tmp_path):
+    async with deployed(tmp_path, lease_s=STEP_LEASE_S) as site:
+        owner, other = await site.workers(2, embedding)
+        worker, ids = ScriptedWorker(other), [id_of(owner), id_of(other)]
+        await started(owner, ids[0], limited=limited)
+        token, _ = await worker.take()
+        await started(other, ids[1], limited=limited)
+
+        running_on = asyncio.ensure_future(assert_runs_on_alone(other, token))
+        if event == "closes":
+            await owner.close()
+        else:
+            site.isolate(owner)
+        await running_on
+
+        assert await in_time(worker.finish(token, value=[1.0])) == "recorded"
+        assert (await in_time(worker.take()))[1]["key"] == f"{ids[1]}/1/1"
+        assert [limit.in_use for limit in await other.limits.list()] == [1]
 
 
 @with_manual_time
@@ -100,6 +124,27 @@ async def test_the_next_primary_of_a_group_attaches_to_the_attempt_that_a_backup
 
 
 @with_manual_time
+async def test_each_next_primary_counts_the_permit_of_a_running_attempt():
+    async with three(embedding) as (group, replicas):
+        backup = replicas[2].engine
+        worker = ScriptedWorker(backup)
+        await started(backup, limited=True)
+        token, _ = await in_time(worker.take())
+
+        for index in (1, 0, 1):
+            group.elect(replicas[index])
+            await group.settle()
+            replicas[index].engine.runtime.runner.permits.end_withholding()
+            if index == 0:
+                await in_time(started(backup, "new", limited=True))
+            await pass_time(STEP_LEASE_S / 2)
+            await assert_runs_on_alone(backup, token)
+
+        assert await in_time(worker.finish(token, value=[1.0])) == "recorded"
+        assert (await in_time(worker.take()))[1]["key"] == "new/1/1"
+
+
+@with_manual_time
 async def test_below_its_format_level_a_remote_step_and_a_poll_are_refused():
     async with fusee.Engine.open(":memory:", workflows=[embedding]) as engine:
         engine.runtime.core.log.format_level = FormatLevel.REMOTE_STEPS - 1
@@ -112,7 +157,7 @@ async def test_below_its_format_level_a_remote_step_and_a_poll_are_refused():
 
 
 def test_a_silent_owner_loses_its_offers_and_the_next_poll_goes_to_another():
-    broker = Broker()
+    broker = Broker(PermitTable(lambda: 0, print, print, print))
     for owner in ("silent", "alive"):
         broker.offer(owner, 1, [Offer(1, 1, owner, "gpu", "embed", 0, "ready", is_new=True)], 0)
     poll = broker.poll(StepPoll("w", ["gpu"], slots=2), lambda: None)

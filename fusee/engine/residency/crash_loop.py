@@ -192,6 +192,11 @@ class CrashLoopGuard:
         """Stop guarding at once, and leave the trials as they are."""
         self._core.crash_guard = None
 
+    @property
+    def is_takeover(self) -> bool:
+        """Whether inherited runs are still being replayed."""
+        return self._is_takeover
+
     def begin_takeover(self) -> None:
         """Expect more inherited runs, because a worker has gained a shard."""
         self._is_takeover = True

@@ -59,7 +59,8 @@ class PermitChecker:
         if attempt.task in self._earlier:
             self._earlier.remove(attempt.task)
             return
-        running = _count(other.task for other in self._runner.running if other is not attempt)
+        remote = [one for one in self._runner.queued if one.task.pool and not one.task.awaits_pool]
+        running = _count(one.task for one in (*self._runner.running, *remote) if one is not attempt)
         for bucket in _buckets_of(attempt.task):
             rule = self._rule(bucket)
             if rule.per_us:
@@ -86,6 +87,9 @@ class PermitChecker:
         holders = [attempt.task for attempt in (*self._runner.running, *self._runner.queued)]
         holders += self._table.delayed
         by_name = Counter(name for one in holders for name in {b[0] for b in _buckets_of(one)})
+        # The broker holds permits under the IDs of remote attempts (RP-9).
+        of_broker = [held for one, held in self._table.holders().items() if isinstance(one, str)]
+        by_name.update(name for held in of_broker for name in {name for name, _ in held})
         for info in limits:
             if info.kind == "concurrency" and info.in_use != by_name[info.name]:
                 self._blame(
@@ -96,6 +100,7 @@ class PermitChecker:
             return  # A waiter may be waiting for that time.
         running = _count(attempt.task for attempt in self._runner.running)
         promised = _count(holders) - running
+        promised.update(bucket for held in of_broker for bucket in held)
         for task in self._table.waiters:
             buckets, reserved = _buckets_of(task), self._table.reserved_by(task)
             if all(self._has_room(bucket, running, promised) for bucket in buckets):

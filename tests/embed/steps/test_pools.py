@@ -37,8 +37,8 @@ async def embedding(ctx: Context, options: dict) -> list[float]:
     options = dict(options)
     if attempts := options.pop("attempts", 0):
         options["retry"] = Retry(attempts, initial=0.001)
-    if options.pop("limited", False):
-        options["limit"] = ONE
+    if limited := options.pop("limited", False):
+        options["limit"] = ONE if limited is True else ONE.key(limited)
     return await ctx.options(**options).step(embed, "tea")
 
 
@@ -375,6 +375,32 @@ async def test_a_reopened_engine_attaches_to_the_running_attempt_and_keeps_its_l
         assert await worker.finish(token, value=[1.0]) == "recorded"
         assert await engine.get(embedding, "z").result() == [1.0]
         assert (await taking)[1]["key"] == "a/1/1"
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+@with_manual_time
+async def test_a_new_run_waits_for_the_permit_of_an_attempt_that_may_still_run(
+    is_running, tmp_path
+):
+    async with opened(tmp_path) as engine:
+        await started(engine, "old", limited=True)
+        token, _ = await ScriptedWorker(engine).take()
+
+    async with opened(tmp_path) as engine:
+        await started(engine, "new", limited=True)
+        worker = ScriptedWorker(engine)
+        taking = asyncio.ensure_future(ScriptedWorker(engine, "other").take())
+        await pass_time(STEP_LEASE_S / 2)
+        assert not taking.done()
+        if is_running:
+            keeping = asyncio.ensure_future(worker.keep(token))
+            await pass_time(2 * STEP_LEASE_S)
+            assert not taking.done()
+            keeping.cancel()
+            assert await worker.finish(token, value=[1.0]) == "recorded"
+
+        await in_time(taking)
+        assert [limit.in_use for limit in await engine.limits.list()] == [1]
 
 
 @with_manual_time
