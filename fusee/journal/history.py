@@ -20,6 +20,7 @@ from fusee.record.kinds import (
     Action,
     AnyRecord,
     AttemptFailed,
+    AuditPage,
     CallStored,
     ChildEnded,
     ChildrenInherited,
@@ -233,6 +234,7 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             | RatesUsed()
             | QueuesChanged()
             | NamespaceChosen()
+            | AuditPage()
         ):
             pass  # Their runs have no code.
         case ChildStarted() | ChildrenInherited() | ChildEnded() | ChildReopened() | WaiterAdded():

@@ -79,7 +79,7 @@ def _outdated_results(facts: Facts) -> Iterator[str]:
 
 
 def _number_in(arguments: bytes) -> int:
-    return json.loads(arguments or b"{}").get("number", 0)
+    return int(json.loads(arguments or b"{}").get("number", 0))
 
 
 class _Checker:

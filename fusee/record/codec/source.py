@@ -74,6 +74,7 @@ class Source:
 def copy_json(value: Any, depth: int) -> Any:
     """Return a deep copy of a value that has only JSON's own types. Raises `NotSimple`."""
     cls: Any = type(value)  # pyright: ignore[reportUnknownVariableType]
+    key_class: type
     if cls is dict:
         copy = value.copy()
         items, key_class = copy.items(), str
