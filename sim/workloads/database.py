@@ -172,9 +172,6 @@ class DatabaseWorkload:
         self.gateway, self._ledger, self._upgrade, self._life_s = gateway, ledger, upgrade, life_s
         return [self]
 
-    def require_no_crash(self) -> None:
-        """`Upgrade` calls this while it waits. A seed's limit of events ends that wait."""
-
     async def work(self, calls: int) -> None:
         """Place some orders while relays run, and follow each to its end."""
         relays = [asyncio.ensure_future(self._relay()) for _ in range(RELAYS)]
@@ -223,7 +220,7 @@ class DatabaseWorkload:
         await self._call(
             lambda e: e.options(request_id=name).start(transfer, name, name, order.plan, [])
         )
-        await self._upgrade.carry_out(self)
+        await self._upgrade.carry_out(self.gateway.sleep)
         await self._call(lambda e: e.get(transfer, name).signal("upgraded", signal_id="once"))
         await self._follow(name, order)
 
