@@ -221,7 +221,27 @@ class Relay:
     # ------------------------------------------------------------ the outbox
 
     async def _listen(self) -> None:
-        await listen(await self._on_database(self._driver.connect), self._has_news.set)
+        """Wait for notifications. If the relay stops while the thread connects, whichever of the
+        two is later closes the connection."""
+        opened: list[Any] = []
+        is_abandoned = False
+
+        def close() -> None:
+            with suppress(IndexError):
+                opened.pop().close()
+
+        async def connect() -> None:
+            opened.append(await self._driver.connect())
+            if is_abandoned:
+                close()
+
+        try:
+            await self._on_database(connect)
+        except asyncio.CancelledError:
+            is_abandoned = True
+            close()
+            raise
+        await listen(opened.pop(), self._has_news.set)
 
     async def _deliver_or_wait(self) -> None:
         self._has_news.clear()

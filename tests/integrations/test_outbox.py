@@ -6,6 +6,7 @@ import logging
 import subprocess
 import sys
 import textwrap
+import threading
 from contextlib import suppress
 
 import pytest
@@ -271,6 +272,28 @@ async def test_the_metrics_count_waiting_and_refused_rows_while_a_relay_runs(app
 
         assert (waiting, refused, age_s // 3600) == (2, 1, 1)
         assert engine.runtime.measurements.outboxes == {}
+
+
+@needs_postgresql
+@pytest.mark.parametrize("app", ["django"], indirect=True)
+@in_loop
+async def test_a_relay_that_stops_while_it_connects_closes_the_connection(app, monkeypatch):
+    async def connect_slowly(driver):
+        connections.append(await connect(driver))
+        has_stopped.wait()
+        return connections[-1]
+
+    connections, has_stopped = [], threading.Event()
+    async with opened() as engine:
+        relay = app.db.relay(engine)
+        connect = type(relay._driver).connect
+        monkeypatch.setattr(type(relay._driver), "connect", connect_slowly)
+        monkeypatch.setattr("fusee.integrations.relay.STOP_S", 0)
+        async with relay:
+            await until(lambda: connections)
+        has_stopped.set()
+
+        await until(lambda: connections[0].closed)
 
 
 @with_one_driver
