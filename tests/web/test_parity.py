@@ -112,7 +112,9 @@ def differences(classes, routes):
         if route is None:
             found.append(f"{name} has no route")
             continue
-        for argument in list(inspect.signature(calls[name]).parameters)[1:]:
+        for argument, parameter in list(inspect.signature(calls[name]).parameters.items())[1:]:
+            if parameter.annotation == "None":
+                continue  # It exists only to be refused with advice.
             if not {argument, *FIELDS_OF.get(argument, ())} & fields_of(route):
                 found.append(f"the route of {name} lacks {argument}")
     return sorted(found)
