@@ -84,6 +84,7 @@ class RunTable:
         "on_recalled",
         "on_released",
         "open_count",
+        "remembered",
         "sending",
         "shard_count",
     )
@@ -107,6 +108,8 @@ class RunTable:
         """The closed runs whose outboxes still have messages (OB-4), each with the object that
         takes its turns, if this reign has queued one."""
         self._latest: dict[str, RunState | FinishedRun] = {}
+        self.remembered: Callable[[str], RunState | FinishedRun | None] = self._latest.get
+        """Returns the newest run of an ID if it is in memory. A server calls it for each group."""
         self._older: dict[tuple[str, int], RunState | FinishedRun] = {}
         self._requests: dict[tuple[str, bytes], dict[Ordinal, None]] = {}
         """By ID and request ID, the older runs that the request started or that continue those,
@@ -183,10 +186,6 @@ class RunTable:
     def note_unused(self, workflow_id: str) -> None:
         """Spare the next `add` its look-up, because the caller knows that the ID was never used."""
         self._absent = workflow_id, 0
-
-    def remembered(self, workflow_id: str) -> RunState | FinishedRun | None:
-        """Return the newest run of an ID if it is in memory."""
-        return self._latest.get(workflow_id)
 
     def find(self, workflow_id: str, ordinal: int | None = None) -> RunState | FinishedRun | None:
         """Return one run of an ID, the newest when no ordinal is given."""

@@ -199,10 +199,12 @@ class SharedLog:
             if workflow_id in changed or workflow_id in heads:
                 head = changed.get(workflow_id) or heads[workflow_id]
             elif type(run := remembered(workflow_id)) is RunState:
+                is_same = run.ordinal == group.ordinal and run.shard == shard
+                if is_same and records and not group.marks:
+                    continue  # Nearly all groups only add a turn to an open run.
                 head = run.shard, run.ordinal, True
             else:
                 head = self._committed_head(workflow_id)
-            # Nearly all groups only add a turn to an open run.
             if group.marks or head != (shard, group.ordinal, True) or not records:
                 if head[0] != shard or (workflow_id in _SERVER_IDS and not is_own):
                     raise BadGroup(f"the ID {workflow_id[:100]!r} is not in shard {shard}")

@@ -144,7 +144,7 @@ class _Builder:
         if test := self._immutable(plan):
             return f"(item if {test} else give_up())"
         if isinstance(plan, AnyPlan):
-            return "copy_json(item, depth)"
+            return "(item if type(item) is str else copy_json(item, depth))"
         if isinstance(plan, (Scalar, EnumScalar)):
             reread = f"{name(_reread)}({name(plan)}, item)"
             is_utc = f"type(item) is {name(datetime)} and item.tzinfo is {name(UTC)}"
