@@ -11,7 +11,7 @@ import msgspec
 
 from fusee.api.requests import By, ClientRequest, Reason
 from fusee.base.worker_report import WorkerReport
-from fusee.engine.commands.delete import Deleted
+from fusee.engine.command_types import Deleted
 from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
 from fusee.engine.reports.list_types import ListRequest, RunCount
 from fusee.engine.reports.tree import RunTree

@@ -51,9 +51,7 @@ from fusee.base.limits import (
     STORED_CALL_BYTES_MAX,
 )
 from fusee.base.names import check_id
-from fusee.engine.commands.control import ControlResult
-from fusee.engine.commands.delete import Deleted
-from fusee.engine.commands.start import OnConflict, Reuse
+from fusee.engine.command_types import ControlResult, Deleted, OnConflict, Reuse
 from fusee.engine.outbox.messages import AnyMessage, Receipt, StartChild
 from fusee.engine.permits import LimitInfo
 from fusee.engine.reports.describe import JournalEntry, RunInfo, text_of

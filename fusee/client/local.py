@@ -35,12 +35,13 @@ from fusee.base.version import __version__
 from fusee.client.actor import log_action
 from fusee.client.results import UnobservedFailures, within
 from fusee.client.waiters import fail_in_batches
+from fusee.engine.command_types import ControlResult
 from fusee.engine.commands import complete, delete, restore_pause, start
 from fusee.engine.commands import query as query_command
 from fusee.engine.commands import reset as reset_command
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands import update as update_command
-from fusee.engine.commands.control import ControlResult, control
+from fusee.engine.commands.control import control
 from fusee.engine.commands.limits import change_limit, permits_of
 from fusee.engine.commands.start import StartPolicy
 from fusee.engine.commands.with_start import start_with_message
@@ -64,7 +65,7 @@ if TYPE_CHECKING:
     from fusee.api.run_options import RunOptions
     from fusee.client.broker_service import BrokerService
     from fusee.client.search import SearchService
-    from fusee.engine.commands.delete import Deleted
+    from fusee.engine.command_types import Deleted
     from fusee.engine.core import Core
     from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.journal_reader import JournalReader

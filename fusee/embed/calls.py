@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from fusee.embed.options import StartOptions
     from fusee.embed.queues import Queues
     from fusee.embed.schedules import Schedules
-    from fusee.engine.commands.start import OnConflict, Reuse
+    from fusee.engine.command_types import OnConflict, Reuse
     from fusee.engine.reports.list_types import BulkResult, RunCount
     from fusee.engine.reports.tree import RunTree
     from fusee.sdk.ops.search import SearchChange

@@ -9,7 +9,8 @@ import msgspec
 
 from fusee.api.run_options import RunOptions
 from fusee.base.names import check_id, check_name
-from fusee.engine.commands.start import OnConflict, Reuse, StartPolicy
+from fusee.engine.command_types import OnConflict, Reuse
+from fusee.engine.commands.start import StartPolicy
 from fusee.record.attributes import Attributes, changed
 from fusee.sdk.ops.search import SearchChange, check_count, collect
 from fusee.sdk.retry import Duration

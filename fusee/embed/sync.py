@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from fusee.embed.run_list import RunList
     from fusee.embed.schedules import SyncSchedules
     from fusee.embed.update_handle import UpdateHandle
-    from fusee.engine.commands.start import OnConflict, Reuse
+    from fusee.engine.command_types import OnConflict, Reuse
     from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
     from fusee.engine.reports.list_types import BulkResult, RunCount
     from fusee.engine.reports.tree import RunTree

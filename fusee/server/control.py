@@ -13,7 +13,8 @@ from typing import TYPE_CHECKING
 from fusee.base.checksum import shard_of
 from fusee.base.errors import Overloaded
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.commands.control import ControlResult, find_request, run_to_control
+from fusee.engine.command_types import ControlResult
+from fusee.engine.commands.control import find_request, run_to_control
 from fusee.engine.control import state_of
 from fusee.engine.encryption import has_marker
 from fusee.engine.lookup import CommandRefusal

@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Coroutine
 
     from fusee.client.local import Handler, LocalDispatcher
-    from fusee.engine.commands.control import ControlResult
+    from fusee.engine.command_types import ControlResult
     from fusee.engine.permits import LimitInfo
     from fusee.engine.stored_calls import StoredCallInfo
     from fusee.record.kinds import AuditEntry, AuditKind, AuditPage

@@ -34,7 +34,7 @@ from fusee.admin.messages import (
     encode_message,
 )
 from fusee.base import errors
-from fusee.engine.commands.delete import Deleted
+from fusee.engine.command_types import Deleted
 from fusee.engine.reports.describe import (
     JournalEntry,
     PendingOperation,

@@ -22,7 +22,7 @@ from fusee.wire.worker_messages import NO_WORKER
 if TYPE_CHECKING:
     from fusee.api.requests import ControlVerb
     from fusee.cli.target.caller import Target
-    from fusee.engine.commands.control import ControlResult
+    from fusee.engine.command_types import ControlResult
 
 _ADVICE = "the request may or may not be durable. Check with `fusee runs show`, or repeat it"
 

@@ -15,7 +15,7 @@ from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
 
 if TYPE_CHECKING:
-    from fusee.engine.commands.delete import Deleted
+    from fusee.engine.command_types import Deleted
 
 _ADVICE = (
     "the run may or may not have been deleted. Repeat the command with ID/N; it reports a run that"

@@ -16,7 +16,7 @@ from fusee.cli.output import JSON, TSV, print_json, print_note, print_tsv, visib
 from fusee.cli.runs.start_options import run_options
 from fusee.cli.target.caller import target_options
 from fusee.cli.values import payload_of
-from fusee.engine.commands.start import OnConflict, Reuse
+from fusee.engine.command_types import OnConflict, Reuse
 
 if TYPE_CHECKING:
     from fusee.api.run_options import RunOptions

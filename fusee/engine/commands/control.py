@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import msgspec
-
 from fusee.base.errors import KeyMissing, UpgradeRequired, WorkflowFinished
 from fusee.base.format_levels import FormatLevel, level_needed
+from fusee.engine.command_types import ControlResult
 from fusee.engine.commands.cancel import cancel
 from fusee.engine.commands.terminate import terminate
 from fusee.engine.control import note_appended, state_of
@@ -30,16 +29,6 @@ RETRY_RUNS_MAX = 100
 """How many of the newest runs of an ID are searched for the record of a retried request."""
 _INFO = 20
 """`logging.INFO`."""
-
-
-class ControlResult(msgspec.Struct, frozen=True):
-    """The run that a request reached, and its state afterwards."""
-
-    ordinal: int
-    has_changed: bool = True
-    """False if the run was already in the requested state."""
-    is_paused: bool = False
-    held: str | None = None
 
 
 def control(

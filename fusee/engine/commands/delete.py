@@ -10,11 +10,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-import msgspec
-
 from fusee.base.checksum import shard_of
 from fusee.base.errors import StillRunning
 from fusee.base.ids import ShardId
+from fusee.engine.command_types import Deleted
 from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
 from fusee.engine.ops.continue_as_new import missing_signals, signals_in
 from fusee.engine.outbox.dispatch import send_before_deletion
@@ -27,13 +26,6 @@ if TYPE_CHECKING:
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.run_state import FinishedRun
-
-
-class Deleted(msgspec.Struct, frozen=True):
-    """The ordinal of the deleted run. `was_there` is False if it had been deleted before."""
-
-    ordinal: int
-    was_there: bool = True
 
 
 def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, Ticket]:

@@ -14,12 +14,13 @@ after a failover (K-1) and after the log has been truncated (K-3).
 from __future__ import annotations
 
 from itertools import islice
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, StorageFull, UnknownQueue
 from fusee.base.limits import MIB, STORAGE_RESERVE_BYTES
+from fusee.engine.command_types import OnConflict, Reuse
 from fusee.engine.commands.terminate import begin_termination, finish_termination
 from fusee.engine.lookup import CommandRefusal, ticket_of
 from fusee.engine.reserved_ids import check_start
@@ -46,8 +47,6 @@ if TYPE_CHECKING:
     from fusee.engine.turn_split import Part
     from fusee.record.kinds import AnyRecord
 
-OnConflict = Literal["fail", "use_existing", "terminate_existing"]
-Reuse = Literal["allow_failed_only", "allow", "reject"]
 _NAMES_MAX = 5
 """How many operations a warning names."""
 

@@ -15,7 +15,7 @@ from fusee.base.errors import RunNotFound
 from fusee.base.names import check_id, check_name
 from fusee.client.stored_calls import StoringCaller
 from fusee.client.updates import with_message
-from fusee.engine.commands.start import OnConflict, Reuse
+from fusee.engine.command_types import OnConflict, Reuse
 from fusee.record.attributes import changed
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 from fusee.sdk.ops.search import check_count, collect
