@@ -294,6 +294,7 @@ async def test_a_relay_that_stops_while_it_connects_closes_the_connection(app, m
         has_stopped.set()
 
         await until(lambda: connections[0].closed)
+        assert len(connections) == 1
 
 
 @with_one_driver
