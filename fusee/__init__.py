@@ -118,6 +118,7 @@ if TYPE_CHECKING:
     from fusee.sdk.schedules.messages import ScheduleInfo, ScheduleListRow
     from fusee.sdk.schedules.scheduled_start import ScheduledStart
     from fusee.sdk.step import remote_step, step
+    from fusee.sdk.streams import Stream
     from fusee.sdk.workflow import Workflow, workflow
 
 __all__ = [
@@ -211,6 +212,7 @@ __all__ = [
     "StepWorkerLost",
     "StillRunning",
     "StorageFull",
+    "Stream",
     "SyncEngine",
     "SyncQueues",
     "SyncRun",
@@ -286,6 +288,7 @@ _HOMES = {
     "fusee.sdk.schedules.messages": ("ScheduleInfo", "ScheduleListRow"),
     "fusee.sdk.schedules.scheduled_start": ("ScheduledStart",),
     "fusee.sdk.step": ("remote_step", "step"),
+    "fusee.sdk.streams": ("Stream",),
     "fusee.sdk.workflow": ("Workflow", "workflow"),
 }
 _HOME_OF = {name: home for home, names in _HOMES.items() for name in names}

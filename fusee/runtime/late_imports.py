@@ -46,6 +46,7 @@ LATE_MODULES = (
     "fusee.record.failure.report",
     "fusee.runtime.admin_target",
     "fusee.sdk.queues",
+    "fusee.sdk.streams",
     "fusee.search",
     "fusee.search.cursor",
     "fusee.search.expressions",

@@ -73,7 +73,7 @@ class UpdateSender(Protocol[T_contra, T_co]):
         ...
 
 
-def _type_arguments(message: object, count: int) -> tuple[Any, ...]:
+def type_arguments(message: object, count: int) -> tuple[Any, ...]:
     """Return the type arguments of `Signal[bool]("review")`, with `Any` for missing ones."""
     alias = getattr(message, "__orig_class__", None)
     found = get_args(alias) if alias is not None else ()
@@ -97,7 +97,7 @@ class Signal(Generic[T]):
     @cached_property
     def codec(self) -> Codec:
         """The codec of the signal's value type."""
-        (annotation,) = _type_arguments(self, 1)
+        (annotation,) = type_arguments(self, 1)
         return codec_for(annotation, where=f"signal '{self.name}'")
 
     def encode(self, value: T, /) -> bytes:
@@ -132,7 +132,7 @@ class Query(Generic[I, O]):
     @cached_property
     def codecs(self) -> tuple[Codec, Codec]:
         """The codecs of the query's input and of its answer."""
-        given, answer = _type_arguments(self, 2)
+        given, answer = type_arguments(self, 2)
         where = f"query '{self.name}'"
         return codec_for(given, where=where), codec_for(answer, where=where)
 
@@ -166,7 +166,7 @@ class Update(Generic[I, O]):
     @cached_property
     def codecs(self) -> tuple[Codec, Codec]:
         """The codecs of the update's input and of its result."""
-        given, result = _type_arguments(self, 2)
+        given, result = type_arguments(self, 2)
         where = f"update '{self.name}'"
         return codec_for(given, where=where), codec_for(result, where=f"result of {where}")
 
