@@ -1,6 +1,9 @@
-"""The application's database: steps that take effect exactly once, and a transactional outbox.
+"""Fusee with other libraries. Each public module needs the extra of its name.
 
-`sqlalchemy` and `django` are the public modules, and each needs the extra of its name. They only
-supply transactions. The other modules hold the logic, and import neither library. The rules are in
-docs/internals/database.md.
+`sqlalchemy` and `django` give steps that take effect exactly once, and a transactional outbox. They
+only supply transactions; the modules beside them hold the logic, and import neither library. The
+rules are in docs/internals/database.md.
+
+`pydantic_ai` and `openai_agents` make agents durable. They use only the public names of Fusee, and
+share `frameworks`.
 """

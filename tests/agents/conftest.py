@@ -1,0 +1,24 @@
+"""The agent frameworks get dummy keys and a loopback endpoint, and report to nobody.
+
+The variables are set at collection, because the frameworks read some of them when they are
+imported. Child processes inherit them.
+"""
+
+import os
+from importlib.util import find_spec
+
+os.environ.update(
+    OPENAI_API_KEY="dummy",
+    OPENAI_BASE_URL="http://127.0.0.1:9/v1",  # a test passes the address of its own server
+    OPENAI_AGENTS_DISABLE_TRACING="1",
+    PYDANTIC_AI_NO_BANNER="1",
+    LOGFIRE_SEND_TO_LOGFIRE="false",
+    FASTMCP_CHECK_FOR_UPDATES="off",
+    FASTMCP_SHOW_SERVER_BANNER="false",
+)
+
+collect_ignore_glob = [
+    pattern
+    for module, pattern in (("pydantic_ai", "*pydantic_ai*"), ("agents", "*openai_agents*"))
+    if find_spec(module) is None
+]
