@@ -103,7 +103,7 @@ if TYPE_CHECKING:
         WebConfig,
         WorkerConfig,
     )
-    from fusee.sdk.context import Context
+    from fusee.sdk.context import Context, current_context
     from fusee.sdk.current import StepContext, current_step
     from fusee.sdk.limits import Limit, RateLimit
     from fusee.sdk.messages import Query, Signal, Update
@@ -238,6 +238,7 @@ __all__ = [
     "WorkflowTerminated",
     "WorkflowTimedOut",
     "acting_as",
+    "current_context",
     "current_step",
     "is_error",
     "register_type",
@@ -270,7 +271,7 @@ _HOMES = {
         "WebConfig",
         "WorkerConfig",
     ),
-    "fusee.sdk.context": ("Context",),
+    "fusee.sdk.context": ("Context", "current_context"),
     "fusee.sdk.current": ("StepContext", "current_step"),
     "fusee.sdk.messages": ("Query", "Signal", "Update"),
     "fusee.sdk.ops.updates": ("UpdateHandler",),

@@ -175,6 +175,8 @@ class Activation:
     """Whether other tasks were unfinished when `ending` was set."""
     cancelled_children = 0
     """How many children the code has cancelled that have not ended yet."""
+    context: Context | None = None
+    """The `ctx` argument of the code, while the code is in memory."""
 
     def __init__(
         self, workflow: Workflow[Any, Any], machine: Machine, run: RunState, services: RunServices
@@ -206,7 +208,7 @@ class Activation:
     @cached_property
     def run_log(self) -> RunLog:
         """The logger of the run."""
-        return self._keep(RunLog(self._run.key, self._is_mute, self.say))
+        return self._keep(RunLog(self._run.key, self.is_replaying, self.say))
 
     @cached_property
     def search(self) -> RunAttributes:
@@ -284,7 +286,8 @@ class Activation:
         except DecodeError as error:
             self.machine.mismatch = error
             return
-        coroutine = self._workflow.fn(Context(self, identity), *args, **kwargs)
+        context = self.context = Context(self, identity)
+        coroutine = self._workflow.fn(context, *args, **kwargs)
         self._main = self.loop.create_task(coroutine, name=facts.workflow, context=self._variables)
         self.loop.turn()
         if self._main.done() or self.loop.errors or self.continued_at is not None:
@@ -495,7 +498,7 @@ class Activation:
         parts, self._parts = self._parts, ()  # A crashed simulated process may evict a run twice.
         for part in parts:
             part.close()
-        self._main = None
+        self._main = self.context = None
         self.pending.clear()
         self.called.clear()
         self.cancelled = ()
@@ -695,7 +698,8 @@ class Activation:
 
     # ------------------------------------------------------------ helpers
 
-    def _is_mute(self) -> bool:
+    def is_replaying(self) -> bool:
+        """Return whether the code repeats a recorded turn, or is unwinding to leave memory."""
         return self.machine.replaying or self.loop.evicting
 
     def _check_may_call(self, what: str) -> None:

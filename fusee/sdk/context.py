@@ -7,7 +7,7 @@ import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from datetime import datetime
 from random import Random
-from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, overload
+from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
 import msgspec
 
@@ -15,6 +15,7 @@ from fusee.base.durations import instant, instant_us, to_us
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import STATUS_TEXT_BYTES_MAX
 from fusee.base.names import check_id, check_name
+from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.kinds import OpKind, StatusText
 from fusee.sdk.limits import LimitOption
 from fusee.sdk.messages import (
@@ -733,6 +734,34 @@ class Context:
         """The run's logger. It emits each line once, when the work before it is durable, and not on
         replay."""
         return self._activation.run_log
+
+    @property
+    def is_replaying(self) -> bool:
+        """Whether the code is repeating recorded work. Use it to mute your own logs and metrics.
+
+        It is True through the whole last recorded turn, even if changed code goes further there
+        than the old code did, and while a run unwinds to leave memory. It is False from the next
+        outcome on. A turn that was not recorded may run twice with False.
+
+        Never let it decide about an operation or the workflow's state: a replay would decide
+        otherwise, and the run would be held.
+        """
+        return self._activation.is_replaying()
+
+
+def current_context() -> Context | None:
+    """Return the `ctx` of the workflow code that calls this function, or None for any other caller.
+
+    Workflow code includes its tasks and handlers. A step gets None, and so do its threads and
+    tasks. The result is the workflow's own argument, without any `ctx.options(...)`.
+    """
+    loop = asyncio._get_running_loop()
+    if not isinstance(loop, WorkflowLoop) or getattr(loop.host, "context", None) is None:
+        return None
+    activation = cast("Activation", loop.host)
+    # The loop stays current between turns, when the engine may call the application's log handlers.
+    is_running = loop.turn_thread_id or loop.evicting or activation.is_in_query
+    return activation.context if is_running else None
 
 
 class ExternalRun:
