@@ -193,7 +193,11 @@ def _parameters(route: ApiRoute, request: Request) -> msgspec.Struct:
 
 def _body(route: ApiRoute, data: bytes) -> Any:
     """Return the body. It is read as JSON whatever its content type, as `curl -d` needs."""
-    value = parse_json(data) if data.strip() and route.body else None
+    value = parse_json(data) if data.strip() else None
+    if route.body is None and value not in (None, {}):
+        # Ignoring it would lose a reason, or select other runs than the client means.
+        known = ", ".join(route.parameters.__struct_fields__) or "none"
+        raise ValueError(f"this route takes no body; its query parameters are: {known}")
     if route.body in (None, Any):
         return value
     try:
