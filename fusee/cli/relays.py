@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from contextlib import AsyncExitStack, asynccontextmanager
 from functools import reduce
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
 
     from fusee.embed.engine import Engine
     from fusee.integrations.database import BaseDatabase
+    from fusee.integrations.relay import Relay
 
 F = TypeVar("F", bound="Callable[..., Any]")
 
@@ -25,6 +27,8 @@ _MODULE = "fusee.integrations.database"
 """Only an application that has a `Database` has imported it."""
 _FORM = "name it as MODULE:ATTR, for example shop.app:db"
 _ADVICE = "pass --relay MODULE:ATTR for this application's Database, or --no-relay"
+_RETRY_S_MIN = 0.25
+_RETRY_S_MAX = 10.0
 
 
 def relay_options(command: F) -> F:
@@ -64,12 +68,33 @@ class Relays:
             if self._is_automatic and (only := _only_database()) is not None:
                 try:
                     # Another relay of the application may have been told to keep results longer.
-                    await stack.enter_async_context(only.relay(engine, keep=None))
+                    relay = only.relay(engine, keep=None)
                 except Exception as error:  # The workflows may not need the outbox.
                     LOGGER.warning("this process delivers no rows of db.start: %s", error)
                 else:
-                    LOGGER.info("delivering the outbox; with --relay, old results are deleted too")
+                    task = asyncio.create_task(_deliver_when_possible(relay))
+                    stack.push_async_callback(asyncio.wait, (task,))
+                    stack.callback(task.cancel)
             yield
+
+
+async def _deliver_when_possible(relay: Relay) -> None:
+    """Run a relay until cancelled. A migration may create its tables after the command's start."""
+    delay_s, reported = _RETRY_S_MIN, None
+    async with AsyncExitStack() as stack:
+        while True:
+            try:
+                await stack.enter_async_context(relay)
+                break
+            except Exception as error:
+                if str(error) != reported:
+                    reported = str(error)
+                    text = "this process delivers no rows of db.start yet, and tries again: %s"
+                    LOGGER.warning(text, reported)
+            await asyncio.sleep(delay_s)
+            delay_s = min(2 * delay_s, _RETRY_S_MAX)
+        LOGGER.info("delivering the outbox; with --relay, old results are deleted too")
+        await asyncio.Event().wait()
 
 
 def _only_database() -> BaseDatabase | None:

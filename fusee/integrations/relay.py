@@ -100,6 +100,9 @@ class Relay:
         self._engine._client()  # pyright: ignore[reportPrivateUsage]  # It must be open.
         try:
             await self._on_database(self._outbox.has_leased_rows)
+        except asyncio.CancelledError:
+            self._close_thread()
+            raise
         except Exception as error:  # Missing tables are an error now, but an outage is none.
             if not is_transient(error, (OSError, *self._driver.connection_errors)):
                 self._close_thread()

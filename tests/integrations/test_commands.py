@@ -1,10 +1,11 @@
 """`fusee run` and `fusee dev` deliver the application's outbox, or say why they do not."""
 
 import signal
+import sqlite3
 import subprocess
 import sys
 import time
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
 
@@ -34,8 +35,8 @@ with sql.begin() as connection:
 
 
 @contextmanager
-def running(app, directory, outbox, *arguments):
-    (directory / "shop.py").write_text(SHOP.format(url=app.url, outbox=outbox))
+def running(app, directory, outbox, *arguments, then=""):
+    (directory / "shop.py").write_text(SHOP.format(url=app.url, outbox=outbox) + then)
     with subprocess.Popen(
         [sys.executable, "-m", "fusee.cli", *arguments, "shop:order"],
         cwd=directory,
@@ -62,6 +63,29 @@ def test_the_command_delivers_the_outbox(app, tmp_path, outbox, arguments):
             time.sleep(0.02)
 
     assert (process.returncode, app.query("SELECT * FROM fusee_outbox")) == (0, [])
+
+
+def test_the_command_delivers_once_a_migration_has_created_the_tables(app, tmp_path):
+    hide = '    connection.exec_driver_sql("ALTER TABLE fusee_outbox RENAME TO hidden")'
+    with running(app, tmp_path, "default", "run", then=hide) as process:
+        warning = next(line for line in process.stderr if "db.start" in line)
+        assert "lacks the tables" in warning
+        assert "tries again" in warning
+        with closing(sqlite3.connect(app.url.partition(":///")[2])) as connection:
+            connection.execute("ALTER TABLE hidden RENAME TO fusee_outbox")
+        while not app.entries():
+            assert process.poll() is None, process.stderr.read()
+            time.sleep(0.02)
+
+    assert (process.returncode, app.query("SELECT * FROM fusee_outbox")) == (0, [])
+
+
+def test_the_command_stops_while_it_waits_for_the_tables(app, tmp_path):
+    drop = '    connection.exec_driver_sql("DROP TABLE fusee_outbox")'
+    with running(app, tmp_path, "default", "run", then=drop) as process:
+        next(line for line in process.stderr if " runs order" in line)
+
+    assert process.returncode == 0
 
 
 def test_an_outbox_that_may_be_another_applications_is_left_with_a_warning(app, tmp_path):
