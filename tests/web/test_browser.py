@@ -6,6 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+import fusee
 from tests.support import ui_shop as shop
 from tests.support.browser import chromium, find_chromium
 from tests.web.screenshots import PAGES
@@ -173,3 +174,23 @@ def test_an_operator_starts_a_run_and_pauses_a_schedule(visit):
     page.get_by_role("link", name="Pause").click()
     page.get_by_label("Reason").press("Enter")
     expect(page.locator("h1")).to_contain_text("Paused")
+
+
+def test_a_phone_shows_who_acted_and_why_without_scrolling_sideways(visit):
+    with_engine, page, url = visit
+
+    def act(engine):
+        with fusee.acting_as("anna.with.a.long.name@payments.example.com", reason="INC-42 " * 30):
+            engine.sync.limits.set("payment-gateway", 1)
+            engine.sync.queues.set("invoices", concurrency=5, concurrency_per_key=2)
+            engine.sync.schedules.pause("nightly-count")
+            engine.sync.get(shop.checkout, "order-1043").pause()
+
+    with_engine(act)
+    page.set_viewport_size({"width": 360, "height": 700})
+
+    for name in ("limits", "queues", "schedule", "waiting"):
+        page.goto(url + PAGES[name])
+        table = page.locator("#changes .scroll, #requests .scroll")
+        expect(table).to_contain_text("anna.with")
+        assert table.evaluate("one => one.scrollWidth - one.clientWidth") == 0, name
