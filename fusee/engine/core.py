@@ -383,13 +383,18 @@ class Core:
         return ticket
 
     def append_together(
-        self, parts: Sequence[tuple[RunState, Sequence[AnyRecord], int]], *, is_copy: bool = False
+        self,
+        parts: Sequence[tuple[RunState, Sequence[AnyRecord], int]],
+        *,
+        is_copy: bool = False,
+        preceding: Sequence[tuple[ShardId, bytes]] = (),
     ) -> Ticket:
         """Append groups of several runs under one ticket. A crash keeps all or none.
 
         `is_copy` marks records that another run has made, which metrics and traces must not count.
+        `preceding` has encoded groups that are not turns.
         """
-        groups: list[tuple[ShardId, bytes]] = []
+        groups = [*preceding]
         for run, records, given_marks in parts:
             marks = given_marks
             if marks & CLOSES and (run.links is not None or run.program is None):

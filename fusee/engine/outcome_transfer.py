@@ -25,7 +25,7 @@ from fusee.engine.program import OpResult
 from fusee.engine.run_state import AttemptState, RunState
 from fusee.record.failure.encode import describe_failure
 from fusee.record.failure.recorded import name_of_class
-from fusee.record.group import DELETES, OUTBOX, decode_group
+from fusee.record.group import decode_group
 from fusee.record.kinds import (
     AttemptFailed,
     Completed,
@@ -114,7 +114,7 @@ def withdraw_uncommitted(runs: Sequence[RunState], undecided: Sequence[AtomicGro
     for atomic in reversed(undecided):
         for _, encoded in reversed(atomic):
             group = decode_group(encoded)
-            if group.marks & DELETES or group.marks == OUTBOX:
+            if not group.is_turn:
                 continue
             run = by_key[group.workflow_id, group.ordinal]
             results += ((run, r) for r in run.turn(-1) if isinstance(r, Completed | AttemptFailed))
@@ -138,7 +138,7 @@ def _in_records(
     for atomic in undecided:
         for _, encoded in atomic:
             group = decode_group(encoded)
-            if group.marks & DELETES or group.marks == OUTBOX:
+            if not group.is_turn:
                 continue
             run = core.table.find(group.workflow_id, group.ordinal)
             assert isinstance(run, RunState), "a run stays whole until its end is committed"

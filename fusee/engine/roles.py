@@ -20,7 +20,7 @@ from fusee.engine.lifecycle import detach, unwind_some
 from fusee.engine.outcome_transfer import collect_uncommitted, transferable
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import DamagedTable
-from fusee.record.group import CLOSES, DELETES, OUTBOX, STARTS, decode_group
+from fusee.record.group import CLOSES, DELETES, ITEMS, OUTBOX, STARTS, decode_group
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -209,7 +209,7 @@ def _reset_to_records(core: Core, run: RunState) -> None:
     run.queries = ()
     run.updates = None
     core.table.end_hold(run)
-    run.links = None
+    run.links = run.streams = None
     run.queued = run.viewing = False
     run.blocked_turns = 0
     run.last_ticket = Ticket(0)
@@ -231,6 +231,8 @@ def _undo_group(table: RunTable, encoded: bytes) -> None:
     group = decode_group(encoded)
     if group.marks & DELETES:
         return  # A deletion changes the table only when it commits (RS-15).
+    if group.marks == ITEMS:
+        return  # So do items (IT-3).
     if group.marks == OUTBOX:
         table.sending[group.workflow_id, group.ordinal] = None
         return

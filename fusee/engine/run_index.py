@@ -15,9 +15,10 @@ import msgspec
 from fusee.base.checksum import NO_HASH
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Collection, Container
+    from collections.abc import Callable, Collection, Container, Iterator
 
     from fusee.engine.projection.fold import RunRow
+    from fusee.record.items import StreamTotals
     from fusee.record.kinds import Status
 
 
@@ -29,6 +30,8 @@ class StoredRun(msgspec.Struct, frozen=True, gc=False):
     workflow: str
     closed_status: Status | None
     journal: bytes
+    streams: StreamTotals | None = None
+    """Set by a worker's index, which has no `items` to ask later."""
 
 
 class Due(NamedTuple):
@@ -86,6 +89,25 @@ class StoredQueues(Protocol):
         ...
 
 
+class StoredItems(Protocol):
+    """What the store has of the streams of runs. It may be behind the tail in memory."""
+
+    def totals(self, workflow_id: str, ordinal: int) -> StreamTotals | None:
+        """Return the totals of a run, or None if it has no items."""
+        ...
+
+    def groups(self, workflow_id: str, ordinal: int, after: int) -> Iterator[tuple[int, bytes]]:
+        """Yield the groups with entries beyond `after`, each with the count of earlier entries.
+
+        They end early if the run is deleted meanwhile.
+        """
+        ...
+
+    def last_run_with(self, workflow_id: str, stream: str, below: int) -> int:
+        """Return the highest ordinal below `below` whose run has an item in a stream, or 0."""
+        ...
+
+
 class RunIndex(Protocol):
     """Reads the store on the engine's thread. Each call is one look-up of about 10 µs.
 
@@ -115,6 +137,11 @@ class RunIndex(Protocol):
     @property
     def queues(self) -> StoredQueues | None:
         """Reads the runs of queues. None on a worker, and without a store."""
+        ...
+
+    @property
+    def items(self) -> StoredItems | None:
+        """Reads the items of streams. None on a worker, and while the store has never had any."""
         ...
 
     def last_ordinal(self, workflow_id: str) -> int:
@@ -166,6 +193,7 @@ class NothingStored:
     open_count = 0
     last_number = 0
     queues = None
+    items = None
 
     def last_ordinal(self, workflow_id: str) -> int:
         """Return 0."""

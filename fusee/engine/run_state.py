@@ -39,6 +39,7 @@ if TYPE_CHECKING:
     from fusee.engine.update_index import UpdateIndex
     from fusee.journal.control import ControlState
     from fusee.journal.links import Links
+    from fusee.record.items import StreamTotals
     from fusee.record.kinds import AttemptFailed, CompletionStarted, Heartbeat
 
 _NO_TICKET = Ticket(0)
@@ -310,6 +311,7 @@ class RunState:
         "shard",
         "signals",
         "started",
+        "streams",
         "timers",
         "turns_at_last_scan",
         "updates",
@@ -317,7 +319,7 @@ class RunState:
         "workflow_id",
     )
 
-    def __init__(
+    def __init__(  # noqa: PLR0915 - it only lists the fields
         self,
         workflow_id: str,
         ordinal: Ordinal,
@@ -377,6 +379,8 @@ class RunState:
         self.links: Links | None = None
         """Its children, waiters and outbox. None if it has none, or if its code is not loaded and
         nothing has needed them yet."""
+        self.streams: StreamTotals | None = None
+        """The totals of the items that it has appended. Set by `streams.append.totals_of`."""
         self.blocked_turns = 0
         """How many turns have blocked the application's loop for too long in this reign."""
 

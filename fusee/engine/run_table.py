@@ -26,7 +26,9 @@ if TYPE_CHECKING:
 
     from fusee.engine.run_index import RunIndex, StoredRun
     from fusee.engine.run_state import Hold
+    from fusee.engine.streams.tail import ItemTail
     from fusee.engine.timers import TimerKey
+    from fusee.record.items import StreamTotals
     from fusee.record.kinds import Started
 
 PAGE_RUNS = 200
@@ -87,6 +89,7 @@ class RunTable:
         "remembered",
         "sending",
         "shard_count",
+        "tail",
     )
 
     def __init__(self, shard_count: int, index: RunIndex | None = None) -> None:
@@ -107,6 +110,8 @@ class RunTable:
         self.sending: dict[tuple[str, int], RunState | None] = {}
         """The closed runs whose outboxes still have messages (OB-4), each with the object that
         takes its turns, if this reign has queued one."""
+        self.tail: ItemTail | None = None
+        """The committed items of streams that the store lacks. Made by `open_tail`."""
         self._latest: dict[str, RunState | FinishedRun] = {}
         self.remembered: Callable[[str], RunState | FinishedRun | None] = self._latest.get
         """Returns the newest run of an ID if it is in memory. A server calls it for each group."""
@@ -136,6 +141,8 @@ class RunTable:
         self.open_count = index.open_count
         for known in (self._latest, self._older, self._requests, self._gone, self.sending):
             known.clear()
+        if self.tail is not None:
+            self.tail.runs.clear()
         self._holds.clear()
         self._leaving.clear()
         self._gone_ops.clear()
@@ -300,6 +307,7 @@ class RunTable:
         shard = ShardId(shard_of(stored.workflow_id, self.shard_count))
         run = RunState(stored.workflow_id, ordinal, shard, None, self.codec)
         run.groups.extend(split_journal(stored.journal))
+        run.streams = stored.streams
         run.read_parked()
         if run.is_parked and (due_us := run.parked().due_us):
             key = TimerKey(due_us, shard, run.workflow_id, ordinal, PARKED_POSITION)
@@ -307,6 +315,23 @@ class RunTable:
         self._latest[stored.workflow_id] = run
         self.on_recalled(run)
         return run
+
+    # ------------------------------------------------------------ streams
+
+    def open_tail(self) -> ItemTail:
+        """Return `tail`, which the first item or the first reader makes."""
+        if self.tail is None:
+            from fusee.engine.streams.tail import ItemTail  # A late import (LI-1).
+
+            self.tail = ItemTail(self.stream_totals)
+        return self.tail
+
+    def stream_totals(self, workflow_id: str, ordinal: int) -> StreamTotals | None:
+        """Return the totals of a run's committed items; None if it has none, and on a worker."""
+        if self.tail is not None and (tail := self.tail.find(workflow_id, ordinal)) is not None:
+            return tail.totals
+        items = self.index.items
+        return None if items is None else items.totals(workflow_id, ordinal)
 
     # ------------------------------------------------------------ iterating
 
@@ -424,6 +449,8 @@ class RunTable:
         elif (run.workflow_id, run.ordinal) in self._older:  # Else its shard was removed.
             self._older[run.workflow_id, run.ordinal] = finished
         self._leaving.append((op, finished))
+        if self.tail is not None:
+            self.tail.note_end(run.workflow_id)
         return finished
 
     def delete(self, workflow_id: str, ordinal: int, op: int) -> None:
@@ -459,8 +486,10 @@ class RunTable:
     # ------------------------------------------------------------ leaving memory
 
     def release_finished(self) -> None:
-        """Drop the finished and deleted runs whose last batch the store has applied (RS-2)."""
+        """Drop the finished and deleted runs and the items that the store has applied (RS-2)."""
         leaving, gone_ops, applied_op = self._leaving, self._gone_ops, self.index.applied_op
+        if self.tail is not None:
+            self.tail.release(applied_op)
         while leaving and leaving[0][0] <= applied_op:
             self._drop(leaving.popleft()[1])
         while gone_ops and gone_ops[0][0] <= applied_op:

@@ -39,6 +39,7 @@ from fusee.record.kinds import (
     Heartbeat,
     Hung,
     Immediate,
+    ItemsWritten,
     LeasesChanged,
     LimitsChanged,
     MessageScheduled,
@@ -241,6 +242,8 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             history.has_links = True
         case Started():
             raise DamagedJournal("a run starts twice")
+        case ItemsWritten():
+            raise DamagedJournal("a turn holds the items of a stream")
         case _:  # An `Immediate`.
             _add_operation(history, record)
 

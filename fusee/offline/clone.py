@@ -30,7 +30,7 @@ from fusee.store.checkpoint.export import (
     checkpoint_at,
     only,
     read_chunks,
-    with_journals,
+    rewritten,
 )
 from fusee.store.location import FileLocation
 from fusee.store.read_only_copy import open_copy
@@ -40,11 +40,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterable
     from pathlib import Path
 
-    from fusee.engine.projection.fold import RunKey, RunRow
+    from fusee.engine.projection.fold import RunKey
     from fusee.io.disk.file_device import FileDevice
     from fusee.io.wal.read_only import ReadOnlyLog, WholeLog
     from fusee.log.batch import Batch
     from fusee.log.superblock import Origin
+    from fusee.store.checkpoint.export import Rewriter
     from fusee.store.database import Database
 
 
@@ -105,18 +106,18 @@ def copy_store(
     keys: Collection[RunKey] | None = None,
     *,
     format_level: int = NEWEST_LEVEL,
-    turns_of: Callable[[RunRow], bytes] | None = None,
+    rewriter: Rewriter | None = None,
 ) -> CloneResult:
     """Create a directory with all or some runs of a store, and a log that begins after them.
 
-    `turns_of` replaces the journals of the runs in `keys`; see `with_journals`.
+    `rewriter` replaces the journals and the items of the runs in `keys`.
 
     Every row is verified as it is copied (RS-7). Raises `RunStoreDamaged` and the errors of
     `create_directory`, in which case the directory is not created.
     """
     if not store.state.applied_op:  # A log cannot begin after an empty store.
         return copy_log(path, (), origin, shard_count, format_level=format_level)
-    build = partial(_build, store, keys, turns_of)
+    build = partial(_build, store, keys, rewriter)
     return create_from_store(path, build, origin, shard_count, format_level=format_level)
 
 
@@ -162,7 +163,7 @@ def _new_group(origin: Origin, shard_count: int, format_level: int) -> NewGroup:
 def _build(
     store: Database,
     keys: Collection[RunKey] | None,
-    turns_of: Callable[[RunRow], bytes] | None,
+    rewriter: Rewriter | None,
     directory: Path,
 ) -> Database:
     """Build a copy of the run store in a directory."""
@@ -170,7 +171,7 @@ def _build(
     try:
         for data in read_chunks(store.connection):
             chunk = data if keys is None else only(data, keys)
-            builder.add(chunk if turns_of is None else with_journals(chunk, turns_of))
+            builder.add(chunk if rewriter is None else rewritten(chunk, rewriter))
         built = builder.finish()
     except sqlite3.OperationalError as error:
         raise OSError(error) from error  # The target disk failed; the source is not damaged.

@@ -21,17 +21,16 @@ from fusee.engine.run_state import RunState, records_of
 from fusee.engine.run_table import ENCRYPTION_MARKER
 from fusee.log.superblock import Origin
 from fusee.offline.clone import copy_store
-from fusee.offline.key_usage import key_ids_of
+from fusee.offline.key_usage import item_groups, key_ids_of
 from fusee.offline.runs import OfflineDirectory, OfflineRuns
 from fusee.record.encryption.turns import UnreadableTurn
-from fusee.record.group import encode_records
+from fusee.record.group import encode_records, group_head
 from fusee.record.kinds import Drawn, Scheduled
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Iterator
     from pathlib import Path
 
-    from fusee.engine.projection.fold import RunRow
     from fusee.engine.run_state import FinishedRun
     from fusee.engine.run_table import RunTable
     from fusee.record.encryption.cipher import Cipher
@@ -68,17 +67,17 @@ def export_sample(
         chosen = choose(_standing_alone(found.table), runs_max)
         keys = {(run.workflow_id, run.ordinal) for run in chosen}
         key_ids: set[str] = set()
+        table = found.table
+        decrypter = _Decrypter(table)
         for key in keys:
             if cipher is None:
-                key_ids.update(filter(None, key_ids_of(_find(found, *key))))
-            else:
-                _decrypted_turns(found, *key)  # A missing key must fail before anything is written.
+                key_ids.update(filter(None, key_ids_of(table, _find(table, *key))))
+            else:  # A missing key must fail before anything is written.
+                decrypter.turns(*key)
+                for group in item_groups(table, *key):
+                    decrypter.items(*key, group)
         if cipher is None:
             keys.add((ENCRYPTION_MARKER, 1))  # An engine without the key must not write there.
-
-        def decrypt(row: RunRow) -> bytes:
-            return _decrypted_turns(found, row.id, row.ordinal)
-
         superblock = found.superblock
         origin = Origin("exported", time.time_ns() // 1000, superblock.group_id)
         copy_store(
@@ -88,7 +87,7 @@ def export_sample(
             superblock.shard_count,
             keys,
             format_level=superblock.format_level,
-            turns_of=None if cipher is None else decrypt,
+            rewriter=None if cipher is None else decrypter,
         )
         return chosen, found.store.state.applied_op, key_ids
 
@@ -105,18 +104,32 @@ def export_sample(
     )
 
 
-def _find(found: OfflineRuns, workflow_id: str, ordinal: int) -> RunState | FinishedRun:
-    run = found.table.find(workflow_id, ordinal)
+def _find(table: RunTable, workflow_id: str, ordinal: int) -> RunState | FinishedRun:
+    run = table.find(workflow_id, ordinal)
     assert run is not None, "it was chosen from this store"
     return run
 
 
-def _decrypted_turns(found: OfflineRuns, workflow_id: str, ordinal: int) -> bytes:
-    run = _find(found, workflow_id, ordinal)
-    try:
-        return b"".join(map(encode_records, records_of(run, strict=True)))
-    except UnreadableTurn as error:
-        raise unreadable_error(run, error.unreadable) from None
+class _Decrypter:
+    """A `Rewriter` that decrypts. It raises `KeyMissing` or `DecodeError` if it cannot."""
+
+    def __init__(self, table: RunTable) -> None:
+        self._table = table
+
+    def turns(self, workflow_id: str, ordinal: int) -> bytes:
+        run = _find(self._table, workflow_id, ordinal)
+        try:
+            return b"".join(map(encode_records, records_of(run, strict=True)))
+        except UnreadableTurn as error:
+            raise unreadable_error(run, error.unreadable) from None
+
+    def items(self, workflow_id: str, ordinal: int, group: bytes) -> bytes:
+        head = group_head(workflow_id, ordinal)
+        try:
+            return encode_records(self._table.codec.decode(head, group, strict=True))
+        except UnreadableTurn as error:
+            run = _find(self._table, workflow_id, ordinal)
+            raise unreadable_error(run, error.unreadable) from None
 
 
 def _standing_alone(table: RunTable) -> Iterator[RunState | FinishedRun]:

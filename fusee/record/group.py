@@ -42,7 +42,11 @@ OUTBOX = 64
 """Mark: with `CLOSES`, the run's end sends messages to other runs. Alone, those messages are all
 delivered; that group has no records and is not a turn (OB-4). From format level 4 on."""
 
-MARKS_MAX = 2 * OUTBOX - 1
+ITEMS = 128
+"""Mark: the group holds items of an open run's streams. It has no other mark, and is not a turn
+(IT-1). From format level 5 on."""
+
+MARKS_MAX = ITEMS
 """A group with a higher mark is from a later release. It must be refused, never skipped (K-4)."""
 
 SECTION_OF_ONE = b"\xdd\x00\x00\x00\x01"
@@ -64,6 +68,11 @@ class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):
     ordinal: int
     marks: Annotated[int, msgspec.Meta(ge=0, le=MARKS_MAX)]
     records: msgspec.Raw
+
+    @property
+    def is_turn(self) -> bool:
+        """Whether the records belong to the run's journal."""
+        return not self.marks & DELETES and self.marks not in (OUTBOX, ITEMS)
 
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -857,6 +857,20 @@ class AuditPage(Record, frozen=True, tag=64):
     older: tuple[int, ...]
 
 
+class ItemsWritten(Record, frozen=True, tag=68):
+    """Items of a stream or, with a `count` of 0, a restart marker. From format level 5 on (K-4).
+
+    `position` is 0 for workflow code. `values` is a msgpack array of the encoded items. The record
+    belongs to no turn; see `record.items`.
+    """
+
+    stream: str
+    position: Annotated[int, msgspec.Meta(ge=0)]
+    attempt: int
+    count: Annotated[int, msgspec.Meta(ge=0, le=1 << 16)]
+    values: bytes = b""
+
+
 class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The lease of one shard. `worker` is its holder's ID in hexadecimal."""
 
@@ -909,6 +923,7 @@ AnyRecord = (
     | LeasesChanged
     | CallStored
     | AuditPage
+    | ItemsWritten
     | Configured
     | Queued
     | Debounced

@@ -67,7 +67,13 @@ def size_of(state: IdState | None) -> int:
 
 def _data_of(table: RunTable, run: RunState | FinishedRun) -> RunData:
     if isinstance(run, RunState):
-        return RunData(run.ordinal, run.facts().workflow, 0, False, encode_journal(run.groups))
+        journal, totals = (
+            encode_journal(run.groups),
+            table.stream_totals(run.workflow_id, run.ordinal),
+        )
+        return RunData(
+            run.ordinal, run.facts().workflow, 0, False, journal, totals and totals.copy()
+        )
     is_sending = _is_sending(table, run.workflow_id, run.ordinal)
     return RunData(run.ordinal, run.workflow, run.closed_status, is_sending, run.journal)
 

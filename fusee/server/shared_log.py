@@ -16,6 +16,7 @@ import msgspec
 from fusee.base.checksum import shard_of
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged
+from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import BATCH_CLOSE_BYTES, ID_BYTES_MAX, KIB
 from fusee.engine.run_state import RunState
 from fusee.engine.run_table import (
@@ -30,13 +31,14 @@ from fusee.log.batch import BATCH_BYTES_MAX
 from fusee.record.group import (
     CLOSES,
     DELETES,
+    ITEMS,
     OUTBOX,
     PARKS,
     STARTS,
     decode_group,
     decode_records,
 )
-from fusee.record.kinds import Closed, Parked, Started, Status
+from fusee.record.kinds import Closed, Encrypted, ItemsWritten, Parked, Started, Status
 from fusee.server.session import SessionError
 from fusee.wire.worker_messages import Committed, EndReason
 
@@ -205,6 +207,8 @@ class SharedLog:
                 head = run.shard, run.ordinal, True
             else:
                 head = self._committed_head(workflow_id)
+            if group.marks == ITEMS and self._core.log.format_level < FormatLevel.STREAMS:
+                raise BadGroup(level_needed("a group of items", FormatLevel.STREAMS))
             if group.marks or head != (shard, group.ordinal, True) or not records:
                 if head[0] != shard or (workflow_id in _SERVER_IDS and not is_own):
                     raise BadGroup(f"the ID {workflow_id[:100]!r} is not in shard {shard}")
@@ -280,7 +284,10 @@ def _head_after(head: Head, group: Group, records: list[StoredRecord]) -> Head:
             raise BadGroup(f"{run} does not begin with a valid start")
     elif not is_open or ordinal != last:
         raise BadGroup(f"{run} is not open")
-    if marks & CLOSES:
+    if marks == ITEMS:
+        if not _are_items(records):
+            raise BadGroup(f"a group of items of {run} has other records")
+    elif marks & CLOSES:
         if marks & PARKS or not _is_end(records[-1]):
             raise BadGroup(f"{run} does not close with a valid end")
     elif marks & OUTBOX or (marks & PARKS and not _is_parking(records)):
@@ -298,6 +305,11 @@ def _is_end(record: StoredRecord) -> bool:
 
 def _is_parking(records: list[StoredRecord]) -> bool:
     return len(records) == 1 and type(records[0]) is Parked and _is_time(records[0].due_us)
+
+
+def _are_items(records: list[StoredRecord]) -> bool:
+    written = records[:-1] if type(records[-1]) is Encrypted else records
+    return set(map(type, written)) == {ItemsWritten}
 
 
 def _is_time(value: int) -> bool:

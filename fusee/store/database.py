@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.base.checksum import hash_of_id
-from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause
+from fusee.engine.projection.fold import Fold, checksum_of, digest_of, no_pause, with_content
 from fusee.engine.projection.retention import GONE_AT_ONCE_MAX, forget
 from fusee.log.batch import BatchKind
 from fusee.store.derived import DERIVED, note_applied
@@ -30,6 +30,7 @@ from fusee.store.rows import (
     write_gone,
     write_runs,
 )
+from fusee.store.schema import HAS_ITEMS
 from fusee.store.search.attribute_index import ROWS_AT_ONCE_MAX
 
 if TYPE_CHECKING:
@@ -133,8 +134,14 @@ class Database:
             table.write(self.connection, changes, self.pause)
         self._remember(changes)
         self.changed_rows += len(changes)
+        state = fold.state
+        if items := fold.items(rows):
+            from fusee.store.items import write_items  # A late import (LI-1).
+
+            state = with_content(state, write_items(self.connection, items, self.pause))
+            self.changed_rows += len(items)
         keys = ((row.id, row.ordinal) for row, _ in fold.deleted)
-        return self._delete(fold.state, fold.deleted, [rows[key][0] for key in keys if key in rows])
+        return self._delete(state, fold.deleted, [rows[key][0] for key in keys if key in rows])
 
     def _delete_old(self, state: StoreState) -> StoreState:
         """Delete the runs whose retention has expired (RS-9)."""
@@ -159,6 +166,10 @@ class Database:
         for table in DERIVED:
             table.delete(self.connection, stored)
         delete_runs(self.connection, rows)
+        if self.connection.execute(HAS_ITEMS).fetchall():
+            from fusee.store.items import delete_items  # A late import (LI-1).
+
+            state = with_content(state, delete_items(self.connection, [row.number for row in rows]))
         for table in DERIVED:
             if table.after_delete is not None:
                 table.after_delete(self.connection, rows)

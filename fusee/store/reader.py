@@ -22,11 +22,13 @@ from fusee.record.kinds import Started, Status
 from fusee.store.failures import is_damage
 from fusee.store.queued_runs import QueueReader
 from fusee.store.rows import PAGE, check_row, decoded, first_expiry_us, read_journals, read_runs
+from fusee.store.schema import HAS_ITEMS
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Container, Sequence
 
     from fusee.engine.projection.fold import RunRow, StoreState
+    from fusee.store.items import ItemReader
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -105,6 +107,7 @@ class Reader:
         """The last state that `BatchApplier` has reported."""
         self._connection = connection
         self._on_damage = on_damage
+        self._items: ItemReader | None = None
         self.has_flush_failed = False
         """Set on the writer's thread after a failed flush. No row is trusted after that (RS-30)."""
 
@@ -132,6 +135,15 @@ class Reader:
     def queues(self) -> QueueReader:
         """Reads the runs of queues."""
         return QueueReader(self._ask)
+
+    @property
+    def items(self) -> ItemReader | None:
+        """Reads the items of streams. None until the store has one."""
+        if self._items is None and self._ask(HAS_ITEMS, ()) is not None:
+            from fusee.store.items import ItemReader  # A late import (LI-1).
+
+            self._items = ItemReader(self._connection, self._read)
+        return self._items
 
     def last_ordinal(self, workflow_id: str) -> int:
         """Return the last ordinal of an ID, 0 if it never had a run."""

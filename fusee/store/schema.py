@@ -27,6 +27,28 @@ HEAD_BYTES_MAX = 1024
 A longer journal continues in `chunks`, so that a frequently rewritten row stays small.
 """
 
+ITEM_TABLES = f"""
+CREATE TABLE streams (
+    number INTEGER PRIMARY KEY,
+    id TEXT NOT NULL,
+    ordinal INTEGER NOT NULL,
+    value BLOB NOT NULL,
+    checksum INTEGER NOT NULL
+) {STRICT};
+CREATE INDEX streams_by_id ON streams (id, ordinal);
+CREATE TABLE item_pieces (
+    number INTEGER NOT NULL,
+    last INTEGER NOT NULL,
+    first INTEGER NOT NULL,
+    checksum INTEGER NOT NULL,
+    data BLOB NOT NULL,
+    PRIMARY KEY (number, last)
+) {STRICT};
+"""
+"""The tables of `items`. They are empty below format level 5, so they need no new version, and a
+store of an older release gets them when it is opened (IT-6)."""
+HAS_ITEMS = "SELECT 1 FROM streams LIMIT 1"
+
 TABLES = (
     f"""
 CREATE TABLE state (
@@ -78,4 +100,5 @@ CREATE INDEX runs_expiring ON runs (closed_us + retention_s * 1000000)
     WHERE closed_us != 0 AND retention_s != 0;
 """
     + ATTRIBUTES
+    + ITEM_TABLES
 )

@@ -17,6 +17,7 @@ from fusee.engine.projection.fold import paced
 from fusee.store.failures import is_damage
 from fusee.store.index_check import check_attributes, check_indexed
 from fusee.store.rows import PAGE, journals_of, read_all_gone
+from fusee.store.schema import HAS_ITEMS
 from fusee.store.summaries import check_summaries
 
 if TYPE_CHECKING:
@@ -93,6 +94,10 @@ class StoreScrubber:
                 check_indexed(self._connection, before, self._number)
                 check_attributes(self._connection, before, [row for row, _ in runs])
                 check_summaries(self._connection, before, runs, self._pause)
+                if self._connection.execute(HAS_ITEMS).fetchall():
+                    from fusee.store.items import check_items  # A late import (LI-1).
+
+                    check_items(self._connection, before, self._number, self._pause)
                 return False
             self._id_hash = -1
         gone = read_all_gone(self._connection, self._id_hash, ROWS)

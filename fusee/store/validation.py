@@ -20,7 +20,7 @@ from fusee.base.logging import logger
 from fusee.engine.projection.fold import StoreState, checksum_of, digest_of
 from fusee.store import derived
 from fusee.store.database import Database
-from fusee.store.schema import APPLICATION_ID, SCHEMA_VERSION, TABLES
+from fusee.store.schema import APPLICATION_ID, ITEM_TABLES, SCHEMA_VERSION, TABLES
 from fusee.store.sqlite_version import check_schema_error
 
 if TYPE_CHECKING:
@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 
 LOGGER = logger("fusee")
 CONDEMNED = "it was found damaged"
+_HAS_ITEM_TABLES = "SELECT 1 FROM sqlite_master WHERE name IN ('streams', 'item_pieces')"
 _decode_state = msgspec.msgpack.Decoder(StoreState).decode
 
 
@@ -130,6 +131,8 @@ def _open_as_it_is(place: DatabaseLocation, group_id: bytes, base_op: int) -> Da
     connection = place.connect()
     try:
         state = _check(connection, group_id, base_op)
+        if not connection.execute(_HAS_ITEM_TABLES).fetchall():
+            connection.executescript(f"BEGIN IMMEDIATE; {ITEM_TABLES} COMMIT")
         if not derived.is_current(connection, state.applied_op):
             _migrate(place, connection, state, base_op)
         return Database(connection, state, _file_op(connection))

@@ -27,6 +27,7 @@ from fusee.base.limits import (
     SHARD_COUNT,
     WORKER_WORKFLOWS_MAX,
 )
+from fusee.record.items import StreamTotals
 from fusee.record.kinds import LimitRule, QueueRule
 from fusee.wire.calls import Id, Name, Number, Ordinal
 from fusee.wire.hello import Identity, Text
@@ -323,6 +324,8 @@ class RunData(Message, frozen=True):
     is_sending: bool
     """The run is closed, and its outbox still has messages (OB-4)."""
     journal: bytes
+    streams: StreamTotals | None = None
+    """The totals of an open run that has items. From format level 5 on."""
 
 
 class IdState(Message, frozen=True):

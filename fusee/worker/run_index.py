@@ -110,7 +110,7 @@ class RemoteIndex(NothingStored):
         status = Status(run.status) if run.status else None
         if status is None:
             self._advance_time(_last_turn_us(run.journal))
-        return StoredRun(workflow_id, run.ordinal, run.workflow, status, run.journal)
+        return StoredRun(workflow_id, run.ordinal, run.workflow, status, run.journal, run.streams)
 
     def row(self, workflow_id: str, ordinal: int) -> RunRow | None:
         """Return a row that has only the run's key, workflow and status, and its outbox's state."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 from contextlib import suppress
+from types import SimpleNamespace
 
 import pytest
 
@@ -205,7 +206,8 @@ async def test_a_ciphertext_from_another_run_holds_the_run(tmp_path):
     turns = b"".join(found.table.find("b").groups)
     origin = Origin("copied", 0, found.superblock.group_id)
     keys = {("a", 1), ("b", 1)}
-    copy_store(tmp_path / "copy", found.store, origin, SHARD_COUNT, keys, turns_of=lambda _: turns)
+    swap = SimpleNamespace(turns=lambda *_: turns)
+    copy_store(tmp_path / "copy", found.store, origin, SHARD_COUNT, keys, rewriter=swap)
 
     async with opened(tmp_path / "copy", KEY) as engine:
         info = await until_held(engine.get(echo, "a"))

@@ -21,7 +21,8 @@ OLD, NEW, WRONG = (bytes([n]) * 32 for n in range(3))
 async def key_of_a_new_run(site, worker, prefix):
     await until(lambda: shards_of(worker))
     run = await worker.start(sleeper, id_of(worker, prefix), 1e6)
-    (key_id,) = key_ids_of(site.server.coordinator._core.table.latest(run.id)) - {None}
+    table = site.server.coordinator._core.table
+    (key_id,) = key_ids_of(table, table.latest(run.id)) - {None}
     return key_id
 
 

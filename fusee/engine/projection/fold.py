@@ -35,6 +35,7 @@ from fusee.record.group import (
     DELETES,
     DESCRIBES,
     INHERITED,
+    ITEMS,
     OUTBOX,
     PARKS,
     STARTS,
@@ -118,6 +119,7 @@ class StoreState(msgspec.Struct, frozen=True, array_like=True, gc=False):
 _encode = msgspec.msgpack.Encoder().encode
 _new_digest = blake2b(digest_size=DIGEST_BYTES).copy  # Faster than making a hash.
 _records_of = attrgetter("records")
+_STARTS_OR_ITEMS = STARTS | ITEMS
 
 
 def digest_of(row: msgspec.Struct) -> int:
@@ -125,6 +127,12 @@ def digest_of(row: msgspec.Struct) -> int:
     digest = _new_digest()
     digest.update(_encode((type(row).__name__, row)))
     return int.from_bytes(digest.digest())
+
+
+def with_content(state: StoreState, change: int) -> StoreState:
+    """Return a state whose content has changed by a sum of digests."""
+    content = (int.from_bytes(state.content) + change) % DIGEST_SPACE
+    return msgspec.structs.replace(state, content=content.to_bytes(DIGEST_BYTES))
 
 
 def checksum_of(digest: int) -> int:
@@ -168,12 +176,13 @@ def _pieces(items: Iterator[T], pause: Callable[[], None]) -> Iterator[list[T]]:
 class Fold:
     """Collects the effects of the batches of one transaction."""
 
-    __slots__ = ("_groups", "_new", "_pause", "deleted", "state")
+    __slots__ = ("_groups", "_items", "_new", "_pause", "deleted", "state")
 
     def __init__(self, state: StoreState, pause: Callable[[], None] = no_pause) -> None:
         self.state = state
         self._pause = pause
         self._groups: defaultdict[RunKey, list[Group]] = defaultdict(list)
+        self._items: defaultdict[RunKey, list[msgspec.Raw]] = defaultdict(list)
         self._new: dict[RunKey, RunRow] = {}
         """The initial rows of the runs that start in these batches."""
         self.deleted: list[tuple[RunRow, int]] = []
@@ -211,10 +220,13 @@ class Fold:
                     self._pause()
                 for group in section:
                     key = group.workflow_id, group.ordinal
-                    groups[key].append(group)
-                    if group.marks & STARTS:
+                    if group.marks & _STARTS_OR_ITEMS:
+                        if group.marks == ITEMS:
+                            self._items[key].append(group.records)
+                            continue
                         started, continues = _start_records(group)
                         began.append((op, started.at_us, *key, shard, started, continues))
+                    groups[key].append(group)
         self._number(began)
         last = batches[-1]
         self.state = msgspec.structs.replace(
@@ -248,8 +260,21 @@ class Fold:
         )
 
     def needs(self) -> list[RunKey]:
-        """Return the runs whose existing rows `finish` needs: those that started earlier."""
-        return [key for key in self._groups if key not in self._new]
+        """Return the runs whose existing rows the fold needs: those that started earlier."""
+        keys = {**self._groups, **self._items} if self._items else self._groups
+        return [key for key in keys if key not in self._new]
+
+    def items(
+        self, rows: Mapping[RunKey, tuple[RunRow, int]]
+    ) -> list[tuple[int, RunKey, list[msgspec.Raw]]]:
+        """Return the number, the key and the new groups of items of each run that has any."""
+        found: list[tuple[int, RunKey, list[msgspec.Raw]]] = []
+        for key, groups in self._items.items():
+            row = rows[key][0] if key in rows else self._new.get(key)
+            if row is None or row.status:
+                raise RunStoreDamaged(f"items of run {key[0]}/{key[1]}, which is not open")
+            found.append((row.number, key, groups))
+        return found
 
     def finish(self, rows: Mapping[RunKey, tuple[RunRow, int]]) -> list[Change]:
         """Return one change for each run that is not deleted, and update `state` and `deleted`.
@@ -262,7 +287,7 @@ class Fold:
         for key, groups in paced(self._groups.items(), self._pause):
             turns, is_deleted, is_sending = groups, False, False
             if groups[-1].marks & (DELETES | OUTBOX):
-                turns = [g for g in groups if not g.marks & DELETES and g.marks != OUTBOX]
+                turns = [group for group in groups if group.is_turn]
                 after_end = [group.marks for group in groups[len(turns) :]]
                 is_deleted, is_sending = DELETES in after_end, not after_end
             if key in self._new:

@@ -17,6 +17,7 @@ from fusee.log.batch import DATA, joined_sections
 from fusee.record.group import (
     CLOSES,
     DELETES,
+    ITEMS,
     OUTBOX,
     PARKS,
     STARTS,
@@ -95,6 +96,9 @@ class Recovery:
             self.table.sending.pop((group.workflow_id, group.ordinal), None)
             return
         records = bytes(group.records)
+        if group.marks == ITEMS:
+            self.table.open_tail().add(group.workflow_id, group.ordinal, records, self.op)
+            return
         if group.marks & STARTS:
             run = self.table.add(group.workflow_id, None)
             if run.ordinal != group.ordinal:

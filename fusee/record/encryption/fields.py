@@ -32,6 +32,7 @@ ENCRYPTED = frozenset(
         "Debounced.input",
         "Drawn.value",
         "Heartbeat.details",
+        "ItemsWritten.values",
         "MessageScheduled.input",
         "MessageScheduled.reason",
         "Reset.reason",

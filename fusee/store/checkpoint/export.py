@@ -1,8 +1,9 @@
 """Export a run store as chunks of about 1 MiB, and build a store from such chunks.
 
-The chunks hold the state, then the runs in order of their numbers, then the rows of deleted IDs.
-Replicas that have applied the same batches produce identical chunks, because nothing in them
-depends on transaction boundaries. A run is split only if its journal is larger than a chunk.
+The chunks hold the state, then the runs in order of their numbers, then the rows of deleted IDs,
+then the items of streams. Replicas that have applied the same batches produce identical chunks,
+because nothing in them depends on transaction boundaries. A run is split only if its journal is
+larger than a chunk.
 
 The export needs a consistent snapshot, so its connection must be in a read transaction (`BEGIN`
 followed by a read). The store keeps applying batches meanwhile, and its WAL grows until the export
@@ -11,7 +12,7 @@ ends.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 from zlib import crc32
 
 import msgspec
@@ -30,13 +31,14 @@ from fusee.engine.projection.fold import (
 from fusee.engine.projection.retention import GoneRow
 from fusee.log.superblock import Checkpoint
 from fusee.store import derived
-from fusee.store.rows import PAGE, journals_of, read_all_gone, write_gone, write_runs
+from fusee.store.items import all_groups, rows_between, write_items
+from fusee.store.rows import PAGE, journals_of, read_all_gone, read_runs, write_gone, write_runs
 from fusee.store.schema import SCHEMA_VERSION
 from fusee.store.validation import create_database, read_state, set_journal
 
 if TYPE_CHECKING:
     import sqlite3
-    from collections.abc import Callable, Collection, Iterator
+    from collections.abc import Collection, Iterator
 
     from fusee.engine.projection.fold import RunKey
     from fusee.store.database import Database
@@ -57,8 +59,15 @@ class StoreChunk(msgspec.Struct, array_like=True, gc=False):
     gone: list[GoneRow] = []
 
 
+class ItemChunk(StoreChunk, array_like=True, gc=False):
+    """A chunk with items. Other chunks lack the field, so that older releases compute the same."""
+
+    items: list[tuple[str, int, list[bytes]]] = []
+    """The ID and ordinal of each run, with the records of its next groups."""
+
+
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(StoreChunk).decode
+_decode = msgspec.msgpack.Decoder(ItemChunk).decode
 
 
 def content_id(state: StoreState) -> bytes:
@@ -87,6 +96,24 @@ def read_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
     while gone := read_all_gone(connection, after, CHUNK_BYTES // _ROW_BYTES):
         yield _encode(StoreChunk(gone=[row for row, _ in gone]))
         after = gone[-1][0].id_hash
+    yield from _item_chunks(connection)
+
+
+def _item_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
+    chunk, size_bytes = ItemChunk(), 0
+    for row in rows_between(connection):
+        groups: list[bytes] = []
+        for group in all_groups(connection, row):
+            if not groups:
+                chunk.items.append((row.id, row.ordinal, groups))
+                size_bytes += _ROW_BYTES
+            groups.append(group)
+            size_bytes += len(group)
+            if size_bytes >= CHUNK_BYTES:
+                yield _encode(chunk)
+                chunk, size_bytes, groups = ItemChunk(), 0, []
+    if chunk.items:
+        yield _encode(chunk)
 
 
 def only(data: bytes, keys: Collection[RunKey]) -> bytes:
@@ -94,22 +121,38 @@ def only(data: bytes, keys: Collection[RunKey]) -> bytes:
     chunk = _decode(data)
     hashes = {hash_of_id(workflow_id) for workflow_id, _ in keys}
     runs = [run for run in chunk.runs if (run[0].id, run[0].ordinal) in keys]
-    return _encode(
-        StoreChunk(chunk.state, runs, [row for row in chunk.gone if row.id_hash in hashes])
-    )
+    gone = [row for row in chunk.gone if row.id_hash in hashes]
+    items = [run for run in chunk.items if run[:2] in keys]
+    return _encode(ItemChunk(chunk.state, runs, gone, items))
 
 
-def with_journals(data: bytes, turns_of: Callable[[RunRow], bytes]) -> bytes:
-    """Return the chunk with other journals. `turns_of` gives a run's turns, concatenated."""
+class Rewriter(Protocol):
+    """Gives a copy of a store other records."""
+
+    def turns(self, workflow_id: str, ordinal: int) -> bytes:
+        """Return all turns of a run, concatenated."""
+        ...
+
+    def items(self, workflow_id: str, ordinal: int, group: bytes) -> bytes:
+        """Return the records that replace those of a group of items."""
+        ...
+
+
+def rewritten(data: bytes, rewriter: Rewriter) -> bytes:
+    """Return the chunk with other journals and items."""
     chunk = _decode(data)
     runs: list[tuple[RunRow, int, bytes]] = []
     for row, start, _ in chunk.runs:
         if start == 0:  # The new journal is not split, so the later pieces are left out.
-            turns = turns_of(row)
+            turns = rewriter.turns(row.id, row.ordinal)
             size_bytes, crc = len(turns), crc32(turns)
             resized = msgspec.structs.replace(row, journal_bytes=size_bytes, journal_crc=crc)
             runs.append((resized, 0, turns))
-    return _encode(StoreChunk(chunk.state, runs, chunk.gone))
+    items = [
+        (workflow_id, ordinal, [rewriter.items(workflow_id, ordinal, group) for group in groups])
+        for workflow_id, ordinal, groups in chunk.items
+    ]
+    return _encode(ItemChunk(chunk.state, runs, chunk.gone, items))
 
 
 def _all_runs(connection: sqlite3.Connection) -> Iterator[tuple[RunRow, bytes]]:
@@ -119,6 +162,18 @@ def _all_runs(connection: sqlite3.Connection) -> Iterator[tuple[RunRow, bytes]]:
         for row, turns in journals_of(connection, PAGE, (number, _PAGE_ROWS)):
             yield row, turns
             number, is_more = row.number, True
+
+
+def _write_items(connection: sqlite3.Connection, chunk: ItemChunk) -> int:
+    """Write the items of a chunk, and return the change of the content."""
+    by_run = {(workflow_id, ordinal): groups for workflow_id, ordinal, groups in chunk.items}
+    rows = read_runs(connection, list(by_run))
+    if len(rows) != len(chunk.items):
+        raise RunStoreDamaged("a chunk has items of a run that is not there")
+    try:
+        return write_items(connection, [(rows[key][0].number, key, by_run[key]) for key in by_run])
+    except msgspec.MsgspecError as error:
+        raise RunStoreDamaged(f"the items in a chunk are damaged: {error}") from None
 
 
 class StoreBuilder:
@@ -154,6 +209,8 @@ class StoreBuilder:
         write_runs(connection, changes)
         if gone:
             write_gone(connection, gone)
+        if chunk.items:
+            self._content += _write_items(connection, chunk)
         connection.execute("COMMIT")
 
     def _run(self, row: RunRow, start: int, piece: bytes) -> Change:
