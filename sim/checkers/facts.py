@@ -9,7 +9,7 @@ from __future__ import annotations
 from bisect import insort
 from collections import defaultdict
 from functools import cache
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, NamedTuple, cast
 
 from msgspec.structs import replace
 
@@ -23,7 +23,8 @@ from fusee.log.frame import BadFrame, FrameKind, decode_envelope, join_body, spl
 from fusee.log.recovery.standalone_scan import LogScan
 from fusee.log.segment import DATA_START, segment_number
 from fusee.record.encryption.turns import TurnCodec, encrypted_in, has_data
-from fusee.record.group import DELETES, decode_records, decode_section, group_head
+from fusee.record.group import DELETES, ITEMS, decode_records, decode_section, group_head
+from fusee.record.items import decode_values
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
     AttemptFailed,
@@ -35,6 +36,7 @@ from fusee.record.kinds import (
     Debounced,
     Delivered,
     Described,
+    ItemsWritten,
     LinkRecord,
     MessageScheduled,
     NextStart,
@@ -68,6 +70,16 @@ def _test_codec() -> TurnCodec:
     return TurnCodec(cipher_of([TEST_KEY]))
 
 
+class Entry(NamedTuple):
+    """An item of a stream, or a restart marker, whose value is None."""
+
+    stream: str
+    position: int
+    """0 for workflow code."""
+    attempt: int
+    value: bytes | None
+
+
 class Facts:
     """Durable records. Keys of runs are "id/ordinal", of operations "id/ordinal/position"."""
 
@@ -88,6 +100,8 @@ class Facts:
         """Payloads of the results of each run, in log order."""
         self.attributes: dict[str, list[dict[str, Attribute]]] = {}
         """The search attributes of each run: at its start, and after each change."""
+        self.entries: dict[str, list[Entry]] = {}
+        """What each run has written to its streams, in log order."""
         self.newest: dict[str, int] = {}
         """Highest ordinal of each ID."""
         self.contradictions: list[str] = []
@@ -130,6 +144,11 @@ class Facts:
                 if group.marks & DELETES:
                     self._deletes(run)
                 for record in self._decode(run, group):
+                    if (type(record) is ItemsWritten) != bool(group.marks & ITEMS):
+                        self.contradictions.append(f"{run}: {record!r} has marks {group.marks}")
+                    if type(record) is ItemsWritten:
+                        self._writes(run, record)
+                        continue
                     self.record_count += 1
                     self.batches[-1].append((run, record))
                     if type(record) is Started:
@@ -200,6 +219,19 @@ class Facts:
                 self._once(self.resets, run, record)
             case _:
                 pass
+
+    def _writes(self, run: str, record: ItemsWritten) -> None:
+        """Add entries, which are no part of a journal. Their writer must not have ended."""
+        step, attempt = f"{run}/{record.position}", record.attempt
+        if run not in self.started or run in self.closed:
+            self.contradictions.append(f"{run}: {record!r} while it is not open")
+        elif record.position and step not in self.scheduled:
+            self.contradictions.append(f"{step}: {record!r} before it was scheduled")
+        elif step in self.completed or self.attempts_failed.get(step, -1) >= attempt:
+            self.contradictions.append(f"{step}: {record!r} after the end of its attempt")
+        values = decode_values(record.values) if record.count else [None]
+        entries = self.entries.setdefault(run, [])
+        entries += (Entry(record.stream, record.position, attempt, value) for value in values)
 
     def _is_from_outbox(self, run: str, record: AnyRecord) -> bool:
         """Return whether a record is a receipt or a result, which the code has not seen yet."""

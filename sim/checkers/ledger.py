@@ -188,6 +188,9 @@ class Ledger:
         for key, attempt in self.facts.attempts_failed.items():
             if facts.attempts_failed.get(key, 0) < attempt:
                 self.blame(f"durable failure of {key}, attempt {attempt}, is lost")
+        for run, entries in self.facts.entries.items():
+            if facts.entries.get(run, [])[: len(entries)] != entries:
+                self.blame(f"durable items of {run} are lost or have changed")
 
     def _check_table(self, what: str, were: Mapping[Any, Any], are: Mapping[Any, Any]) -> None:
         for key, was in were.items():

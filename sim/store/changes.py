@@ -15,8 +15,10 @@ if TYPE_CHECKING:
 
 RUN_MARKS: Final = tuple(
     f"run:{what}"
-    for what in ("continued", "deleted-on-request", "described", "large", "parked", "woken")
-)
+    for what in (
+        "continued", "deleted-on-request", "described", "items", "large", "parked", "woken",
+    )
+)  # fmt: skip
 HOUR_US: Final = 3_600_000_000
 CHANGES: Final[tuple[Changes, ...]] = (
     {"Total": Attribute(AttributeKind.NUMBER, 0.5)},
@@ -38,6 +40,10 @@ def change(log: RunLog, random: Random, marks: Marks) -> None:
         log.start(name, retention_s=random.choice((0, 1, 7200, 360_000)))
         return
     known = log.runs[name, log.ordinals[name]]
+    if random.random() < 0.2:
+        values = [random.randbytes(random.choice((1, 20, 3000))) for _ in range(ordinal % 5)]
+        log.write(name, random.choice(("tokens", "status")), values)
+        marks.hit("run:items")
     chance = random.random()
     if chance < 0.3 and not known.is_parked:
         log.park(name, random.choice((0, log.now_us + HOUR_US * random.randrange(3))))

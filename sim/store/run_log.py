@@ -17,6 +17,7 @@ from fusee.record.group import (
     CLOSES,
     DESCRIBES,
     INHERITED,
+    ITEMS,
     OUTBOX,
     PARKS,
     STARTS,
@@ -27,6 +28,7 @@ from fusee.record.group import (
     encode_records,
     encode_section,
 )
+from fusee.record.items import Write, pack
 from fusee.record.kinds import (
     AnyRecord,
     Closed,
@@ -58,6 +60,9 @@ class ExpectedRun:
     """The batch, and the time."""
     retention_s: int
     groups: list[bytes] = field(default_factory=list)
+    item_groups: list[tuple[int, bytes]] = field(default_factory=list)
+    """The groups of its streams, each with the count of the entries before it."""
+    entry_count: int = 0
     closed_us: int = 0
     attributes: Attributes = field(default_factory=dict)
     is_parked: bool = False
@@ -132,6 +137,16 @@ class RunLog:
         """Let a run do something."""
         scheduled = Scheduled(1, OpKind.STEP, "step", self.now_us)
         self.add(workflow_id, scheduled, Completed(1, 0, self.now_us, payload), marks=marks)
+
+    def write(self, workflow_id: str, stream: str, values: list[bytes]) -> None:
+        """Let a step write items, or a restart marker without any. A parked run stays parked."""
+        ordinal = self.ordinals[workflow_id]
+        known = self.runs[workflow_id, ordinal]
+        for records in pack([Write(stream, 1, 1, values)]):
+            data = encode_records(records)
+            known.item_groups.append((known.entry_count, data))
+            known.entry_count += sum(record.count or 1 for record in records)
+            self._groups.append((workflow_id, encode_group(workflow_id, ordinal, ITEMS, data)))
 
     def describe(self, workflow_id: str, changes: Changes) -> None:
         """Let a run say what it can be found by."""

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     import sqlite3
     from collections.abc import Iterator
 
-    from sim.store.run_log import RunLog
+    from sim.store.run_log import ExpectedRun, RunLog
 
 ALL = 1 << 30
 LATEST_US = 1 << 62
@@ -36,12 +36,24 @@ def untrue(index: Reader, log: RunLog) -> Iterator[str]:
             yield f"run {name}/{ordinal} has another journal"
         elif (run.closed_status is None) is bool(known.closed_us):
             yield f"run {name}/{ordinal} is taken for {run.closed_status}"
+        yield from _untrue_of_items(index, name, ordinal, known)
         if index.ordinal_of(name, request_of(name, ordinal)) != ordinal:
             yield f"the request of run {name}/{ordinal} is not known"
     for name, ordinal in log.ordinals.items():
         if index.last_ordinal(name) != ordinal:
             yield f"the last ordinal of {name} is {index.last_ordinal(name)}, not {ordinal}"
     yield from _untrue_of_open_runs(index, log)
+
+
+def _untrue_of_items(index: Reader, name: str, ordinal: int, known: ExpectedRun) -> Iterator[str]:
+    items = index.items
+    totals = items and items.totals(name, ordinal)
+    if (totals.count if totals else 0) != known.entry_count:
+        yield f"run {name}/{ordinal} has {known.entry_count} entries, and not {totals}"
+    elif items is not None:
+        for skipped, (before, _) in enumerate(known.item_groups):
+            if list(items.groups(name, ordinal, before)) != known.item_groups[skipped:]:
+                yield f"run {name}/{ordinal} has other items after the first {before}"
 
 
 def _untrue_of_open_runs(index: Reader, log: RunLog) -> Iterator[str]:
@@ -79,7 +91,8 @@ def unfindable(connection: sqlite3.Connection, log: RunLog) -> Iterator[str]:
 
 def leftovers(connection: sqlite3.Connection) -> Iterator[str]:
     """Yield a sentence if something is left of runs that are gone."""
-    asked = "SELECT count(*) FROM chunks WHERE number NOT IN (SELECT number FROM runs)"
-    (count,) = connection.execute(asked).fetchone()
-    if count:
-        yield f"{count} pieces of journals belong to no run"
+    for table in ("chunks", "streams", "item_pieces"):
+        asked = f"SELECT count(*) FROM {table} WHERE number NOT IN (SELECT number FROM runs)"
+        (count,) = connection.execute(asked).fetchone()
+        if count:
+            yield f"{count} rows of {table} belong to no run"
