@@ -21,6 +21,7 @@ from fusee.record.kinds import (
     ClosePolicy,
     MessageScheduled,
     OpKind,
+    Outcome,
     Scheduled,
 )
 from fusee.sdk.messages import SignalSender, signal_of
@@ -151,7 +152,13 @@ class Child(Op[R]):
             A handle. Awaiting it raises the error for which the start was refused, if it was.
         """
         name = f"start of {self.id}"
-        return send_message(self._activation, OpKind.SEND, name, self.id, child=self.position)
+        activation = self._activation
+        position = activation.number_call(OpKind.SEND, name, b"", self.id)
+        _record_message(activation, OpKind.SEND, name, self.id, position, "", self.position, "")
+        start = _Start(activation, OpKind.SEND, position, name)
+        start.child = self
+        activation.pending[position] = start
+        return start
 
     @overload
     def signal(self, signal: SignalSender[None], /) -> Op[None]: ...
@@ -220,6 +227,24 @@ class Child(Op[R]):
         failure = WorkflowFailed(f"run {self.id}/{arrival.number} failed: {name}: {text_of(error)}")
         failure.__cause__ = error
         return True, failure
+
+
+class _Start(Op[None]):
+    """The handle of `Child.started`."""
+
+    __slots__ = ("child",)
+
+    child: Child[Any]
+
+    def arrive(self, arrival: OpResult) -> None:
+        """Take over a refusal, so that asyncio does not log it as the child's unseen error."""
+        super().arrive(arrival)
+        child = self.child
+        del self.child
+        if arrival.outcome is not Outcome.FAILURE or self.cancelled():
+            return
+        if child.done() and not child.cancelled():
+            child.exception()
 
 
 def is_workflow(value: object) -> bool:
@@ -396,6 +421,23 @@ def _add_message(
     reason: str,
     terminates: bool = False,
 ) -> Op[None]:
+    _record_message(activation, kind, name, target_id, position, signal, child, reason, terminates)
+    op: Op[None] = Op(activation, kind, position, name)
+    activation.pending[position] = op
+    return op
+
+
+def _record_message(
+    activation: Activation,
+    kind: OpKind,
+    name: str,
+    target_id: str,
+    position: int,
+    signal: str,
+    child: int,
+    reason: str,
+    terminates: bool = False,
+) -> None:
     machine = activation.machine
     if (plain := _new_record(machine, position)) is not None:
         machine.out.append(
@@ -413,6 +455,3 @@ def _add_message(
                 terminates=terminates,
             )
         )
-    op: Op[None] = Op(activation, kind, position, name)
-    activation.pending[position] = op
-    return op

@@ -287,6 +287,29 @@ def test_id_policies_apply_to_children() -> None:
     returns(parent, [running, running, "WorkflowTerminated", 7, 7, finished, 8, running])
 
 
+@pytest.mark.real
+@pytest.mark.parametrize(("use", "reports"), [("await", 0), ("drop", 1), ("none", 1)])
+def test_a_refused_start_is_logged_only_if_nobody_has_seen_it(
+    use: str, reports: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    @fusee.workflow
+    async def parent(ctx: fusee.Context) -> None:
+        await ctx.child(waiter, "w").started()
+        refused = ctx.child(waiter, "w")
+        if use == "await":
+            assert await error_of(refused.started()) == "AlreadyRunning"
+        elif use == "drop":
+            refused.started()
+        del refused
+        await ctx.child(double, "later", 1)
+        await ctx.child(double, "last", 1)
+
+    with fusee.Engine.open(":memory:", workflows=[*FLOWS, parent]) as engine:
+        engine.sync.run(parent, "p")
+
+    assert caplog.text.count("never retrieved") == reports
+
+
 @pytest.mark.parametrize("on_conflict", ["fail", "use_existing"])
 def test_a_parent_never_stops_a_run_that_it_did_not_start(on_conflict: Any) -> None:
     @fusee.workflow
