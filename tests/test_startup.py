@@ -42,6 +42,11 @@ async def main():
             assert await engine.queues.list() == []
             await engine.options(debounce="1h").start(hello, "later", "world")
             await engine.get(hello, "first").reset(to=1, new_id="fork", repeat_effects=True)
+            from fusee.engine.streams.append import append_items
+
+            core = engine.runtime.core
+            append_items(core, core.table.latest("later"), [("tokens", 0, 0, [b"1"])])
+            assert await engine.get(hello, "later").latest("tokens") == 1
             await engine.bulk("id = 'later'").cancel()
             reader, writer = await asyncio.open_unix_connection(f"{sys.argv[1]}/owner.sock")
             writer.write(b"This is not a frame.")

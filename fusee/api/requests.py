@@ -56,7 +56,13 @@ from fusee.engine.outbox.messages import AnyMessage, Receipt, StartChild
 from fusee.engine.permits import LimitInfo
 from fusee.engine.reports.describe import JournalEntry, RunInfo, text_of
 from fusee.engine.reports.list_types import PAGE_RUNS, QueueInfo, RunCount, RunPage
-from fusee.engine.reports.page_types import JournalPage, Overview, PeriodName, StatusCounts
+from fusee.engine.reports.page_types import (
+    ItemPage,
+    JournalPage,
+    Overview,
+    PeriodName,
+    StatusCounts,
+)
 from fusee.engine.reset_types import Reapply, ResetResult, StoredTurns
 from fusee.engine.stored_calls import StoredCallInfo
 from fusee.engine.update_index import UpdateReply
@@ -1213,6 +1219,46 @@ class JournalPageRequest(Request[JournalPage], frozen=True, tag="journal-page"):
         is_unlimited=False,
         feature="the page of a run",
     )
+
+
+ITEM_WAIT_MS_MAX = 20_000
+OFFSET_MAX = (1 << 63) - 1
+
+
+class ReadItemsRequest(Request[ItemPage], frozen=True, tag="read-items"):
+    """Return the next committed entries of a stream, along the chain of a run."""
+
+    workflow_id: Id
+    ordinal: Ordinal | None
+    """The run at whose first entry to begin; with `after`, any run of the same chain."""
+    stream: Name | None
+    """None stands for all streams."""
+    after: Annotated[int, Meta(ge=0, le=OFFSET_MAX)] = 0
+    wait_ms: Annotated[int, Meta(ge=0, le=ITEM_WAIT_MS_MAX)] | None = 0
+    """How long to wait if the chain is open and has no entry to return. None means no limit."""
+    last: Annotated[int, Meta(ge=0)] = 0
+    """Skip all but this many entries of the first run. Those of other streams count too."""
+    is_latest: bool = False
+    """Return only the newest item of the stream in the chain."""
+    hides_data: bool = False
+    """Leave out the encrypted data, because the caller has no key."""
+    is_stored: bool = False
+    """Return groups in place of entries. A worker decrypts them, because its server cannot."""
+
+    traits = Traits(
+        changes=False,
+        generated_id=None,
+        retry="same",
+        level=FormatLevel.STREAMS,
+        user_data="optional",
+        executor="server",
+        is_unlimited=True,
+        feature="reading a stream",
+    )
+
+    def after_page(self, page: ItemPage) -> Self:
+        """Return the request for what follows a page."""
+        return replace(self, ordinal=page.ordinal, after=page.after, last=0)
 
 
 class StatusCountsRequest(Request[StatusCounts], frozen=True, tag="status-counts"):

@@ -70,7 +70,7 @@ if TYPE_CHECKING:
     from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.journal_reader import JournalReader
     from fusee.engine.reports.list_types import QueueInfo, RunCount, RunPage
-    from fusee.engine.reports.page_types import JournalPage, Overview, StatusCounts
+    from fusee.engine.reports.page_types import ItemPage, JournalPage, Overview, StatusCounts
     from fusee.record.kinds import AuditEntry, AuditKind
 
 T = TypeVar("T")
@@ -171,6 +171,7 @@ class LocalDispatcher:
             requests.ResultRequest: self._result,
             requests.ShowRequest: self._show,
             requests.JournalPageRequest: self._journal_page,
+            requests.ReadItemsRequest: self._read_items,
             requests.StatusCountsRequest: self._status_counts,
             requests.OverviewRequest: self._overview,
             requests.NewestRequest: self._newest,
@@ -879,7 +880,7 @@ class LocalDispatcher:
         assert isinstance(answer, bytes)
         return answer
 
-    async def _not_found(
+    async def not_found(
         self, workflow_id: str, ordinal: int | None, *, hides_data: bool = True
     ) -> FuseeError:
         """Return the error for a run that is not there, once that fact is durable."""
@@ -942,7 +943,7 @@ class LocalDispatcher:
             self._check_usable()
             run = journals.find(core.table, workflow_id, ordinal, hides_data=hides_data)
             if run is None:
-                raise await self._not_found(workflow_id, ordinal, hides_data=hides_data)
+                raise await self.not_found(workflow_id, ordinal, hides_data=hides_data)
             if journals.advance(run, hides_data=hides_data):
                 break
             await asyncio.sleep(0)
@@ -951,6 +952,11 @@ class LocalDispatcher:
         await self.committed(core.log.appended if page.info.later_runs else run.last_ticket)
         await self.confirmed()
         return page
+
+    def _read_items(self, request: requests.ReadItemsRequest) -> Coroutine[Any, Any, ItemPage]:
+        from fusee.client.streams import read_items  # A late import (LI-1).
+
+        return read_items(self, request)
 
     async def _overview(self, request: requests.OverviewRequest) -> Overview:
         return await self._search(lambda search: search.overview(*astuple(request)))
@@ -972,7 +978,7 @@ class LocalDispatcher:
         self._check_usable()
         found = self.core.table.find(workflow_id, ordinal)
         if found is None:
-            raise await self._not_found(workflow_id, ordinal, hides_data=hides_data)
+            raise await self.not_found(workflow_id, ordinal, hides_data=hides_data)
         value = read(found)
         await self.committed(_ticket_of(found))
         await self.confirmed()
@@ -1016,7 +1022,7 @@ class LocalDispatcher:
         await self._result(requests.ResultRequest(workflow_id, ordinal))
         last = self.core.table.follow(workflow_id, ordinal)
         if last is None:
-            raise await self._not_found(workflow_id, ordinal)
+            raise await self.not_found(workflow_id, ordinal)
         return await self._result(requests.ResultRequest(workflow_id, last.ordinal + 1))
 
     async def _result(self, request: requests.ResultRequest) -> tuple[int, Closed]:
@@ -1030,7 +1036,7 @@ class LocalDispatcher:
         table, workflow_id, asked = self.core.table, request.workflow_id, request.ordinal
         found = table.find(workflow_id, asked) or table.follow(workflow_id, asked)
         if found is None:
-            raise await self._not_found(workflow_id, asked, hides_data=False)
+            raise await self.not_found(workflow_id, asked, hides_data=False)
         ordinal = asked or found.ordinal
         if found.closed_status not in (None, _CONTINUED) and not request.is_exact:
             found = table.follow(workflow_id, found.ordinal) or found  # It may have been reset.

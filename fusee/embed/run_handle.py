@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast, get_args, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, cast, get_args, overload
 
 from fusee.api.requests import (
     EVERY_POSITION,
@@ -41,9 +41,11 @@ from fusee.sdk.messages import (
 )
 
 if TYPE_CHECKING:
+    from fusee.embed.streams import StreamItem, StreamReader, StreamRestart
     from fusee.engine.reports.describe import JournalEntry, RunInfo
     from fusee.record.codec.payload import Codec
     from fusee.sdk.retry import Duration
+    from fusee.sdk.streams import StreamSource
 
 R = TypeVar("R")
 T = TypeVar("T")
@@ -202,6 +204,86 @@ class Run(Generic[R]):
         payload = b"" if value is None else call_at_level(level, typed.encode, value)
         answer = await self._client.call(QueryRequest(self.id, self.ordinal, typed.name, payload))
         return typed.decode(answer)
+
+    @overload
+    def read(
+        self, stream: StreamSource[T], /, *, after: int | None = None, restarts: Literal[False]
+    ) -> StreamReader[StreamItem[T]]: ...
+    @overload
+    def read(
+        self, stream: StreamSource[T], /, *, after: int | None = None, restarts: bool = True
+    ) -> StreamReader[StreamItem[T] | StreamRestart]: ...
+    @overload
+    def read(
+        self, stream: str, /, *, after: int | None = None, restarts: Literal[False]
+    ) -> StreamReader[StreamItem[Any]]: ...
+    @overload
+    def read(
+        self, stream: str, /, *, after: int | None = None, restarts: bool = True
+    ) -> StreamReader[StreamItem[Any] | StreamRestart]: ...
+    def read(
+        self, stream: StreamSource[Any] | str, /, *, after: int | None = None, restarts: bool = True
+    ) -> StreamReader[Any]:
+        """Return an iterator over a stream's items: `async for item in run.read(tokens)`.
+
+        It yields each durable item once and in order, and waits for further ones, also across a
+        failover. It goes on with the run that continues, resets or retries this one. It ends with
+        the last of those runs, however that ends; `result` says how. The errors come from the
+        iteration.
+
+        Args:
+            stream: The stream's definition, or its name.
+            after: The offset of the last item that you have. The default, or 0, begins with the
+                first item of this run.
+            restarts: Whether to also yield a `StreamRestart` when a step begins again.
+
+        Raises:
+            RunNotFound: There is no such run, or a run with unread items was deleted.
+            ValueError: No item of this chain of runs has the offset `after`.
+            DecodeError: A value does not have the stream's type.
+            KeyMissing: A value is encrypted with a key that this engine lacks.
+        """
+        from fusee.embed.streams import StreamReader  # Late imports (LI-1).
+        from fusee.sdk.streams import stream_of
+
+        return StreamReader(
+            self._client,
+            self.id,
+            self.ordinal,
+            stream_of(stream),
+            after=after,
+            restarts=restarts,
+            follows=self._after,
+        )
+
+    @overload
+    async def latest(self, stream: StreamSource[T], /, *, timeout: Duration | None = None) -> T: ...
+    @overload
+    async def latest(self, stream: str, /, *, timeout: Duration | None = None) -> Any: ...
+    async def latest(
+        self, stream: StreamSource[Any] | str, /, *, timeout: Duration | None = None
+    ) -> Any:
+        """Return the newest durable value of a stream. If it has none yet, wait for the first.
+
+        The value may come from any kept run of the chain that continue-as-new, resets and retries
+        make.
+
+        Args:
+            stream: The stream's definition, or its name.
+            timeout: How long to wait. The default is no limit, and 0 does not wait for a value.
+
+        Raises:
+            TimeoutError: `timeout` has passed. The run itself continues.
+            WorkflowFinished: The run has ended without writing to the stream.
+            RunNotFound: There is no such run.
+            DecodeError: The value does not have the stream's type.
+            KeyMissing: The value is encrypted with a key that this engine lacks.
+        """
+        from fusee.embed.streams import latest  # Late imports (LI-1).
+        from fusee.sdk.streams import stream_of
+
+        typed, timeout_s = stream_of(stream), None if timeout is None else seconds(timeout)
+        return await latest(self._client, self.id, self.ordinal, typed, timeout_s, self._after)
 
     async def cancel(self, reason: str = "") -> None:
         """Ask the run to stop, and return once the request is durable.

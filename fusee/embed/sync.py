@@ -6,7 +6,7 @@ until that returns.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Self, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, Self, TypeVar, overload
 
 from fusee.base.durations import seconds
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, UpdateRejected
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from fusee.embed.run_handle import Run, SignalDropped
     from fusee.embed.run_list import RunList
     from fusee.embed.schedules import SyncSchedules
+    from fusee.embed.streams import StreamItem, StreamRestart, SyncStreamReader
     from fusee.embed.update_handle import UpdateHandle
     from fusee.engine.command_types import OnConflict, Reuse
     from fusee.engine.reports.describe import JournalEntry, RunInfo, RunListRow
@@ -32,6 +33,7 @@ if TYPE_CHECKING:
     from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.queues import Queue
     from fusee.sdk.retry import Duration
+    from fusee.sdk.streams import StreamSource
     from fusee.sdk.workflow import Workflow
 
 P = ParamSpec("P")
@@ -301,6 +303,39 @@ class SyncRun(Generic[R]):
         """Ask the run a question; see `Run.query`."""
         ask: Callable[[Any, Any], Awaitable[Any]] = self._run.query
         return self._bridge.call(lambda: ask(query, value))
+
+    @overload
+    def read(
+        self, stream: StreamSource[T], /, *, after: int | None = None, restarts: Literal[False]
+    ) -> SyncStreamReader[StreamItem[T]]: ...
+    @overload
+    def read(
+        self, stream: StreamSource[T], /, *, after: int | None = None, restarts: bool = True
+    ) -> SyncStreamReader[StreamItem[T] | StreamRestart]: ...
+    @overload
+    def read(
+        self, stream: str, /, *, after: int | None = None, restarts: Literal[False]
+    ) -> SyncStreamReader[StreamItem[Any]]: ...
+    @overload
+    def read(
+        self, stream: str, /, *, after: int | None = None, restarts: bool = True
+    ) -> SyncStreamReader[StreamItem[Any] | StreamRestart]: ...
+    def read(
+        self, stream: Any, /, *, after: int | None = None, restarts: bool = True
+    ) -> SyncStreamReader[Any]:
+        """Return an iterator over a stream's items; see `Run.read`."""
+        from fusee.embed.streams import SyncStreamReader  # A late import (LI-1).
+
+        reader = self._run.read(stream, after=after, restarts=restarts)
+        return SyncStreamReader(reader, self._bridge)
+
+    @overload
+    def latest(self, stream: StreamSource[T], /, *, timeout: Duration | None = None) -> T: ...
+    @overload
+    def latest(self, stream: str, /, *, timeout: Duration | None = None) -> Any: ...
+    def latest(self, stream: Any, /, *, timeout: Duration | None = None) -> Any:
+        """Return the newest value of a stream, or wait for the first; see `Run.latest`."""
+        return self._bridge.call(lambda: self._run.latest(stream, timeout=timeout))
 
     def cancel(self, reason: str = "") -> None:
         """Ask the run to stop; see `Run.cancel`."""

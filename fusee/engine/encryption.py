@@ -133,9 +133,14 @@ def no_key_hold(run: RunState) -> Hold:
 
 def unreadable_error(run: RunState | FinishedRun, unreadable: Unreadable) -> PayloadError:
     """Return the error for a call that needs a value which could not be decrypted."""
-    key_id = unreadable.key_id
-    data = f"run {run.workflow_id}/{run.ordinal} has data that is encrypted with key {key_id}"
-    if unreadable.is_damaged:
+    run_key = f"{run.workflow_id}/{run.ordinal}"
+    return key_error(run_key, unreadable.key_id, is_damaged=unreadable.is_damaged)
+
+
+def key_error(run_key: str, key_id: str, *, is_damaged: bool) -> PayloadError:
+    """Like `unreadable_error`, for a caller that has neither the run nor the placeholder."""
+    data = f"run {run_key} has data that is encrypted with key {key_id}"
+    if is_damaged:
         return DecodeError(
             f"{data} and fails authentication: its records were changed, or belong to another"
             " run. Restore the directory from a backup"

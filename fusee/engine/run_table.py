@@ -316,6 +316,39 @@ class RunTable:
         self.on_recalled(run)
         return run
 
+    # ------------------------------------------------------------ looking without loading
+
+    def _in_memory(self, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
+        run = self._latest.get(workflow_id)
+        if run is None or run.ordinal != ordinal:
+            return self._older.get((workflow_id, ordinal))
+        return run
+
+    def committed_status(self, workflow_id: str, ordinal: int) -> int | None:
+        """Return the status of a run, in which only a committed end counts; None if it is not kept.
+
+        This reads no journal.
+        """
+        run = self._in_memory(workflow_id, ordinal)
+        if run is not None:
+            return run.closed_status if type(run) is FinishedRun else Status.RUNNING
+        row = None if self.is_gone(workflow_id, ordinal) else self.index.row(workflow_id, ordinal)
+        return None if row is None else row.status
+
+    def peek_last_ordinal(self, workflow_id: str) -> int:
+        """Like `last_ordinal`, but read no journal."""
+        if (run := self._latest.get(workflow_id)) is not None:
+            return run.ordinal
+        return max(self.index.last_ordinal(workflow_id), self.last_gone(workflow_id))
+
+    def peek(self, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
+        """Like `find`, but a stored run stays out of memory: the result is a copy for reading."""
+        run = self._in_memory(workflow_id, ordinal)
+        if run is not None or self.is_gone(workflow_id, ordinal):
+            return run
+        stored = self.index.find(workflow_id, ordinal)
+        return None if stored is None else _copy(stored, self)
+
     # ------------------------------------------------------------ streams
 
     def open_tail(self) -> ItemTail:
@@ -458,9 +491,7 @@ class RunTable:
 
         The table ignores the store's copy of the run until the store has applied `op` (RS-15).
         """
-        run = self._latest.get(workflow_id)
-        if run is None or run.ordinal != ordinal:
-            run = self._older.get((workflow_id, ordinal))
+        run = self._in_memory(workflow_id, ordinal)
         if run is not None:
             if run.closed_status is None:
                 raise DamagedTable(

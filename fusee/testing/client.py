@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
-from fusee.api.requests import Request, ResultRequest
+from fusee.api.requests import ReadItemsRequest, Request, ResultRequest
 from fusee.base.durations import to_us
 from fusee.base.errors import AlreadyFinished, AlreadyRunning, EngineStopped, QueryFailed
 from fusee.base.format_levels import NEWEST_LEVEL
@@ -154,9 +154,12 @@ class SimClient:
         """Execute a request. For the scenario, retry it after each process crash."""
         world = self._world
         own = _own_engine(world, "a method of a run handle")
+        asked: object = request
+        if isinstance(asked, ReadItemsRequest) and asked.wait_ms:
+            # A reader that asks again every few seconds would hide that a scenario is stuck.
+            request = replace(request, wait_ms=None)
         if own is not None:
             return await own.runtime.client.call(request)
-        asked: object = request
         if isinstance(asked, ResultRequest) and asked.timeout_s is not None:
             return cast("T", await self._result_within(asked, asked.timeout_s))
         if request.traits.generated_id is not None:

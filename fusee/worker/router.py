@@ -12,13 +12,13 @@ from __future__ import annotations
 import asyncio
 from contextlib import nullcontext
 from functools import partial
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
 
 from fusee.api.encryption import REASON_DROPPED
 from fusee.api.envelopes import Unread
-from fusee.api.requests import ListStoredCallsRequest, OutcomesRequest
+from fusee.api.requests import ListStoredCallsRequest, OutcomesRequest, ReadItemsRequest
 from fusee.base.errors import KeyMissing, NoQuorum, OutcomeUnknown, PayloadTooLarge
 from fusee.base.limits import (
     FORWARDED_CALL_BYTES_MAX,
@@ -32,6 +32,7 @@ from fusee.client.encryption import encode_message, forward
 from fusee.client.forwarding import RequestLost, TooManyRequests, value_of
 from fusee.client.retries import CALL_S, REPEAT, RetryingCaller
 from fusee.client.stored_calls import STORES, store_call
+from fusee.client.streams import opened
 from fusee.client.waiters import fail_in_batches
 from fusee.wire.body import body_decoder
 from fusee.wire.calls import CallReply
@@ -126,6 +127,9 @@ class WorkerRouter(RetryingCaller):
         sent = request.at_level(core.log.format_level)
         code = sent.needed_code
         send = partial(self._send, workflow_id, code, until_s is None)
+        if isinstance(reading := cast("object", sent), ReadItemsRequest):
+            reply = value_of(await send(replace(reading, is_stored=True)))
+            return cast("T", opened(reading.result_of(reply), core.table, reading))
         if workflow_id is None and code is None:  # These are for the server, and have no user data.
             return request.result_of(value_of(await send(sent)))
         try:

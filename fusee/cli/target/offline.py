@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from fusee.admin.messages import AskRun, AskTree
     from fusee.engine.reports.describe import JournalEntry, RunInfo
     from fusee.engine.reports.journal_reader import JournalReader
-    from fusee.engine.reports.page_types import JournalPage
+    from fusee.engine.reports.page_types import ItemPage, JournalPage
     from fusee.engine.run_state import FinishedRun, RunState
     from fusee.engine.run_table import RunTable
     from fusee.offline.runs import OfflineRuns
@@ -124,6 +124,8 @@ class OfflineCaller:
                 return lambda runs: _describe(runs.table, show)
             case requests.JournalPageRequest() as page:
                 return lambda runs: self._page(runs.table, page, now_us)
+            case requests.ReadItemsRequest() as reading:
+                return lambda runs: _read_items(runs.table, reading)
             case _:
                 return None
 
@@ -180,6 +182,17 @@ def _not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNot
         table, "run", [audit_trail.subject_of("run", run)]
     ).values()
     return audit_trail.with_deletion(error, run, audit_trail.events_of(entries, table.codec.cipher))
+
+
+def _read_items(table: RunTable, request: requests.ReadItemsRequest) -> ItemPage:
+    """Answer without a wait, because nothing writes to the directory."""
+    from fusee.client.streams import find_items, opened  # A list must not import these.
+    from fusee.engine.streams.read import MissingRun
+
+    try:
+        return opened(find_items(table, request), table, request)
+    except MissingRun as missing:
+        raise _not_found(table, request.workflow_id, missing.ordinal) from None
 
 
 def _describe(table: RunTable, request: requests.ShowRequest) -> tuple[RunInfo, list[JournalEntry]]:

@@ -46,6 +46,41 @@ class JournalPage(msgspec.Struct, frozen=True):
     """The position of the operation that failed the run or holds it up, or 0 if there is none."""
 
 
+class ItemEntry(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """An item of a stream, as JSON, or a restart marker. `position` is 0 for workflow code."""
+
+    offset: int
+    ordinal: int
+    stream: str
+    position: int
+    attempt: int
+    value: bytes | None
+    """None for a restart marker, and empty for the value None."""
+
+
+class ItemPage(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The next entries of a chain's streams. It may have none although more follow."""
+
+    ordinal: int
+    after: int
+    """The run and the offset with which the reader goes on."""
+    status: int = 0
+    """The `Status` with which the chain has ended, if no entry follows this page; otherwise 0."""
+    has_more: bool = False
+    """Whether the next request would not have to wait."""
+    streams: list[str] = []
+    """The names of the run's streams, if the request is for all of them."""
+    entries: list[ItemEntry] = []
+    begin: int = 0
+    groups: list[tuple[int, bytes]] = []
+    """In a stored page, the records with the entries from `begin + 1` to `after`. Each group comes
+    with the offset that precedes it."""
+    unreadable: str = ""
+    """The ID of a key, if values could not be decrypted and are placeholders for display (EN-5)."""
+    is_damaged: bool = False
+    """Whether they fail authentication although that key is there."""
+
+
 class StatusCounts(msgspec.Struct, frozen=True):
     """The number of runs with each status, and of held runs with each reason."""
 

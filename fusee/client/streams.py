@@ -1,0 +1,119 @@
+"""Answer a reader of streams, on the primary or the server: at once, or at the next commit.
+
+The engine keeps nothing for a reader between two requests, and only a callback during one (IT-8).
+"""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+
+from fusee.base.errors import Overloaded
+from fusee.base.limits import WAITING_CALLS_MAX
+from fusee.engine.streams.read import MissingRun, find_latest, find_page, open_page
+from fusee.record.encryption.turns import NO_KEYS
+
+if TYPE_CHECKING:
+    from fusee.api.requests import ReadItemsRequest
+    from fusee.base.errors import FuseeError
+    from fusee.base.ids import Ticket
+    from fusee.engine.core import Core
+    from fusee.engine.reports.page_types import ItemPage
+    from fusee.engine.run_table import RunTable
+
+T = TypeVar("T")
+
+
+class Dispatcher(Protocol):
+    """What this module needs of a `LocalDispatcher`."""
+
+    core: Core
+
+    def check_usable(self) -> None:
+        """See `LocalDispatcher.check_usable`."""
+
+    def answer(self, future: asyncio.Future[Any], value: object) -> None:
+        """See `LocalDispatcher.answer`."""
+
+    async def wait_for(self, future: asyncio.Future[T]) -> T:
+        """See `LocalDispatcher.wait_for`."""
+        ...
+
+    async def committed(self, ticket: Ticket) -> None:
+        """See `LocalDispatcher.committed`."""
+
+    async def confirmed(self) -> None:
+        """See `LocalDispatcher.confirmed`."""
+
+    async def not_found(self, workflow_id: str, ordinal: int | None) -> FuseeError:
+        """See `LocalDispatcher.not_found`."""
+        ...
+
+
+def find_items(table: RunTable, request: ReadItemsRequest) -> ItemPage:
+    """Return the stored page that answers a request now. Raises `MissingRun` or `ValueError`."""
+    workflow_id, ordinal, stream = request.workflow_id, request.ordinal, request.stream
+    if not request.is_latest:
+        return find_page(table, workflow_id, ordinal, stream, request.after, request.last)
+    if stream is None:
+        raise ValueError("the request for the newest item names no stream")
+    return find_latest(table, workflow_id, ordinal, stream)
+
+
+def opened(page: ItemPage, table: RunTable, request: ReadItemsRequest) -> ItemPage:
+    """Return a stored page in the form that a request asks for."""
+    if request.is_stored:
+        return page
+    codec = NO_KEYS if request.hides_data else table.codec
+    return open_page(page, request.workflow_id, request.stream, codec)
+
+
+async def read_items(local: Dispatcher, request: ReadItemsRequest) -> ItemPage:
+    """Execute a `ReadItemsRequest`."""
+    core, loop = local.core, asyncio.get_running_loop()
+    may_wait = request.wait_ms != 0
+    until_s = loop.time() + request.wait_ms / 1000 if request.wait_ms else None
+    while True:
+        local.check_usable()
+        try:
+            page = find_items(core.table, request)
+        except MissingRun as missing:
+            raise await local.not_found(request.workflow_id, missing.ordinal) from None
+        except ValueError:
+            await local.confirmed()  # A later primary may have given the offset out.
+            raise
+        if page.groups or page.has_more or page.status or not may_wait:
+            break
+        if page.ordinal != request.ordinal:
+            # Stay with this chain, whatever else its ID starts meanwhile.
+            await local.committed(core.log.appended)
+            local.check_usable()
+            await local.confirmed()
+            request = request.after_page(page)
+        else:
+            may_wait = await _wait(local, request, until_s)
+    # Items are committed and never change. All else that a page says is state (G-5, CA-2).
+    if not page.groups or page.status or request.is_latest or request.ordinal is None:
+        await local.committed(core.log.appended)
+        await local.confirmed()
+    elif page.has_more:
+        await asyncio.sleep(0)  # A reader of a long stream must not keep the event loop.
+    return opened(page, core.table, request)
+
+
+async def _wait(local: Dispatcher, request: ReadItemsRequest, until_s: float | None) -> bool:
+    """Wait for the stream's next entry or the run's end. Return False if the time is over first."""
+    tail, loop = local.core.table.open_tail(), asyncio.get_running_loop()
+    if tail.waiter_count >= WAITING_CALLS_MAX:
+        raise Overloaded(f"{WAITING_CALLS_MAX:,} readers already wait for items; try again later")
+    future: asyncio.Future[bool] = loop.create_future()
+    wake = partial(local.answer, future, True)
+    timer = None if until_s is None else loop.call_at(until_s, local.answer, future, False)
+    tail.add_waiter(request.workflow_id, request.stream, wake)
+    try:
+        return await local.wait_for(future)
+    finally:
+        tail.remove_waiter(request.workflow_id, request.stream, wake)
+        if timer is not None:
+            timer.cancel()

@@ -1,0 +1,276 @@
+"""Find a page of committed items in the run store and in the tail (IT-7).
+
+Finding needs no key, and gives a page of stored groups. `open_page` turns those into entries, in a
+process that has the key. No run is loaded. A journal is read only to learn whether a run continues
+another that has not ended by continue-as-new.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from itertools import chain
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from fusee.base.limits import KIB
+from fusee.engine.reports.page_types import ItemEntry, ItemPage
+from fusee.engine.run_state import records_of
+from fusee.journal.prefix import Prefix
+from fusee.record.encryption.turns import Unreadable
+from fusee.record.group import group_head
+from fusee.record.items import StreamTotals, decode_values, offset_of, place_of
+from fusee.record.kinds import ItemsWritten, Status
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from fusee.engine.run_table import RunTable
+    from fusee.record.encryption.turns import TurnCodec
+
+PAGE_BYTES = 16 * KIB
+"""A page ends with the group that reaches this size. A reader holds one page."""
+SCAN_BYTES = 128 * KIB
+"""A page also ends when the groups of other streams reach this size."""
+RUNS_MAX = 32
+"""How many runs of a chain one call visits."""
+_NO_ITEMS = StreamTotals()
+
+
+class MissingRun(Exception):
+    """The run that a reader needs does not exist; see `lookup.not_found`."""
+
+    def __init__(self, ordinal: int | None) -> None:
+        super().__init__(ordinal)
+        self.ordinal = ordinal
+
+
+def find_page(
+    table: RunTable,
+    workflow_id: str,
+    ordinal: int | None,
+    stream: str | None,
+    after: int,
+    last: int = 0,
+) -> ItemPage:
+    """Return the next entries of a chain; see `ReadItemsRequest` for the arguments.
+
+    Raises `MissingRun`, and `ValueError` for an offset that the chain has not given out.
+    """
+    if after:
+        ordinal, number = _place_in_chain(table, workflow_id, ordinal, after)
+    else:
+        ordinal, number = ordinal or _newest(table, workflow_id), 0
+    for _ in range(RUNS_MAX):
+        totals = table.stream_totals(workflow_id, ordinal) or _NO_ITEMS
+        page = _page_of_run(table, workflow_id, ordinal, totals, stream, number, last)
+        # Ask this last: the store's thread may delete the run while its items are read.
+        status = table.committed_status(workflow_id, ordinal)
+        if status is None:
+            raise MissingRun(ordinal)
+        if number > totals.count:
+            raise _bad_offset(workflow_id, after)
+        if not status or page.has_more:
+            return page
+        if status != Status.CONTINUED and not _is_chain(table, workflow_id, ordinal, ordinal + 1):
+            return replace(page, status=status)
+        if page.groups:
+            return replace(page, has_more=True)
+        ordinal, number, last = ordinal + 1, 0, 0
+        if status != Status.CONTINUED and (
+            markers := _restarts(table, workflow_id, ordinal, totals, stream)
+        ):
+            return ItemPage(ordinal, offset_of(ordinal, 0), has_more=True, entries=markers)
+    return ItemPage(ordinal, offset_of(ordinal, 0), has_more=True)
+
+
+def find_latest(table: RunTable, workflow_id: str, ordinal: int | None, stream: str) -> ItemPage:
+    """Return a page with the newest item of a stream in a chain, if any. Raises `MissingRun`."""
+    newest = _newest(table, workflow_id)
+    if ordinal is not None and ordinal > newest:
+        raise MissingRun(ordinal)
+    if ordinal not in (None, newest) and not _is_chain(table, workflow_id, ordinal, newest):
+        found = table.newest_of_chain(workflow_id, ordinal)
+        newest = ordinal if found is None else found.ordinal
+    page = ItemPage(newest, 0)
+    source = _last_run_with(table, workflow_id, stream, newest)
+    if source == newest or (source and _is_chain(table, workflow_id, source, newest)):
+        totals = table.stream_totals(workflow_id, source) or _NO_ITEMS
+        if (info := totals.streams.get(stream)) is not None:
+            base, number = offset_of(source, 0), info.newest
+            for before, group in _groups(table, workflow_id, source, number - 1):
+                begin, groups = base + number - 1, [(base + before, group)]
+                page = ItemPage(newest, base + number, begin=begin, groups=groups)
+                break
+    status = table.committed_status(workflow_id, newest)
+    if status is None or status == Status.CONTINUED:
+        raise MissingRun(newest + (status is not None))
+    return replace(page, status=status)
+
+
+def open_page(page: ItemPage, workflow_id: str, stream: str | None, codec: TurnCodec) -> ItemPage:
+    """Return a page with entries in place of its groups."""
+    if not page.groups:
+        return page
+    ordinal = place_of(page.begin)[0]
+    head, begin, end = group_head(workflow_id, ordinal), page.begin, page.after
+    entries: list[ItemEntry] = []
+    unreadable: Unreadable | None = None
+    for before, group in page.groups:
+        offset = before
+        for record in codec.decode(head, group):
+            assert type(record) is ItemsWritten, "the group has the mark ITEMS"
+            first, offset = offset + 1, offset + (record.count or 1)
+            if offset <= begin or first > end or stream not in (None, record.stream):
+                continue
+            values: list[bytes] | list[None] = [None]
+            if type(record.values) is Unreadable:
+                unreadable, values = record.values, [bytes(record.values)] * record.count
+            elif record.count:
+                values = decode_values(record.values)
+            writer = ordinal, record.stream, record.position, record.attempt
+            entries += [
+                ItemEntry(at, *writer, values[at - first])
+                for at in range(max(first, begin + 1), min(offset, end) + 1)
+            ]
+    if unreadable is not None:
+        page = replace(page, unreadable=unreadable.key_id, is_damaged=unreadable.is_damaged)
+    return replace(page, groups=[], entries=entries)
+
+
+# ---------------------------------------------------------------- one run
+
+
+def _page_of_run(
+    table: RunTable,
+    workflow_id: str,
+    ordinal: int,
+    totals: StreamTotals,
+    stream: str | None,
+    number: int,
+    last: int,
+) -> ItemPage:
+    """Return the groups that may have entries of a stream beyond `number`."""
+    if stream is None:
+        end = totals.count
+    elif (info := totals.streams.get(stream)) is None:
+        end = 0
+    else:
+        number, end = max(number, info.first - 1), info.last
+    if last:
+        number = max(number, end - last)
+    base, reached = offset_of(ordinal, 0), totals.count
+    groups: list[tuple[int, bytes]] = []
+    if number < end:
+        name, taken_bytes, skipped_bytes = (stream or "").encode(), 0, 0
+        for before, group in _groups(table, workflow_id, ordinal, number):
+            if before >= end:
+                break
+            if taken_bytes >= PAGE_BYTES or skipped_bytes >= SCAN_BYTES:
+                reached = before
+                break
+            if name in group:  # Names are never encrypted. `open_page` compares them exactly.
+                groups.append((base + before, group))
+                taken_bytes += len(group)
+            else:
+                skipped_bytes += len(group)
+    names = list(totals.streams) if stream is None else []
+    return ItemPage(ordinal, base + reached, 0, reached < end, names, [], base + number, groups)
+
+
+def _groups(
+    table: RunTable, workflow_id: str, ordinal: int, after: int
+) -> Iterator[tuple[int, bytes]]:
+    """Like `StoredItems.groups`, but go on with the tail."""
+    tail = None if table.tail is None else table.tail.find(workflow_id, ordinal)
+    if (tail is None or after < tail.counts[0]) and (stored := table.index.items) is not None:
+        for found in stored.groups(workflow_id, ordinal, after):
+            if tail is not None and found[0] >= tail.counts[0]:
+                break
+            yield found
+    if tail is not None:
+        for index in range(max(0, bisect_right(tail.counts, after) - 1), len(tail.groups)):
+            yield tail.counts[index], tail.groups[index]
+
+
+# ---------------------------------------------------------------- chains
+
+
+def _newest(table: RunTable, workflow_id: str) -> int:
+    ordinal = table.peek_last_ordinal(workflow_id)
+    if not ordinal:
+        raise MissingRun(None)
+    return ordinal
+
+
+def _place_in_chain(
+    table: RunTable, workflow_id: str, asked: int | None, offset: int
+) -> tuple[int, int]:
+    """Return the run and the number of an offset, which must belong to the chain of `asked`."""
+    ordinal, number = place_of(offset)
+    if ordinal != asked:
+        if ordinal > _newest(table, workflow_id):
+            raise _bad_offset(workflow_id, offset)
+        is_kept = table.committed_status(workflow_id, ordinal) is not None
+        if asked and is_kept and not _is_chain(table, workflow_id, *sorted((asked, ordinal))):
+            raise ValueError(
+                f"the offset {offset} belongs to run {workflow_id}/{ordinal}, which is not in one"
+                f" chain with run {asked}; read that run from its beginning, without an offset"
+            )
+    return ordinal, number
+
+
+def _bad_offset(workflow_id: str, offset: int) -> ValueError:
+    return ValueError(
+        f"no item of {workflow_id!r} has the offset {offset}; pass the offset of an item that you"
+        " have read from this ID, or none to read from the beginning"
+    )
+
+
+def _is_chain(table: RunTable, workflow_id: str, earlier: int, later: int) -> bool:
+    """Return whether a run continues, resets or retries an earlier one, directly or not."""
+    between = range(earlier, later)
+    if len(between) <= RUNS_MAX and all(
+        table.committed_status(workflow_id, ordinal) == Status.CONTINUED for ordinal in between
+    ):
+        return True
+    run = table.peek(workflow_id, later)
+    return run is not None and run.first_ordinal <= earlier
+
+
+def _last_run_with(table: RunTable, workflow_id: str, stream: str, newest: int) -> int:
+    """Return the highest ordinal up to `newest` whose run is kept and has an item of a stream."""
+    tails = {} if table.tail is None else table.tail.runs.get(workflow_id, {})
+    in_tail = [
+        ordinal
+        for ordinal, tail in tails.items()
+        if ordinal <= newest
+        and (info := tail.totals.streams.get(stream)) is not None
+        and info.newest
+        and not table.is_gone(workflow_id, ordinal)
+    ]
+    stored, below = table.index.items, newest + 1
+    if newest in in_tail or stored is None:
+        return max(in_tail, default=0)
+    while table.is_gone(workflow_id, below := stored.last_run_with(workflow_id, stream, below)):
+        pass
+    return max([below, *in_tail])
+
+
+def _restarts(
+    table: RunTable, workflow_id: str, ordinal: int, previous: StreamTotals, stream: str | None
+) -> list[ItemEntry]:
+    """Return the markers for the streams of steps that a reset or a retry runs again (IT-9)."""
+    streams = {name: info for name, info in previous.streams.items() if stream in (None, name)}
+    if not any(info.position_max for info in streams.values()):
+        return []
+    source, run = table.peek(workflow_id, ordinal - 1), table.peek(workflow_id, ordinal)
+    if source is None or run is None or (reset := run.reset) is None:
+        return []
+    unfinished = Prefix(list(chain.from_iterable(records_of(source))), reset).unfinished
+    position = min([reset.position, *(call.position for call in unfinished)])
+    return [
+        ItemEntry(offset_of(ordinal, 0), ordinal, name, position, 1, None)
+        for name, info in streams.items()
+        if info.position_max >= position
+    ]
