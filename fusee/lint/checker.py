@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.lint.finding import Finding, Rule
-from fusee.lint.rules import awaits, calls, loop_variables, patches, set_order
+from fusee.lint.rules import awaits, calls, loop_variables, patches, replay_branches, set_order
 from fusee.lint.sources import Module, Project, python_files
 from fusee.lint.workflow_code import workflow_functions
 
@@ -15,7 +15,14 @@ if TYPE_CHECKING:
     from collections.abc import Iterable
     from pathlib import Path
 
-_CHECKS = (calls.check, set_order.check, awaits.check, loop_variables.check, patches.check)
+_CHECKS = (
+    calls.check,
+    set_order.check,
+    awaits.check,
+    loop_variables.check,
+    patches.check,
+    replay_branches.check,
+)
 
 
 class CheckReport(msgspec.Struct, frozen=True):

@@ -25,6 +25,7 @@ class Rule(StrEnum):
     MISSING_RETURN = "missing-return"
     LOOP_VARIABLE = "loop-variable"
     REPEATED_PATCH = "repeated-patch"
+    REPLAY_BRANCH = "replay-branch"
     UNREADABLE = "unreadable"
 
 

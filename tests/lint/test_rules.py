@@ -60,6 +60,21 @@ BODIES = {
         await capture()  # ! repeated-patch
         has_tax()  # ! repeated-patch
     """,
+    "branches on a replay": """
+        if not ctx.is_replaying:  # ! replay-branch
+            await ctx.step(fetch, "a")
+        began = None if ctx.is_replaying else ctx.now()  # ! replay-branch
+        if not ctx.is_replaying:
+            print(began)
+            ctx.set_status_text("began")
+        def count():
+            if fusee.current_context().is_replaying:
+                return
+            print("counted")
+        if ctx.is_replaying:  # ! replay-branch
+            return
+        await pause(ctx)
+    """,
     "correct patches": """
         async def bill():
             if ctx.patched("fee"):
