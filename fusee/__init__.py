@@ -109,7 +109,7 @@ if TYPE_CHECKING:
     from fusee.sdk.messages import Query, Signal, Update
     from fusee.sdk.op import Op
     from fusee.sdk.ops.children import Child
-    from fusee.sdk.ops.completion import Completion
+    from fusee.sdk.ops.completion import Answer, Completion
     from fusee.sdk.ops.search import SearchKey
     from fusee.sdk.ops.updates import UpdateHandler
     from fusee.sdk.queues import Queue
@@ -125,6 +125,7 @@ __all__ = [
     "AcknowledgedDataLost",
     "AlreadyFinished",
     "AlreadyRunning",
+    "Answer",
     "At",
     "Backlogged",
     "BackupConfig",
@@ -281,7 +282,7 @@ _HOMES = {
     "fusee.sdk.queues": ("Queue",),
     "fusee.embed.queues": ("Queues", "SyncQueues"),
     "fusee.sdk.ops.children": ("Child",),
-    "fusee.sdk.ops.completion": ("Completion",),
+    "fusee.sdk.ops.completion": ("Answer", "Completion"),
     "fusee.sdk.retry": ("Retry",),
     "fusee.sdk.ops.search": ("SearchKey",),
     "fusee.embed.schedules": ("Schedules", "SyncSchedules"),

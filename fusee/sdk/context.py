@@ -518,7 +518,8 @@ class Context:
             value_type: The type of the value, as an annotation. `engine.complete` refuses others.
             start: A function that gets a `Completion` and sends its token to whoever will answer.
                 It runs like a step: after a crash it may be called again, with the same token, and
-                the options of `@step` and `ctx.options` apply to it. Its result is ignored.
+                the options of `@step` and `ctx.options` apply to it. If it knows the value already,
+                it returns `Answer(value)`. Any other result is ignored.
             timeout: How long to wait, counted from this call. The default is no limit.
             heartbeat: The longest time for which the token's holder may go without calling
                 `engine.heartbeat`, counted from the return of `start`.

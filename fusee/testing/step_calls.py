@@ -21,6 +21,7 @@ from fusee.base.errors import PayloadError
 from fusee.base.exceptions import add_note
 from fusee.engine.reports.describe import text_of
 from fusee.sdk.current import current_step
+from fusee.sdk.ops.completion import Answer
 from fusee.sdk.step import spec_of
 from fusee.testing.cold_process import ColdRegistry, as_current_class
 from fusee.testing.stubs import StubCall, place_of, snapshot_of
@@ -165,6 +166,8 @@ class _StepCall:
         self.process.point("after-call")
         if self._stub is None or not self._is_foreign:
             return answer
+        if self.step.task.call.finish is not None and not isinstance(answer, Answer):
+            return None  # Any other result of a start function is ignored.
         return self._theirs.result.decode(self._ours.result.encode(answer))
 
     def _raised(self, error: BaseException) -> None:

@@ -5,8 +5,9 @@
                          └──┘ retries, as for a step
 
 The start function runs like a step's. Its return is recorded as `CompletionStarted`, which is not
-an outcome. Every outcome is recorded as soon as it is decided, even a cancellation, so the journal
-alone tells whether a token is still valid (CP-2). `commands.complete` handles the callers' side.
+an outcome. If it returns an answer, that is the outcome instead (CP-6). Every outcome is recorded
+as soon as it is decided, even a cancellation, so the journal alone tells whether a token is still
+valid (CP-2). `commands.complete` handles the callers' side.
 """
 
 from __future__ import annotations
@@ -28,6 +29,9 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import PendingCompletion, PendingOp
     from fusee.engine.run_state import RunState
+
+_ANSWER_HEAD = b'{"value":'
+"""Begins the JSON of an `Answer`, as the codec of a start function's annotation writes it too."""
 
 
 class CompletionHandler(OpHandler):
@@ -96,21 +100,37 @@ def record_outcome(core: Core, run: RunState, outcome: OpResult) -> None:
         core.queue(run)
 
 
+def with_answer(payload: bytes) -> bytes:
+    """Return the result of a start function that has answered. Any other has an empty result."""
+    return _ANSWER_HEAD + (payload or b"null") + b"}"
+
+
+def answer_in(result: bytes) -> bytes | None:
+    """Invert `with_answer`. Return None if the start function has not answered."""
+    if not result:
+        return None
+    payload = result[len(_ANSWER_HEAD) : -1]
+    return b"" if payload == b"null" else payload
+
+
 def finish_start(core: Core, run: RunState, ended: OpResult | AttemptFailed) -> None:
     """Record how an attempt of a start function has ended."""
     position = ended.position
     if isinstance(ended, AttemptFailed):
         core.append(run, [ended])
         run.attempts[position] = ended
-    elif ended.outcome is Outcome.VALUE:
+    elif ended.outcome is not Outcome.VALUE:
+        record_outcome(core, run, ended)
+        return
+    elif (answer := answer_in(ended.payload)) is not None:
+        record_outcome(core, run, OpResult(position, Outcome.VALUE, answer, attempt=ended.attempt))
+        return
+    else:
         record = CompletionStarted(position, core.log.now_us(), run.ordinal)
         core.append(run, [record])
         if run.completions is None:
             run.completions = {}
         run.completions[position] = record
-    else:
-        record_outcome(core, run, ended)
-        return
     core.wake()
     program = run.program
     # Otherwise the end of the next replay arms the timer.

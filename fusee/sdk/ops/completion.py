@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-import copy
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+
+import msgspec
 
 from fusee.base.durations import to_us
 from fusee.base.errors import CompletionClosed, DecodeError
 from fusee.base.names import check_name
 from fusee.engine.commands.complete import CHECK_QUERY
-from fusee.engine.ops.completion import finish_start
-from fusee.record.codec.payload import codec_for, register_classes
+from fusee.engine.ops.completion import answer_in, finish_start, with_answer
+from fusee.record.codec.payload import Codec, codec_for, register_classes
 from fusee.record.codec.plan import JsonSource
 from fusee.record.completion_token import SECRET_BYTES, CompletionInput, decode_input
 from fusee.record.kinds import OpKind, Outcome
@@ -53,6 +54,16 @@ class Completion(Generic[T]):
         return "Completion(...)"  # The token must not reach a log.
 
 
+class Answer(msgspec.Struct, Generic[T], frozen=True):
+    """What a start function returns to complete its operation at once: `return Answer(value)`.
+
+    Attributes:
+        value: The operation's result. It must have the type that `ctx.await_completion` was given.
+    """
+
+    value: T
+
+
 register_classes(Completion, where="Completion")  # For start functions without annotations.
 
 
@@ -89,7 +100,7 @@ def call_completion(
     """Schedule a completion. Every argument is checked before anything is recorded."""
     check_name(name, what="name of a completion")
     codec = codec_for(value_type, where=f"the value of completion '{name}'")
-    spec = _start_spec(start)
+    spec = _start_spec(start, codec)
     spec.signature.encode_call((Completion[Any](""),), {})
     if spec.read_only if options.read_only is None else options.read_only:
         raise ValueError(
@@ -132,18 +143,35 @@ def check_value(activation: Activation, query_name: str, payload: bytes) -> None
     op.codec.decode_from(JsonSource.OPERATOR, payload)
 
 
-def _start_spec(start: Callable[..., object]) -> StepSpec:
-    """Return the spec of a start function. Unlike a step's result, its result is discarded."""
+def _start_spec(start: Callable[..., object], codec: Codec) -> StepSpec:
+    """Return the spec of a start function whose completion has values of `codec`."""
     own, spec = spec_of(start), object.__new__(StepSpec)
     for slot in StepSpec.__slots__:
         setattr(spec, slot, getattr(own, slot))
-    spec.result = _DISCARD
+    spec.result = cast("Codec", _StartResult(codec))
     return spec
 
 
-def _discard(value: object) -> tuple[bytes, None]:
-    return b"", None
+class _StartResult:
+    """The codec of a start function's result. It keeps an `Answer`, and discards anything else."""
 
+    __slots__ = ("_codec",)
 
-_DISCARD = copy.copy(codec_for(None, where="the result of a start function"))
-_DISCARD.roundtrip = _discard
+    def __init__(self, codec: Codec) -> None:
+        self._codec = codec
+
+    def roundtrip(self, result: object) -> tuple[bytes, Answer[Any] | None]:
+        """See `Codec`."""
+        if not isinstance(result, Answer):
+            return b"", None
+        payload, value = self._codec.roundtrip(cast("Answer[Any]", result).value)
+        return with_answer(payload), Answer(value)
+
+    def encode(self, result: object) -> bytes:
+        """See `Codec`."""
+        return self.roundtrip(result)[0]
+
+    def decode(self, data: bytes) -> Answer[Any] | None:
+        """See `Codec`."""
+        payload = answer_in(data)
+        return None if payload is None else Answer(self._codec.decode(payload))
