@@ -1,0 +1,330 @@
+"""Runs each request of a model as a step.
+
+The step's arguments are the instructions and the history. It alone retries the request. The events
+of a streamed request reach workflow code when the step has ended, with adjacent deltas joined; the
+live text goes to a `fusee.Stream`.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from contextlib import aclosing
+from typing import Any, cast, get_args
+
+import openai
+from agents import (
+    AgentsException,
+    HostedMCPTool,
+    Model,
+    ModelBehaviorError,
+    ModelProvider,
+    ModelResponse,
+    ModelRetryAdviceRequest,
+    ModelSettings,
+    OpenAIResponsesWSModel,
+    ProgrammaticToolCallingTool,
+    Usage,
+)
+from agents import usage as sdk_usage
+from agents.models._openai_retry import get_openai_retry_advice
+from openai.types.responses import Response, ResponseStreamEvent
+from pydantic_core import to_jsonable_python
+
+import fusee
+from fusee.integrations.frameworks import is_transient_status, own_error, retry_after
+from fusee.integrations.openai_agents.scope import DurabilityError, Scope
+from fusee.integrations.openai_agents.tools import prepare_tools
+from fusee.integrations.openai_agents.values import adapter_for
+
+_EVENT_CLASSES: dict[str, Any] = {
+    get_args(cls.model_fields["type"].annotation)[0]: cls
+    for cls in get_args(get_args(ResponseStreamEvent)[0])
+}
+_LAST_EVENTS = ("response.completed", "response.incomplete", "response.failed", "error")
+_DETAILS = ("request_id", "raw_usage", "checkpoint_reason", "end_turn")
+"""The optional fields of a `ModelResponse`."""
+_HIDDEN = ("_request_id", sdk_usage._RAW_USAGE_ATTRIBUTE, sdk_usage._REQUEST_WITHOUT_USAGE_ATTR)
+"""The attributes that the SDK's models add to the response of an event."""
+_CAUSES_MAX = 8
+_USAGE = adapter_for(Usage)
+
+
+class StepProvider(ModelProvider):
+    """Looks models up with the caller's provider, and makes steps of their requests."""
+
+    def __init__(self, scope: Scope) -> None:
+        self.scope = scope
+
+    def get_model(self, model_name: str | None) -> Model:
+        """Return the model of a name."""
+        return StepModel(self.scope.config.model_provider.get_model(model_name), self.scope)
+
+
+class StepModel(Model):
+    """A model as workflow code uses it."""
+
+    def __init__(self, model: Model, scope: Scope) -> None:
+        if isinstance(model, OpenAIResponsesWSModel):
+            raise DurabilityError(
+                "a model's WebSocket would not survive a restart; use HTTP in a workflow"
+            )
+        self._model, self._scope = model, scope
+
+    def get_default_model_settings(self) -> ModelSettings | None:
+        """Return the model's own defaults."""
+        return self._model.get_default_model_settings()
+
+    def _get_request_settings(self, settings: ModelSettings, **request: Any) -> ModelSettings:
+        return self._model._get_request_settings(settings, **request)
+
+    def _supports_default_prompt_cache_key(self) -> bool:
+        return bool(getattr(self._model, "_supports_default_prompt_cache_key", bool)())
+
+    def get_live_input_mode(self) -> Any:
+        """Return how the model takes input during a request."""
+        return self._model.get_live_input_mode()
+
+    async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
+        """Return the recorded response of a step."""
+        return _load_response(await self._step(*args, **kwargs, with_events=False))
+
+    async def stream_response(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
+        """Yield the recorded events of a step."""
+        for event in _load_events(await self._step(*args, **kwargs, with_events=True)):
+            yield event
+
+    async def _step(
+        self,
+        system_instructions: str | None,
+        input: Any,
+        model_settings: ModelSettings,
+        tools: list[Any],
+        output_schema: Any,
+        handoffs: list[Any],
+        tracing: Any,
+        *,
+        with_events: bool,
+        **conversation: Any,
+    ) -> dict[str, Any]:
+        ctx, scope = fusee.current_context(), self._scope
+        assert ctx is not None
+        prepare_tools(tool for tool in tools if not hasattr(tool, "_mcp_tool_binding"))
+        definitions = (model_settings, tools, output_schema, handoffs, tracing)
+        request = _Request(self._model, definitions, scope.options.tokens, with_events)
+        step, name = ctx.options(**scope.options.model).step, f"{scope.agent.name}.model"
+        given = {key: value for key, value in conversation.items() if value is not None}
+        try:
+            operation = step(name, request.send, system_instructions, input, given)
+        except fusee.EncodeError:  # The client also accepts its own classes in place of dicts.
+            input, given = to_jsonable_python((input, given), fallback=list, exclude_none=True)
+            operation = step(name, request.send, system_instructions, input, given)
+        try:
+            return await operation
+        except (fusee.RetriesExhausted, fusee.NonRetryable) as error:
+            own = own_error(error)
+            if type(own) is fusee.NonRetryable and own.__cause__ is not None:
+                own = own.__cause__
+        raise own
+
+
+@dataclasses.dataclass
+class _Request:
+    """What the step of a request needs, and the journal cannot hold."""
+
+    model: Model
+    definitions: tuple[ModelSettings, list[Any], Any, list[Any], Any]
+    tokens: fusee.Stream[str] | None
+    with_events: bool
+
+    async def send(
+        self, instructions: str | None, input: Any, conversation: dict[str, Any]
+    ) -> dict[str, Any]:
+        """Make one attempt, and return the record of its answer."""
+        rest = {"previous_response_id": None, "conversation_id": None, "prompt": None}
+        arguments = (instructions, input, *self.definitions)
+        try:
+            if not self.with_events and self.tokens is None:
+                response = await self.model.get_response(*arguments, **rest | conversation)
+                return _dump_response(response)
+            events = await self._read(self.model.stream_response(*arguments, **rest | conversation))
+            if self.with_events:
+                return _dump_events(events)
+            return _dump_response(_response_of(events, self.definitions[0]))
+        except (fusee.FuseeError, fusee.RetryAfter, fusee.NonRetryable):
+            raise
+        except Exception as error:
+            is_transient, delay = self._advice(error)
+            if not is_transient:
+                raise fusee.NonRetryable(f"{type(error).__name__}: {error}") from error
+            if delay is not None:
+                raise retry_after(delay, error) from error
+            raise
+
+    async def _read(self, source: AsyncIterator[Any]) -> list[Any]:
+        """Write the text of a stream of events to the readers, and return the events."""
+        events: list[Any] = []
+        deltas: list[list[str]] = []
+        async with aclosing(cast("AsyncGenerator[Any]", source)):
+            async for event in source:
+                if self.tokens is not None and event.type == "response.output_text.delta":
+                    await self.tokens.write(event.delta)
+                if not events or not _continues(events[-1], event):
+                    events.append(event)
+                    deltas.append([])
+                deltas[-1].append(getattr(event, "delta", ""))
+        if not any(event.type in _LAST_EVENTS for event in events):
+            cause = ConnectionError("the stream ended early")
+            raise ModelBehaviorError("the model's stream ended without a response") from cause
+        return [
+            event.model_copy(update={"delta": "".join(texts)}) if len(texts) > 1 else event
+            for event, texts in zip(events, deltas, strict=True)
+        ]
+
+    def _advice(self, error: Exception) -> tuple[bool, float | None]:
+        """Return whether another attempt may succeed, and the delay that the provider asks for."""
+        status, code = getattr(error, "status_code", None), getattr(error, "code", None)
+        has_effects = (HostedMCPTool, ProgrammaticToolCallingTool)
+        if status != 429 and any(isinstance(tool, has_effects) for tool in self.definitions[1]):
+            return False, None  # The provider may have called a tool.
+        if code in ("insufficient_quota", "conversation_locked"):
+            return code == "conversation_locked", None
+        question = ModelRetryAdviceRequest(error, fusee.current_step().attempt, stream=False)
+        advice = self.model.get_retry_advice(question) or get_openai_retry_advice(question)
+        delay = advice.retry_after if advice else None
+        if advice is not None and advice.suggested is not None:
+            return advice.suggested, delay
+        return is_transient_status(status) if isinstance(status, int) else _broke_off(error), delay
+
+
+def _broke_off(error: BaseException | None) -> bool:
+    """Return whether a connection failed, or the provider reported an error within a stream."""
+    for _ in range(_CAUSES_MAX):
+        if error is None:
+            break
+        # The SDK works with two HTTP libraries, which use the same name.
+        is_transport = any(cls.__name__ == "TransportError" for cls in type(error).__mro__)
+        if is_transport or isinstance(error, ConnectionError | TimeoutError):
+            return True
+        if type(error) is openai.APIError:
+            return error.type == "server_error" or error.code == "server_error"
+        error = error.__cause__ if isinstance(error, AgentsException | openai.APIError) else None
+    return False
+
+
+def _continues(first: Any, event: Any) -> bool:
+    """Return whether an event is the next piece of the same text."""
+    place = ("type", "item_id", "output_index", "content_index", "summary_index")
+    return (
+        isinstance(getattr(event, "delta", None), str)
+        and not getattr(event, "logprobs", None)
+        and not event.type.startswith("response.audio.delta")
+        and all(getattr(first, name, None) == getattr(event, name, None) for name in place)
+    )
+
+
+def _response_of(events: list[Any], settings: ModelSettings) -> ModelResponse:
+    """Return the response that a stream has delivered."""
+    last = next(event for event in reversed(events) if event.type in _LAST_EVENTS)
+    decision = _decision_of(last)
+    if last.type != "response.completed" and not decision.get("checkpoint_reason"):
+        raise ModelBehaviorError(f"the model's stream ended with {last.type}")
+    done = [event.item for event in events if event.type == "response.output_item.done"]
+    response = last.response
+    raw_usage = sdk_usage._extract_raw_usage_snapshot(response)
+    return _new_response(
+        output=response.output or done,
+        usage=_usage_of(response),
+        response_id=None if response.id == "__fake_id__" else response.id,
+        request_id=getattr(response, "_request_id", None),
+        raw_usage=raw_usage if settings.preserve_raw_usage else None,
+        **decision,
+    )
+
+
+def _decision_of(event: Any) -> dict[str, Any]:
+    """Return the arguments with which a model has called `with_turn_decision`."""
+    control = getattr(event, "_agents_control", None)
+    return _present(control, ("checkpoint_reason", "end_turn"))
+
+
+def _usage_of(response: Any) -> Usage:
+    if response.usage:
+        return sdk_usage._response_usage_to_usage(response.usage)
+    return Usage(requests=sdk_usage._requests_for_response_without_usage(response))
+
+
+def _present(value: Any, names: Iterable[str]) -> dict[str, Any]:
+    return {name: one for name in names if (one := getattr(value, name, None)) is not None}
+
+
+def _dump(value: Any) -> Any:
+    if isinstance(value, dict):
+        return value
+    return value.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
+
+
+_new_response: Any = getattr(ModelResponse, "_from_provider_output", ModelResponse)
+
+
+def _dump_response(response: ModelResponse) -> dict[str, Any]:
+    ordered: Any = getattr(response, "_ordered_output", lambda: response.output)()
+    return {
+        "output": [_dump(item) for item in ordered],
+        "usage": _USAGE.dump_python(response.usage, mode="json", warnings=False),
+        "response_id": response.response_id,
+        **_present(response, _DETAILS),
+    }
+
+
+def _load_response(record: dict[str, Any]) -> ModelResponse:
+    # Like the client, `construct` accepts the fields and kinds that it does not know.
+    output = Response.construct(output=record["output"]).output
+    usage = _USAGE.validate_python(record["usage"])
+    response: ModelResponse = _new_response(**record | {"output": output, "usage": usage})
+    return response
+
+
+def _dump_events(events: list[Any]) -> dict[str, Any]:
+    record: dict[str, Any] = {"events": [_dump(event) for event in events]}
+    for event in events:
+        if event.type in _LAST_EVENTS and hasattr(event, "response"):
+            record["usage"] = _USAGE.dump_python(_usage_of(event.response), mode="json")
+            record["hidden"] = _present(event.response, _HIDDEN)
+            record["decision"] = _decision_of(event)
+    return record
+
+
+def _load_events(record: dict[str, Any]) -> Iterable[Any]:
+    for data in record["events"]:
+        event = _EVENT_CLASSES.get(data["type"], openai.BaseModel).construct(**data)
+        if data["type"] in _LAST_EVENTS and "response" in data:
+            for name, value in record["hidden"].items():
+                object.__setattr__(event.response, name, value)
+            if event.response.usage:
+                usage = _USAGE.validate_python(record["usage"])
+                sdk_usage._attach_normalized_usage(event.response.usage, usage)
+            if record["decision"]:
+                event = Model.with_turn_decision(event, **record["decision"])
+        yield event
+
+
+def build_schemas() -> None:
+    """Build now what pydantic would build during the first request, which blocks the loop."""
+    text = {"type": "output_text", "text": "", "annotations": []}
+    message = {"type": "message", "id": "", "role": "assistant", "status": "completed"}
+    call = {"type": "function_call", "call_id": "", "name": "", "arguments": ""}
+    output = [{**message, "content": [text]}, call]
+    _dump_response(_load_response({"output": output, "usage": {}, "response_id": None}))
+    response = {
+        "output": output,
+        "tools": [{"type": "function", "name": ""}],
+        "tool_choice": "auto",
+    }
+    events = [
+        {"type": "response.created", "response": response},
+        {"type": "response.content_part.added", "part": text},
+        {"type": "response.output_item.added", "item": call},
+        {"type": "response.output_item.done", "item": call},
+    ]
+    _dump_events(list(_load_events({"events": events})))

@@ -1,0 +1,229 @@
+"""`durable`, and the runner that gives the SDK steps in place of its model, tools and session."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, nullcontext
+from datetime import timedelta
+from typing import Any, TypeVar
+
+from agents import (
+    Agent,
+    FunctionTool,
+    Model,
+    ModelRetrySettings,
+    ModelSettings,
+    RunConfig,
+    RunHooks,
+    RunResult,
+    RunResultStreaming,
+    RunState,
+)
+from agents.run import AgentRunner, get_default_agent_runner, set_default_agent_runner
+from agents.run_config import _coerce_run_config
+from agents.run_internal.turn_preparation import validate_run_hooks
+from agents.sandbox import SandboxAgent
+
+import fusee
+from fusee.integrations.frameworks import MODEL_RETRY
+from fusee.integrations.openai_agents.model import StepModel, StepProvider, build_schemas
+from fusee.integrations.openai_agents.scope import CURRENT, DurabilityError, Options, Scope
+from fusee.integrations.openai_agents.session import StepSession
+from fusee.integrations.openai_agents.tools import (
+    loud_errors,
+    prepare_server,
+    prepare_tool,
+    prepare_tools,
+)
+from fusee.integrations.openai_agents.tracing import filter_replays
+
+AgentT = TypeVar("AgentT", bound=Agent[Any])
+AnyLimit = fusee.Limit | fusee.RateLimit
+
+_OPTIONS = "_fusee_options"
+_NO_RETRIES = ModelSettings(retry=ModelRetrySettings(max_retries=0))
+"""Turns off the retries of the SDK and of the provider's client."""
+_HOOKS = tuple(name for name in dir(RunHooks()) if name.startswith("on_"))
+
+
+def durable(
+    agent: AgentT,
+    *,
+    tokens: fusee.Stream[str] | None = None,
+    retry: fusee.Retry = MODEL_RETRY,
+    timeout: str | timedelta | float | None = None,
+    limit: AnyLimit | Sequence[AnyLimit] | None = None,
+    tool_retry: fusee.Retry | None = None,
+    tool_timeout: str | timedelta | float | None = None,
+) -> AgentT:
+    """Make an agent durable when workflow code runs it.
+
+    Each model request, tool call, MCP call and access to a session is then a step. That includes
+    the agents that it hands off to, uses as tools or runs in guardrails. Outside workflow code, the
+    agent works as before.
+
+    Args:
+        agent: The agent, which is changed in place.
+        tokens: The stream that gets the model's text while it arrives. Agents that take over by a
+            handoff write to it too, and nested runs do not.
+        retry: The retry policy of a model request. It replaces the retries of the client and of
+            `ModelSettings`. The default makes six attempts.
+        timeout: The time limit of one attempt of a model request.
+        limit: A `Limit` or `RateLimit` on model requests, or a list of them.
+        tool_retry: The retry policy of tools whose function has no `@fusee.step`, such as those of
+            MCP servers. By default a tool gets one attempt.
+        tool_timeout: The time limit of one attempt of such a tool.
+
+    Returns:
+        The same agent.
+
+    Raises:
+        DurabilityError: If an agent has a kind of tool that cannot be durable.
+        TypeError: If an argument has the wrong type.
+    """
+    if not isinstance(agent, Agent):  # pyright: ignore[reportUnnecessaryIsInstance]
+        raise TypeError(f"durable() takes an agents.Agent, not {agent!r}")
+    if not isinstance(tokens, fusee.Stream | None):  # pyright: ignore[reportUnnecessaryIsInstance]
+        raise TypeError(f"tokens={tokens!r}: give a fusee.Stream[str](...)")
+    model: dict[str, Any] = {"retry": retry, "timeout": timeout, "limit": limit}
+    tool: dict[str, Any] = {"retry": tool_retry, "timeout": tool_timeout}
+    for options in (model, tool):
+        fusee.step(**options)  # This checks them.
+    _prepare_reachable(agent)
+    filter_replays()
+    setattr(agent, _OPTIONS, Options(model, tool, tokens))
+    return agent
+
+
+def _prepare(agent: Agent[Any]) -> None:
+    if isinstance(agent, SandboxAgent):
+        raise DurabilityError(
+            f"the sandbox of agent '{agent.name}' would not survive a restart; run it in a step"
+        )
+    prepare_tools(agent.tools)
+    for server in agent.mcp_servers:
+        prepare_server(server)
+
+
+def _prepare_reachable(first: Agent[Any]) -> None:
+    """Prepare the agents that are known by now, so that errors and schemas come early."""
+    pending: list[Any] = [first]
+    seen: set[int] = set()
+    while pending:
+        agent = pending.pop()
+        if isinstance(agent, Agent) and id(agent) not in seen:
+            seen.add(id(agent))
+            _prepare(agent)
+            pending += [getattr(tool, "_agent_instance", None) for tool in agent.tools]
+            for target in agent.handoffs:
+                reference = getattr(target, "_agent_ref", None)
+                pending.append(reference() if reference else target)
+
+
+class _Hooks(RunHooks[Any]):
+    """Follows a run from agent to agent, and passes each event on to the caller's hooks."""
+
+    def __init__(self, scope: Scope, config: RunConfig, hooks: Any) -> None:
+        self._scope, self._config, self._hooks = scope, config, validate_run_hooks(hooks)
+        self._model: object = None
+        vars(self).update({n: getattr(self._hooks, n) for n in _HOOKS if n not in vars(_Hooks)})
+        self._select(scope.agent)
+
+    async def on_agent_start(self, context: Any, agent: Any) -> None:
+        self._select(agent)
+        await self._hooks.on_agent_start(context, agent)
+
+    async def on_llm_start(self, context: Any, agent: Any, *args: Any, **kwargs: Any) -> None:
+        if self._scope.config.model is None and agent.model is not self._model:
+            raise DurabilityError(
+                f"the model of agent '{agent.name}' changed during its run, which other runs would "
+                "see too; hand off to a clone with the other model"
+            )
+        await self._hooks.on_llm_start(context, agent, *args, **kwargs)
+
+    async def on_tool_start(self, context: Any, agent: Any, tool: Any) -> None:
+        if isinstance(tool, FunctionTool):  # The SDK makes those of MCP servers in each turn.
+            prepare_tool(tool)
+        await self._hooks.on_tool_start(context, agent, tool)
+
+    def _select(self, agent: Agent[Any]) -> None:
+        _prepare(agent)
+        scope, given = self._scope, self._scope.config.model
+        scope.agent, scope.options = agent, getattr(agent, _OPTIONS, scope.options)
+        self._model = agent.model
+        model = agent.model if given is None else given
+        self._config.model = StepModel(model, scope) if isinstance(model, Model) else given
+
+
+class _Runner(AgentRunner):
+    """The SDK's default runner once this module is imported."""
+
+    def __init__(self, previous: AgentRunner) -> None:
+        self._previous = previous
+
+    async def run(self, starting_agent: Any, input: Any, **kwargs: Any) -> RunResult:
+        if fusee.current_context() is None:
+            return await self._previous.run(starting_agent, input, **kwargs)
+        is_nested = CURRENT.get() is not None
+        with (
+            _durable_run(starting_agent, input, kwargs),
+            loud_errors(f"agent '{starting_agent.name}'") if is_nested else nullcontext(),
+        ):
+            return await self._previous.run(starting_agent, input, **kwargs)
+
+    def run_sync(self, starting_agent: Any, input: Any, **kwargs: Any) -> RunResult:
+        if fusee.current_context() is not None:
+            raise DurabilityError("Runner.run_sync would block workflow code; await Runner.run")
+        return self._previous.run_sync(starting_agent, input, **kwargs)
+
+    def run_streamed(self, starting_agent: Any, input: Any, **kwargs: Any) -> RunResultStreaming:
+        if fusee.current_context() is None:
+            return self._previous.run_streamed(starting_agent, input, **kwargs)
+        with _durable_run(starting_agent, input, kwargs):  # The run's task inherits the scope.
+            return self._previous.run_streamed(starting_agent, input, **kwargs)
+
+
+@contextmanager
+def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> Iterator[None]:
+    """Replace the arguments of a run in workflow code, and make its scope the current one."""
+    outer = CURRENT.get()
+    inherited = outer and dataclasses.replace(outer.options, tokens=None)
+    if (options := getattr(agent, _OPTIONS, inherited)) is None:
+        raise DurabilityError(
+            f"agent '{agent.name}' is not durable, so a replay would repeat its model requests and "
+            "tool calls; pass it to durable() of fusee.integrations.openai_agents, or run it in a "
+            "step. A clone needs durable() again"
+        )
+    given = _given_config(arguments.get("run_config"))
+    if isinstance(input, RunState):
+        agent = input._current_agent or agent
+    scope = Scope(agent, options, given)
+    config = dataclasses.replace(
+        given,
+        model_provider=StepProvider(scope),
+        model_settings=(given.model_settings or ModelSettings()).resolve(_NO_RETRIES),
+        tracing_disabled=given.tracing_disabled or not filter_replays(),
+    )
+    arguments.update(run_config=config, hooks=_Hooks(scope, config, arguments.get("hooks")))
+    if (session := arguments.get("session")) is not None:
+        arguments["session"] = StepSession(session)
+    token = CURRENT.set(scope)
+    try:
+        yield
+    finally:
+        CURRENT.reset(token)
+
+
+def _given_config(value: Any) -> RunConfig:
+    """Return a run's configuration without steps. An agent's tools get the one with steps."""
+    config = RunConfig() if value is None else _coerce_run_config(value)
+    if not isinstance(config.model_provider, StepProvider):
+        return config
+    outer = config.model_provider.scope.config
+    model = outer.model if isinstance(config.model, StepModel) else config.model
+    return dataclasses.replace(config, model=model, model_provider=outer.model_provider)
+
+
+set_default_agent_runner(_Runner(get_default_agent_runner()))
+build_schemas()

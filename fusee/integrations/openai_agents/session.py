@@ -1,0 +1,103 @@
+"""Runs each read and write of a session as a step.
+
+A session cannot take an idempotency key. So a write first looks at the session's last items, and
+does nothing if an interrupted call of the same step has already written them.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from typing import Any
+
+from agents import OpenAIConversationsSession, Session, SQLiteSession
+from agents.memory import is_openai_responses_compaction_aware_session
+from agents.memory.session import _call_session_method, _get_session_wrapper
+
+import fusee
+from fusee.integrations.openai_agents.scope import DurabilityError
+
+_FORWARDED = ("session_id", "session_settings", "_ignore_ids_for_matching")
+
+
+class StepSession:
+    """A session as workflow code uses it."""
+
+    def __init__(self, session: Session) -> None:
+        if isinstance(session, SQLiteSession) and str(session.db_path) in (":memory:", ""):
+            raise DurabilityError(
+                "a SQLiteSession in memory would be empty after a restart; give it a file, or "
+                "keep the history in the workflow with result.to_input_list()"
+            )
+        if isinstance(session, OpenAIConversationsSession) or (
+            is_openai_responses_compaction_aware_session(session)
+        ):
+            raise DurabilityError(
+                f"a {type(session).__name__} cannot be used in a workflow, because it keeps state "
+                "in the process; pass conversation_id=, or a session that only stores items"
+            )
+        vars(self).update({n: getattr(session, n) for n in _FORWARDED if hasattr(session, n)})
+        self._session = session
+        self._known: list[Any] = []
+        """The session's last items, as far as this run has seen them."""
+
+    async def get_items(self, limit: int | None = None, *, wrapper: Any = None) -> list[Any]:
+        """Return the last items."""
+        items: list[Any] = await self._step("get_items", wrapper, limit)
+        self._known = list(items)
+        return items
+
+    async def add_items(self, items: list[Any], *, wrapper: Any = None) -> None:
+        """Append items."""
+        if not items:
+            return
+        copies = 0
+        while self._known[-len(items) * (copies + 1) :] == items * (copies + 1):
+            copies += 1
+        await self._step("add_items", wrapper, items, copies)
+        self._known += items
+
+    async def pop_item(self, *, wrapper: Any = None) -> Any:
+        """Remove the last item, and return it."""
+        last = await self.get_items(2, wrapper=wrapper)
+        await self._step("pop_item", wrapper, last)
+        return self._known.pop() if last else None
+
+    async def clear_session(self, *, wrapper: Any = None) -> None:
+        """Remove all items."""
+        await self._step("clear_session", wrapper)
+        self._known = []
+
+    async def _step(self, name: str, wrapper: Any, *args: Any) -> Any:
+        ctx = fusee.current_context()
+        assert ctx is not None
+        steps = _Steps(self._session, _get_session_wrapper(self._session, wrapper))
+        return await ctx.step(f"session.{name}", getattr(steps, name), *args)
+
+
+@dataclasses.dataclass
+class _Steps:
+    """The step functions of a session."""
+
+    session: Session
+    wrapper: Any
+
+    @fusee.step(read_only=True)
+    async def get_items(self, limit: int | None) -> Any:
+        return await self._call(self.session.get_items, limit=limit)
+
+    async def add_items(self, items: Any, copies: int) -> None:
+        """Append items to a session that ended with this many `copies` of them."""
+        written = items * (copies + 1)
+        if await self.get_items(len(written)) != written:
+            await self._call(self.session.add_items, items)
+
+    async def pop_item(self, last: Any) -> None:
+        """Remove an item from a session that ended with `last`."""
+        if last and await self.get_items(2) == last:
+            await self._call(self.session.pop_item)
+
+    async def clear_session(self) -> None:
+        await self._call(self.session.clear_session)
+
+    async def _call(self, method: Any, *args: Any, **kwargs: Any) -> Any:
+        return await _call_session_method(method, *args, wrapper=self.wrapper, **kwargs)

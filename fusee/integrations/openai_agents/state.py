@@ -1,0 +1,210 @@
+"""Records what a tool changes in the run context.
+
+A replay does not call the tool, so a change must come from the journal. The tool's step gets the
+context's *fields* as an argument, works on a copy, and returns the fields that it changed. Workflow
+code then applies them. What JSON cannot hold, such as a client, is shared with the step and only
+*watched*: a change of it is refused.
+"""
+
+from __future__ import annotations
+
+import copy
+import dataclasses
+from collections import deque
+from collections.abc import Mapping
+from contextlib import suppress
+from functools import lru_cache
+from types import FunctionType, ModuleType
+from typing import Any, get_type_hints
+
+from pydantic import BaseModel, TypeAdapter
+
+from fusee.integrations.openai_agents.scope import DurabilityError
+from fusee.integrations.openai_agents.values import ANY, adapter_for, dump, load
+
+_CLASSES_MAX = 256
+_WATCHED_DEPTH_MAX = 8
+_MISSING: Any = object()
+
+
+class ContextState:
+    """The context of a run, from the moment at which workflow code calls a tool.
+
+    Attributes:
+        recorded: The fields that JSON can hold, which are the argument of the step.
+    """
+
+    def __init__(self, context: Any, tool: str) -> None:
+        self._context, self._tool = context, tool
+        self._adapters: dict[str, TypeAdapter[Any]] = {}
+        self.recorded: dict[str, Any] = {}
+        declared = _declared_adapters(type(context))
+        for name, value in _fields(context).items():
+            # Without an annotation, a value must keep the class that it has.
+            is_typed = name not in declared and _is_record(value)
+            adapter = adapter_for(type(value)) if is_typed else declared.get(name, ANY)
+            with suppress(ValueError):
+                self.recorded[name] = dump(adapter, value)
+                self._adapters[name] = adapter
+
+    def copy(self, recorded: dict[str, Any]) -> Any:
+        """Return the context for one attempt of the step."""
+        if not _has_fields(self._context):
+            return self._context
+        context = copy.copy(self._context)
+        for name, data in recorded.items():
+            _set(context, name, self._load(name, data))
+        return context
+
+    def watched(self, context: Any) -> dict[str, Any]:
+        """Return the parts of an attempt's context that are not recorded, by their names."""
+        if not _has_fields(context):
+            return {"the context": context}
+        rest = {**_fields(context), **(getattr(context, "__pydantic_private__", None) or {})}
+        for name in _fields(context).keys() - _fields(self._context).keys() | self.recorded.keys():
+            rest.pop(name, None)
+        return {f"the context's field '{name}'": value for name, value in rest.items()}
+
+    def changes(self, context: Any, recorded: dict[str, Any]) -> dict[str, list[Any]]:
+        """Return the changed fields of an attempt: `[data]` for a value, `[]` for a removal."""
+        fields = _fields(context)
+        changed: dict[str, list[Any]] = {name: [] for name in recorded if name not in fields}
+        for name, value in fields.items():
+            if name in recorded or name not in _fields(self._context):
+                try:
+                    data = dump(self._adapters.get(name, ANY), value)
+                except ValueError as error:
+                    raise DurabilityError(
+                        f"tool '{self._tool}' put a value into the context's field '{name}' that "
+                        f"cannot be recorded ({error}); annotate the field with the value's type, "
+                        "in a dataclass or a pydantic model"
+                    ) from error
+                if name not in recorded or data != recorded[name]:
+                    changed[name] = [data]
+        return changed
+
+    def apply(self, changes: dict[str, list[Any]]) -> None:
+        """Apply a step's changes, in workflow code. Another tool may have been faster."""
+        for name, change in changes.items():
+            current = _fields(self._context).get(name, _MISSING)
+            before = self._load(name, self.recorded[name]) if name in self.recorded else _MISSING
+            after = self._load(name, change[0]) if change else _MISSING
+            _set(self._context, name, self._merge(name, current, before, after))
+
+    def _load(self, name: str, data: Any) -> Any:
+        return load(self._adapters.get(name, ANY), data)
+
+    def _merge(self, path: str, current: Any, before: Any, after: Any) -> Any:
+        """Return `current` with the change from `before` to `after`, made in place if possible."""
+        if before == after:
+            return current
+        if type(current) is type(before) is type(after):
+            if _has_fields(current):
+                old, new, fields = _fields(before), _fields(after), _fields(current)
+                for name in {**old, **new}:
+                    values = (one.get(name, _MISSING) for one in (fields, old, new))
+                    merged = self._merge(f"{path}.{name}", *values)
+                    if merged is not fields.get(name, _MISSING):
+                        if _is_frozen(current):  # Others may hold it, and rely on its value.
+                            current = copy.copy(current)
+                        _set(current, name, merged)
+                return current
+            if isinstance(current, set):
+                current -= before - after
+                current |= after - before
+                return current
+            if isinstance(current, list) and after[: len(before)] == before:
+                current.extend(after[len(before) :])
+                return current
+        if current != before:
+            raise DurabilityError(
+                f"tool '{self._tool}' changed the context's field '{path}', which other code "
+                "changed while the tool ran; run one tool at a time, with RunConfig(tool_execution="
+                "ToolExecutionConfig(max_function_tool_concurrency=1))"
+            )
+        if isinstance(current, list) and isinstance(after, list):
+            current[:] = after
+            return current
+        return after
+
+
+def fingerprint(value: Any, depth: int = _WATCHED_DEPTH_MAX, *, in_object: bool = False) -> Any:
+    """Return a value that compares differently once a watched value has changed.
+
+    Of an object that is not data, such as a client, it covers the public attributes that hold data.
+    """
+    if isinstance(value, str | bytes | int | float | None):
+        return value if value == value else "nan"  # noqa: PLR0124
+    if depth and isinstance(value, list | tuple | set | frozenset | deque):
+        return [fingerprint(item, depth - 1, in_object=in_object) for item in tuple(value)]
+    if depth and (isinstance(value, dict) or _is_record(value)):
+        items = tuple(value.items() if isinstance(value, dict) else _fields(value).items())
+        return [(key, fingerprint(item, depth - 1, in_object=in_object)) for key, item in items]
+    if depth and not in_object and not isinstance(value, type | FunctionType | ModuleType):
+        # A cached property appears when it is first used, which changes nothing.
+        return id(value), {
+            name: fingerprint(item, depth - 1, in_object=True)
+            for name, item in tuple(getattr(value, "__dict__", {}).items())
+            if not name.startswith("_") and not hasattr(getattr(type(value), name, 0), "__get__")
+        }
+    return id(value)
+
+
+def _is_record(value: Any) -> bool:
+    return isinstance(value, BaseModel) or dataclasses.is_dataclass(type(value))
+
+
+def _has_fields(value: Any) -> bool:
+    return _is_record(value) or (isinstance(value, dict) and all(type(k) is str for k in value))
+
+
+def _is_frozen(value: Any) -> bool:
+    if isinstance(value, BaseModel):
+        return bool(value.model_config.get("frozen"))
+    return bool(getattr(getattr(value, "__dataclass_params__", None), "frozen", False))
+
+
+def _fields(value: Any) -> Mapping[str, Any]:
+    if not _has_fields(value):
+        return {}
+    if isinstance(value, dict):
+        return value
+    if isinstance(value, BaseModel):
+        return {**vars(value), **(value.model_extra or {})}
+    declared = {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
+    return {**declared, **getattr(value, "__dict__", {})}
+
+
+def _set(owner: Any, name: str, value: Any) -> None:
+    """Set or remove a field without the validation of its class, which the tool has passed."""
+    if isinstance(owner, BaseModel):
+        is_extra = name not in type(owner).model_fields and owner.model_extra is not None
+        if value != _fields(owner).get(name, _MISSING):
+            owner.model_fields_set.add(name)
+        owner = owner.model_extra if is_extra else vars(owner)
+    if not isinstance(owner, dict):
+        if value is _MISSING:
+            object.__delattr__(owner, name)
+        else:
+            object.__setattr__(owner, name, value)
+    elif value is _MISSING:
+        del owner[name]
+    else:
+        owner[name] = value
+
+
+@lru_cache(maxsize=_CLASSES_MAX)
+def _declared_adapters(cls: Any) -> dict[str, TypeAdapter[Any]]:
+    annotations: dict[str, Any] = {}
+    if issubclass(cls, BaseModel):
+        annotations = {name: field.annotation for name, field in cls.model_fields.items()}
+    elif dataclasses.is_dataclass(cls):
+        try:
+            annotations = get_type_hints(cls)
+        except NameError:  # A class is imported only for type checkers.
+            for field in dataclasses.fields(cls):
+                one = type("Field", (), {"__annotations__": {field.name: field.type}})
+                one.__module__ = cls.__module__
+                with suppress(NameError):
+                    annotations.update(get_type_hints(one))
+    return {name: adapter_for(annotation) for name, annotation in annotations.items()}
