@@ -165,11 +165,11 @@ class Database:
         rows = [row for row, _ in runs]
         for table in DERIVED:
             table.delete(self.connection, stored)
-        delete_runs(self.connection, rows)
         if self.connection.execute(HAS_ITEMS).fetchall():
             from fusee.store.items import delete_items  # A late import (LI-1).
 
             state = with_content(state, delete_items(self.connection, [row.number for row in rows]))
+        delete_runs(self.connection, rows)
         for table in DERIVED:
             if table.after_delete is not None:
                 table.after_delete(self.connection, rows)

@@ -30,7 +30,7 @@ PIECE_GROUPS = 32
 PIECE_BYTES = 8 * KIB
 """A piece ends after so many groups or bytes. A read skips at most that much."""
 _PIECES_AT_ONCE = 4
-_ROWS_AT_ONCE = 250
+_PAGE_ROWS = 250
 
 _ROWS = RowPacker("INSERT OR REPLACE INTO streams (number, id, ordinal, value, checksum) {rows}", 5)
 _PIECES = RowPacker(
@@ -39,30 +39,29 @@ _PIECES = RowPacker(
     (8, 100, ROWS_AT_ONCE_MAX),
 )
 _OF_NUMBERS = "number IN (SELECT value FROM json_each(?))"
-_READ_ROWS = (
-    f"SELECT json_group_array(json_array(number, hex(value), checksum)) FROM streams"
-    f" WHERE {_OF_NUMBERS}"
+_WITH_ITEMS = (
+    "runs LEFT JOIN streams USING (number) WHERE (value IS NOT NULL"
+    " OR EXISTS (SELECT 1 FROM item_pieces WHERE item_pieces.number = runs.number))"
 )
-_READ_ROW = "SELECT number, value, checksum FROM streams WHERE id = ? AND ordinal = ?"
+"""A missing row has no checksum, so a run that has only pieces is selected too, and is damaged."""
+_READ_ROWS = (
+    "SELECT json_group_array(json_array(number, hex(value), streams.checksum))"
+    f" FROM {_WITH_ITEMS} AND {_OF_NUMBERS}"
+)
+_READ_ROW = (
+    f"SELECT number, value, streams.checksum FROM {_WITH_ITEMS}"
+    " AND runs.id = ? AND runs.ordinal = ?"
+)
 _READ_NAMING = (
     "SELECT number, value, checksum FROM streams WHERE id = ? AND ordinal < ? AND instr(value, ?)"
     " ORDER BY ordinal DESC LIMIT 1"
 )
-_READ_AFTER = (
-    "SELECT number, value, checksum FROM streams WHERE number > ? AND number <= ?"
-    f" ORDER BY number LIMIT {_ROWS_AT_ONCE}"
-)
+_READ_AFTER = "SELECT number, value, checksum FROM streams WHERE number > ? ORDER BY number LIMIT ?"
 _READ_PIECES = (
     "SELECT first, last, checksum, data FROM item_pieces WHERE number = ? AND last > ?"
     f" ORDER BY last LIMIT {_PIECES_AT_ONCE}"
 )
-_LOST_ROW = (
-    "SELECT number FROM runs WHERE number > ? AND number <= ?"
-    " AND EXISTS (SELECT 1 FROM item_pieces WHERE item_pieces.number = runs.number)"
-    " AND NOT EXISTS (SELECT 1 FROM streams INDEXED BY streams_by_id"
-    " WHERE streams.id = runs.id AND streams.ordinal = runs.ordinal)"
-)
-_LAST_NUMBER = (1 << 63) - 1
+_IS_INDEXED = "SELECT number FROM streams INDEXED BY streams_by_id WHERE id = ? AND ordinal = ?"
 
 
 class StreamsRow(msgspec.Struct, array_like=True, gc=False):
@@ -77,7 +76,7 @@ class StreamsRow(msgspec.Struct, array_like=True, gc=False):
 
 _encode = msgspec.msgpack.Encoder().encode
 _decode_row = msgspec.msgpack.Decoder(StreamsRow).decode
-_decode_rows = msgspec.json.Decoder(list[tuple[int, str, int]]).decode
+_decode_rows = msgspec.json.Decoder(list[tuple[int, str, int | None]]).decode
 
 
 # ---------------------------------------------------------------- writing
@@ -89,7 +88,7 @@ def write_items(
     pause: Callable[[], None] = no_pause,
 ) -> int:
     """Append groups to runs, each given with its number. Return the change of the content."""
-    before = _read_rows(connection, [number for number, _, _ in runs])
+    before = read_rows(connection, [number for number, _, _ in runs])
     change = 0
     rows: list[Value] = []
     pieces: list[Value] = []
@@ -117,8 +116,8 @@ def write_items(
 
 
 def delete_items(connection: sqlite3.Connection, numbers: Collection[int]) -> int:
-    """Delete the items of the runs with these numbers. Return the change of the content."""
-    rows = _read_rows(connection, numbers)
+    """Delete the items of runs that `runs` still has. Return the change of the content."""
+    rows = read_rows(connection, numbers)
     for table in ("streams", "item_pieces") if rows else ():
         connection.execute(f"DELETE FROM {table} WHERE {_OF_NUMBERS}", (str(list(rows)),))
     return -sum(map(digest_of, rows.values()))
@@ -144,7 +143,8 @@ def _piece_checksum(number: int, first: int, last: int, data: bytes) -> int:
 # ---------------------------------------------------------------- reading
 
 
-def _read_rows(connection: sqlite3.Connection, numbers: Collection[int]) -> dict[int, StreamsRow]:
+def read_rows(connection: sqlite3.Connection, numbers: Collection[int]) -> dict[int, StreamsRow]:
+    """Return the rows of those runs that have items, by number."""
     (found,) = connection.execute(_READ_ROWS, (str(list(numbers)),)).fetchone()
     try:
         rows = _decode_rows(found)
@@ -153,7 +153,7 @@ def _read_rows(connection: sqlite3.Connection, numbers: Collection[int]) -> dict
     return {number: _checked(number, bytes.fromhex(text), check) for number, text, check in rows}
 
 
-def _checked(number: int, value: bytes, checksum: int) -> StreamsRow:
+def _checked(number: int, value: bytes, checksum: int | None) -> StreamsRow:
     """Decode a row of `streams`. Raises `RunStoreDamaged` (RS-7)."""
     try:
         row = _decode_row(value)
@@ -192,11 +192,10 @@ def _damaged(row: StreamsRow) -> RunStoreDamaged:
     return RunStoreDamaged(f"the items of run {row.id}/{row.ordinal} are damaged")
 
 
-def rows_between(
-    connection: sqlite3.Connection, after: int = 0, last: int = _LAST_NUMBER
-) -> Iterator[StreamsRow]:
-    """Yield the rows of the runs whose numbers are above `after` and at most `last`, in order."""
-    while found := connection.execute(_READ_AFTER, (after, last)).fetchall():
+def all_rows(connection: sqlite3.Connection) -> Iterator[StreamsRow]:
+    """Yield the rows of all runs that have items, in the order of their numbers."""
+    after = 0
+    while found := connection.execute(_READ_AFTER, (after, _PAGE_ROWS)).fetchall():
         for values in found:
             row = _checked(*values)
             after = row.number
@@ -215,15 +214,12 @@ def all_groups(connection: sqlite3.Connection, row: StreamsRow) -> Iterator[byte
         raise _damaged(row)
 
 
-def check_items(
-    connection: sqlite3.Connection, after: int, last: int, pause: Callable[[], None]
-) -> None:
-    """Reread the items of a range of runs. Raises `RunStoreDamaged` (RS-22)."""
-    for row in rows_between(connection, after, last):
-        for _ in paced(all_groups(connection, row), pause):
-            pass
-    if lost := connection.execute(_LOST_ROW, (after, last)).fetchall():
-        raise RunStoreDamaged(f"the streams of the run with the number {lost[0][0]} are missing")
+def check_items(connection: sqlite3.Connection, row: StreamsRow, pause: Callable[[], None]) -> None:
+    """Reread the items of a run. Raises `RunStoreDamaged` (RS-22)."""
+    if connection.execute(_IS_INDEXED, (row.id, row.ordinal)).fetchall() != [(row.number,)]:
+        raise _damaged(row)
+    for _ in paced(all_groups(connection, row), pause):
+        pass
 
 
 class ItemReader:

@@ -47,7 +47,7 @@ CREATE TABLE item_pieces (
 """
 """The tables of `items`. They are empty below format level 5, so they need no new version, and a
 store of an older release gets them when it is opened (IT-6)."""
-HAS_ITEMS = "SELECT 1 FROM streams LIMIT 1"
+HAS_ITEMS = "SELECT 1 FROM streams UNION ALL SELECT 1 FROM item_pieces LIMIT 1"
 
 TABLES = (
     f"""

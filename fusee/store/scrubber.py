@@ -33,7 +33,7 @@ PASS_S: Final = 3600.0
 ROWS: Final = 250
 """The rows per step. A million runs take a little over an hour."""
 BYTES_MAX: Final = 1 * MIB
-"""A step ends early after this many bytes of journals and attributes."""
+"""A step ends early after this many bytes of journals, attributes and items."""
 
 
 class StoreScrubber:
@@ -78,26 +78,35 @@ class StoreScrubber:
                 self._on_damage(error)
         self._due_ns = now_ns + int((PASS_S if is_last else STEP_S) * 1e9)
 
+    def _check_items(self, number: int) -> int:
+        """Check the items of a run, and return their size."""
+        from fusee.store.items import check_items, read_rows  # A late import (LI-1).
+
+        row = read_rows(self._connection, [number]).get(number)
+        if row is None:
+            return 0
+        check_items(self._connection, row, self._pause)
+        return row.totals.size_bytes
+
     def _read_more(self) -> bool:
         """Check the next rows. Return whether the pass is complete."""
         if self._id_hash is None:
             before, size_bytes = self._number, 0
             runs: list[tuple[RunRow, bytes]] = []
             found = journals_of(self._connection, PAGE, (self._number, ROWS))
+            has_items = bool(self._connection.execute(HAS_ITEMS).fetchall())
             for row, turns in paced(found, self._pause):
                 self._number = row.number
                 runs.append((row, turns))
                 size_bytes += len(turns) + len(row.search)
+                if has_items:
+                    size_bytes += self._check_items(row.number)
                 if size_bytes >= BYTES_MAX:
                     break
             if self._number > before:
                 check_indexed(self._connection, before, self._number)
                 check_attributes(self._connection, before, [row for row, _ in runs])
                 check_summaries(self._connection, before, runs, self._pause)
-                if self._connection.execute(HAS_ITEMS).fetchall():
-                    from fusee.store.items import check_items  # A late import (LI-1).
-
-                    check_items(self._connection, before, self._number, self._pause)
                 return False
             self._id_hash = -1
         gone = read_all_gone(self._connection, self._id_hash, ROWS)

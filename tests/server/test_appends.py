@@ -7,8 +7,18 @@ import pytest
 from fusee.base.checksum import shard_of
 from fusee.base.limits import BATCH_CLOSE_BYTES
 from fusee.engine.run_table import LEASES_ID
-from fusee.record.group import CLOSES, DELETES, OUTBOX, PARKS, STARTS, decode_journal, encode_group
-from fusee.record.kinds import Closed, Parked, Scheduled, Started, Status
+from fusee.record.group import (
+    CLOSES,
+    DELETES,
+    ITEMS,
+    MARKS_MAX,
+    OUTBOX,
+    PARKS,
+    STARTS,
+    decode_journal,
+    encode_group,
+)
+from fusee.record.kinds import Closed, ItemsWritten, Parked, Scheduled, Started, Status
 from fusee.wire import worker_messages as m
 from tests.server.scripted import (
     close,
@@ -25,7 +35,7 @@ from tests.server.scripted import (
 BAD_GROUPS = {
     "not MessagePack": ("open", b"\xc1"),
     "an unknown record": ("open", encode_group("open", 1, 0, encode([[99, 1]]))),
-    "an unknown mark": ("open", encode(["open", 1, 128, []])),
+    "an unknown mark": ("open", encode(["open", 1, MARKS_MAX + 1, [[9, 1]]])),
     "another shard": ("done", turn("open")[1]),
     "no records": group("open", 1, 0),
     "a run that never started": turn("new"),
@@ -43,6 +53,9 @@ BAD_GROUPS = {
     "parking without its record": group("open", 1, PARKS, Scheduled(1, 1, "", 1)),
     "the deletion of an open run": group("open", 1, DELETES),
     "the empty outbox of an open run": group("open", 1, OUTBOX),
+    "items of a run that has ended": group("done", 1, ITEMS, ItemsWritten("s", 1, 1, 0)),
+    "items with a turn's record": group("open", 1, ITEMS, ItemsWritten("s", 1, 1, 0), Parked(1)),
+    "a negative number of items": group("open", 1, ITEMS, ItemsWritten("s", 1, 1, -1)),
     "the server's own ID": start(LEASES_ID, 2),
     "more than a batch holds": start("new", payload=bytes(8 << 20)),
 }

@@ -12,8 +12,10 @@ from fusee import Engine
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.main import cli
 from fusee.offline.directory import read_superblock
+from fusee.record.group import ITEMS
+from fusee.record.kinds import ItemsWritten
 from fusee.wire import worker_messages as m
-from tests.server.scripted import served
+from tests.server.scripted import group, served, start
 from tests.support.aio import in_loop, until
 
 OLD = 4
@@ -101,3 +103,14 @@ async def test_a_command_keeps_the_level_of_a_closed_directory_and_an_engine_rai
     assert missed.exit_code == 9
     assert (after_the_command.view, after_the_command.format_level) == (2, OLD)
     assert read_superblock(directory).format_level == NEWEST_LEVEL
+
+
+@in_loop
+async def test_a_server_below_level_5_refuses_items(tmp_path, caplog):
+    async with served(tmp_path, await make_old_directory(tmp_path)) as site:
+        worker = await site.owner()
+
+        worker.send(worker.appending(start("a"), group("a", 1, ITEMS, ItemsWritten("s", 1, 1, 0))))
+
+        assert await worker.end_reason() == "bad_append"
+        assert "needs format level 5" in caplog.text

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from fusee.record.attributes import Changes
 
 IDS = ("a", "b", "c", "d", "e")
-ACTIONS = ("work", "large", "describe", "park", "close", "delete", "seal", "mark", "later")
+ACTIONS = ("work", "large", "write", "describe", "park", "close", "delete", "seal", "mark", "later")
 CHANGES: tuple[Changes, ...] = (
     {"Total": Attribute(AttributeKind.NUMBER, 0.1)},
     {"Total": Attribute(AttributeKind.TEXT, "ten"), "Tags": None},
@@ -50,6 +50,8 @@ def logs(draw: st.DrawFn) -> RunLog:
             log.work(name)
         elif action == "large":
             log.work(name, b"x" * 700)
+        elif action == "write":
+            log.write(name, draw(st.sampled_from("st")), [b"1"] * draw(st.integers(0, 3)))
         elif action == "describe":
             log.describe(name, draw(st.sampled_from(CHANGES)))
         elif action == "park":

@@ -267,7 +267,9 @@ class Fold:
     def items(
         self, rows: Mapping[RunKey, tuple[RunRow, int]]
     ) -> list[tuple[int, RunKey, list[msgspec.Raw]]]:
-        """Return the number, the key and the new groups of items of each run that has any."""
+        """After `finish`, return the number, key and new groups of each kept run with new items."""
+        for deleted, _ in self.deleted if self._items else ():
+            self._items.pop((deleted.id, deleted.ordinal), None)
         found: list[tuple[int, RunKey, list[msgspec.Raw]]] = []
         for key, groups in self._items.items():
             row = rows[key][0] if key in rows else self._new.get(key)

@@ -31,7 +31,7 @@ from fusee.engine.projection.fold import (
 from fusee.engine.projection.retention import GoneRow
 from fusee.log.superblock import Checkpoint
 from fusee.store import derived
-from fusee.store.items import all_groups, rows_between, write_items
+from fusee.store.items import all_groups, all_rows, write_items
 from fusee.store.rows import PAGE, journals_of, read_all_gone, read_runs, write_gone, write_runs
 from fusee.store.schema import SCHEMA_VERSION
 from fusee.store.validation import create_database, read_state, set_journal
@@ -101,7 +101,7 @@ def read_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
 
 def _item_chunks(connection: sqlite3.Connection) -> Iterator[bytes]:
     chunk, size_bytes = ItemChunk(), 0
-    for row in rows_between(connection):
+    for row in all_rows(connection):
         groups: list[bytes] = []
         for group in all_groups(connection, row):
             if not groups:
