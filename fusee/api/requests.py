@@ -1258,7 +1258,7 @@ class ReadItemsRequest(Request[ItemPage], frozen=True, tag="read-items"):
 
     def after_page(self, page: ItemPage) -> Self:
         """Return the request for what follows a page."""
-        return replace(self, ordinal=page.ordinal, after=page.after, last=0)
+        return replace(self, ordinal=page.ordinal or None, after=page.after, last=0)
 
 
 class StatusCountsRequest(Request[StatusCounts], frozen=True, tag="status-counts"):

@@ -97,6 +97,12 @@ class StreamReader(Generic[T_co]):
             raise StopAsyncIteration
         return self._take()
 
+    def next_blocking(self, bridge: LoopBridge) -> T_co:
+        """Implement `SyncStreamReader`, which switches threads only once for each page."""
+        if not self._entries and not bridge.call(self._fill):
+            raise StopIteration
+        return self._take()
+
     async def _fill(self) -> bool:
         """Wait until there are entries. Return False if the chain has ended without any."""
         async with self._lock:  # Tasks that share a reader must not each get the same page.
@@ -136,10 +142,7 @@ class SyncStreamReader(Generic[T_co]):
         return self
 
     def __next__(self) -> T_co:
-        reader = self._reader
-        if not reader._entries and not self._bridge.call(reader._fill):
-            raise StopIteration
-        return reader._take()
+        return self._reader.next_blocking(self._bridge)
 
 
 async def latest(

@@ -6,6 +6,7 @@ and some calls for a vacant shard (SV-17).
 
 from __future__ import annotations
 
+import asyncio
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -21,6 +22,7 @@ from fusee.base.version_order import newest_versions, unordered_text
 from fusee.base.worker_report import MissingCode
 from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.encryption import has_marker, marker_groups
+from fusee.engine.reports.page_types import ItemPage
 from fusee.engine.run_table import ENCRYPTION_MARKER
 from fusee.record.failure.encode import encode_failure
 from fusee.server import lookups
@@ -58,7 +60,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
     from fusee.runtime.parts import EngineParts
     from fusee.server.leases import LeaseTiming
-    from fusee.server.session import Session
+    from fusee.server.session import PendingCall, Session
     from fusee.wire.calls import CallReply
 
     Confirm = Callable[[Callable[[bool], object]], None]
@@ -361,11 +363,23 @@ class Reign:
             return
 
         async def execute() -> None:
-            end = await execute_call(self._local, request or call.request)
+            end = await execute_call(partial(self._execute, call), request or call.request)
             if call.cancel is not None:
                 self.router.finish(call, end)
 
         call.cancel = self._loop.create_task(execute(), name="fusee-call").cancel
+
+    async def _execute(self, call: PendingCall, request: requests.Request[Any]) -> Any:
+        """Execute a session's request here. A reader of the newest run waits for stored calls."""
+        if isinstance(request, requests.ReadItemsRequest) and not (
+            request.ordinal or request.after
+        ):
+            try:
+                async with asyncio.timeout(request.wait_ms and request.wait_ms / 1000):
+                    await self.stored.wait_for_earlier(call, request.workflow_id)
+            except TimeoutError:
+                return ItemPage(0, 0)
+        return await self._local.call(request)
 
     def _on_forget(self, session: Session, message: messages.Forget) -> None:
         with suppress(KeyError):  # The answer may be on its way.
@@ -398,13 +412,13 @@ def request_without_worker(table: RunTable, encoded: bytes) -> requests.Request[
 
 
 async def execute_call(
-    local: LocalDispatcher, sent: bytes | requests.Request[Any]
+    execute: Callable[[requests.Request[Any]], Awaitable[Any]], sent: bytes | requests.Request[Any]
 ) -> Answer | Retry:
     """Execute a request, and return its end. The router gives that the call's number."""
     reply: CallReply
     try:
         request = _request_of(sent) if isinstance(sent, bytes) else sent
-        reply = request.answer_of(await local.call(request))
+        reply = request.answer_of(await execute(request))
     except (NotPrimary, EngineStopped):
         return Retry(1, True, "the server is no longer the primary")
     except Exception as error:

@@ -100,6 +100,8 @@ class StoredCalls:
         self._key = key
         self._key_of_data: str | None = None
         self._lines: dict[str, _Line] = {}
+        self._ends: dict[str, asyncio.Event] = {}
+        """By ID, what a reader of a stream waits for: the end of the first call."""
         self._lanes = StoredLanes()
         self._ready: dict[int, dict[str, None]] = {}
         """By shard, the IDs whose first call can be sent."""
@@ -244,13 +246,21 @@ class StoredCalls:
         self.count += count
         self._size_bytes += size_bytes
 
-    def _is_behind(self, call: PendingCall) -> bool:
+    async def wait_for_earlier(self, call: PendingCall, workflow_id: str) -> None:
+        """Wait while a call that is not routed is behind the stored calls of an ID (SQ-4)."""
+        while not self._is_closed and self._is_behind(call, workflow_id):
+            if self.is_loaded:
+                await self._ends.setdefault(workflow_id, asyncio.Event()).wait()
+            else:
+                await self.loaded.wait()
+
+    def _is_behind(self, call: PendingCall, workflow_id: str = "") -> bool:
         """Return whether a client's call must wait for calls that were stored before it (SQ-4)."""
         if callable(call.origin) or call.origin.takes_shards:
             return False  # A stored call may itself wait for an operator, or for another run.
         if not self.is_loaded:
             return True
-        line = self._lines.get(call.workflow_id or "")
+        line = self._lines.get(call.workflow_id or workflow_id)
         if line is None:
             return False
         call.after_stored = call.after_stored or line.calls[-1][0]
@@ -392,6 +402,8 @@ class StoredCalls:
         calls, shard = self._lines.pop(workflow_id).calls, self._shard_of(workflow_id)
         number, size_bytes = calls.popleft()
         self._count(-1, -size_bytes)
+        if (ended := self._ends.pop(workflow_id, None)) is not None:
+            ended.set()
         if calls:
             self._lines[workflow_id] = _Line(calls)
             self._make_ready(workflow_id)

@@ -63,7 +63,8 @@ class ItemPage(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     ordinal: int
     after: int
-    """The run and the offset with which the reader goes on."""
+    """The run and the offset with which the reader goes on. Both are 0 while a server has stored
+    calls that decide which run is the newest."""
     status: int = 0
     """The `Status` with which the chain has ended, if no entry follows this page; otherwise 0."""
     has_more: bool = False

@@ -240,17 +240,20 @@ def _is_chain(table: RunTable, workflow_id: str, earlier: int, later: int) -> bo
 
 def _last_run_with(table: RunTable, workflow_id: str, stream: str, newest: int) -> int:
     """Return the highest ordinal up to `newest` whose run is kept and has an item of a stream."""
+    totals = table.stream_totals(workflow_id, newest) or _NO_ITEMS
+    if (info := totals.streams.get(stream)) is not None and info.newest:
+        return newest
     tails = {} if table.tail is None else table.tail.runs.get(workflow_id, {})
     in_tail = [
         ordinal
         for ordinal, tail in tails.items()
-        if ordinal <= newest
+        if ordinal < newest
         and (info := tail.totals.streams.get(stream)) is not None
         and info.newest
         and not table.is_gone(workflow_id, ordinal)
     ]
-    stored, below = table.index.items, newest + 1
-    if newest in in_tail or stored is None:
+    stored, below = table.index.items, newest
+    if stored is None:
         return max(in_tail, default=0)
     while table.is_gone(workflow_id, below := stored.last_run_with(workflow_id, stream, below)):
         pass
