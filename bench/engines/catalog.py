@@ -47,6 +47,17 @@ def _sdk(name: str, *pins: str) -> Component:
 
 
 DBOS_SDK = _sdk("dbos-sdk", "dbos==3.4.0", "sqlalchemy==2.1.10", _PSYCOPG)
+DBOS_AGENTS_SDK = Component(
+    "dbos-agents-sdk",
+    "PyPI",
+    (
+        *DBOS_SDK.pins,
+        "dbos-openai-agents==0.3.0",
+        "openai-agents==0.30.0",
+        "pydantic-ai-slim==2.84.0",
+    ),
+)
+"""DBOS with the agent frameworks, at the versions of the group `agents` in pyproject.toml."""
 ABSURD_SDK = _sdk("absurd-sdk", "absurd-sdk==0.5.1", "absurdctl==0.5.1", _PSYCOPG)
 RESTATE_SDK = _sdk("restate-sdk", "restate-sdk==1.3.0", "hypercorn==0.18.0")
 TEMPORAL_SDK = _sdk("temporal-sdk", "temporalio==1.35.0")
