@@ -148,6 +148,7 @@ nav:
       - docs/internals/remote-steps.md
       - docs/internals/queues.md
       - docs/internals/updates.md
+      - docs/internals/streams.md
       - docs/internals/control.md
       - docs/internals/resets.md
       - docs/internals/children.md

@@ -284,7 +284,7 @@ def _head_after(head: Head, group: Group, records: list[StoredRecord]) -> Head:
             raise BadGroup(f"{run} does not begin with a valid start")
     elif not is_open or ordinal != last:
         raise BadGroup(f"{run} is not open")
-    if marks == ITEMS:
+    if marks == ITEMS:  # Its run is open (IT-4).
         if not _are_items(records):
             raise BadGroup(f"a group of items of {run} has other records")
     elif marks & CLOSES:
