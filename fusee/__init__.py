@@ -66,6 +66,7 @@ if TYPE_CHECKING:
         StepWorkerLost,
         StillRunning,
         StorageFull,
+        StreamLimitExceeded,
         UnknownHandler,
         UnknownLimit,
         UnknownQueue,
@@ -85,6 +86,7 @@ if TYPE_CHECKING:
     from fusee.embed.queues import Queues, SyncQueues
     from fusee.embed.run_handle import Run, SignalDropped
     from fusee.embed.schedules import Schedules, SyncSchedules
+    from fusee.embed.streams import StreamItem, StreamReader, StreamRestart, SyncStreamReader
     from fusee.embed.sync import SyncEngine, SyncRun, SyncUpdateHandle
     from fusee.embed.update_handle import UpdateHandle
     from fusee.engine.permits import LimitInfo
@@ -214,10 +216,15 @@ __all__ = [
     "StillRunning",
     "StorageFull",
     "Stream",
+    "StreamItem",
+    "StreamLimitExceeded",
+    "StreamReader",
+    "StreamRestart",
     "SyncEngine",
     "SyncQueues",
     "SyncRun",
     "SyncSchedules",
+    "SyncStreamReader",
     "SyncUpdateHandle",
     "UnknownHandler",
     "UnknownLimit",
@@ -253,6 +260,7 @@ _HOMES = {
     "fusee.runtime.cluster": ("Cluster",),
     "fusee.embed.engine": ("Engine",),
     "fusee.embed.run_handle": ("Run", "SignalDropped"),
+    "fusee.embed.streams": ("StreamItem", "StreamReader", "StreamRestart", "SyncStreamReader"),
     "fusee.embed.sync": ("SyncEngine", "SyncRun", "SyncUpdateHandle"),
     "fusee.embed.update_handle": ("UpdateHandle",),
     "fusee.engine.projection.summary": ("OpenState",),

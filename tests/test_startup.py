@@ -25,8 +25,18 @@ async def greet(name: str) -> str:
 async def hello(ctx: Context, name: str) -> str:
     return await ctx.step(greet, name)
 
+async def write() -> None:
+    from fusee import Stream
+
+    await Stream("tokens").write(1)
+
+@workflow
+async def writing(ctx: Context) -> None:
+    await ctx.step(write)
+    await write()
+
 async def main():
-    async with Engine.open(sys.argv[1], workflows=[hello]) as engine:
+    async with Engine.open(sys.argv[1], workflows=[hello, writing]) as engine:
         opened = set(sys.modules)
         await engine.run(hello, "first", "world")
         before = set(sys.modules)
@@ -42,11 +52,8 @@ async def main():
             assert await engine.queues.list() == []
             await engine.options(debounce="1h").start(hello, "later", "world")
             await engine.get(hello, "first").reset(to=1, new_id="fork", repeat_effects=True)
-            from fusee.engine.streams.append import append_items
-
-            core = engine.runtime.core
-            append_items(core, core.table.latest("later"), [("tokens", 0, 0, [b"1"])])
-            assert await engine.get(hello, "later").latest("tokens") == 1
+            assert await (await engine.start(writing, "writing")).latest("tokens") == 1
+            await engine.get(writing, "writing").result()
             await engine.bulk("id = 'later'").cancel()
             reader, writer = await asyncio.open_unix_connection(f"{sys.argv[1]}/owner.sock")
             writer.write(b"This is not a frame.")

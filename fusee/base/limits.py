@@ -151,6 +151,10 @@ JOURNAL_BYTES_MAX_MIN = 2 * JOURNAL_BYTES_ENOUGH
 """The lowest configurable limits, so that a run is advised to continue well before it is held."""
 JOURNAL_WARN_PERCENTS = (50, 75, 90)
 """A run logs a warning when its journal reaches each of these shares of a limit."""
+STREAM_BYTES = 256 * MIB
+STREAM_BYTES_MAX = 512 * MIB
+"""The default bound of one run's streams, and the highest for which its offsets suffice."""
+ITEM_BYTES_MAX = 1 * MIB
 STEP_INPUT_BYTES_WARN = PAYLOAD_BYTES_MAX // 2
 DELTA_INPUT_BYTES_MIN = 2 * KIB
 """A smaller input of a step is always stored whole."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.errors import NonDeterminism, PayloadError, RunHeld
+from fusee.base.errors import CodeError, DecodeError, NonDeterminism, RunHeld
 from fusee.engine.control import keep_deadline
 from fusee.engine.core import WARNING
 from fusee.engine.encryption import hold_text_without_data
@@ -19,7 +19,7 @@ from fusee.journal.texts import woken_from_outside
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
 if TYPE_CHECKING:
-    from fusee.base.errors import CodeError
+    from fusee.base.errors import FuseeError
     from fusee.engine.core import Core
     from fusee.engine.program import Program
     from fusee.engine.run_state import RunState
@@ -105,14 +105,16 @@ def hold_woken(core: Core, run: RunState, program: Program) -> None:
     hold_for(core, run, woken_from_outside(machine.facts, machine.position, source))
 
 
-def hold_for(core: Core, run: RunState, error: CodeError | PayloadError | DamagedJournal) -> None:
+def hold_for(core: Core, run: RunState, error: FuseeError | DamagedJournal) -> None:
     """Hold a run because of an error in its code or its journal."""
     if isinstance(error, NonDeterminism):
         reason = "nondeterminism"
     elif isinstance(error, DamagedJournal):
         reason = "damaged-journal"
+    elif isinstance(error, DecodeError):
+        reason = "decode"
     else:
-        reason = "decode" if isinstance(error, PayloadError) else "journal-full"
+        reason = "journal-full" if isinstance(error, CodeError) else "stream"
     hold(core, run, Hold(reason, str(error)))
 
 

@@ -14,16 +14,20 @@ from collections import defaultdict
 from functools import partial
 from typing import TYPE_CHECKING
 
+import msgspec
+
 from fusee.base.checksum import hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import RunStoreDamaged, StepCancelled
+from fusee.base.format_levels import call_at_level
 from fusee.engine.heartbeats import record_heartbeat
 from fusee.engine.inbox import has_arrived, record_undelivered
 from fusee.engine.lifecycle import reload
 from fusee.engine.ops.step import cancel_attempt, schedule_retry
 from fusee.engine.program import OpResult
 from fusee.engine.run_state import AttemptState, RunState
-from fusee.record.failure.encode import describe_failure
+from fusee.engine.streams.writes import REFUSALS, Item, count_of, read_writers, take_items
+from fusee.record.failure.encode import describe_failure, encode_failure
 from fusee.record.failure.recorded import name_of_class
 from fusee.record.group import decode_group
 from fusee.record.kinds import (
@@ -193,7 +197,8 @@ def forward_late_results(tasks: Iterable[StepTask], send: Callable[[StepOutcome]
         pending = pending_attempts(run, [attempt.position for attempt in attempts])
         for attempt in attempts:
             step = pending.get(attempt.position)
-            if step is not None and step.attempt == attempt.attempt:
+            # The last items of an attempt that has written may be lost (SW-4).
+            if step is not None and step.attempt == attempt.attempt and not attempt.writer:
                 attempt.forward = partial(forward, step)
 
 
@@ -215,6 +220,7 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
         if not isinstance(run, RunState) or not run.is_open:
             continue
         pending = pending_attempts(run, [outcome.step.position for outcome in offered])
+        read_writers(core, run)
         for outcome in offered:
             position = outcome.step.position
             task = run.in_flight.get(position)
@@ -222,7 +228,7 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
                 pending.pop(position, None)
                 _accept_remote(core, task, outcome)
                 continue
-            if outcome.is_heartbeat:
+            if outcome.is_heartbeat or outcome.has_items or not _is_complete(core, run, outcome):
                 continue
             if outcome.is_failure and outcome.retry is None and position in run.in_flight:
                 # This engine's own attempt started later and may have had its effect by now.
@@ -241,7 +247,32 @@ def _accept_remote(core: Core, task: AttemptState, outcome: StepOutcome) -> None
         last = run.heartbeats.get(position) if run.heartbeats else None
         if last is None or last.details != outcome.payload:
             record_heartbeat(core, run, position, outcome.payload)
-    elif task.call.finish is not None:
+    elif outcome.has_items:
+        _accept_items(core, task, outcome)
+    elif _is_complete(core, run, outcome):  # Otherwise the step runs again when its call has ended.
+        _finish_remote(core, task, outcome)
+
+
+def _accept_items(core: Core, task: AttemptState, outcome: StepOutcome) -> None:
+    """Append the items of a remote attempt, or stop its function."""
+    try:
+        items = msgspec.msgpack.decode(outcome.payload, type=list[Item])
+        if take_items(core, task, outcome.writer, outcome.written, items):
+            return
+    except REFUSALS as error:
+        failure = call_at_level(task.started.format_level, encode_failure, error)
+        _finish_remote(core, task, StepOutcome(outcome.step, True, failure))
+    core.steps.cancel(task)
+
+
+def _is_complete(core: Core, run: RunState, outcome: StepOutcome) -> bool:
+    """Return whether the step's items since its last restart are those of this call (SW-4)."""
+    return count_of(core, run, outcome.step.position, outcome.writer) == outcome.written
+
+
+def _finish_remote(core: Core, task: AttemptState, outcome: StepOutcome) -> None:
+    run, position = task.run, task.position
+    if task.call.finish is not None:
         del run.in_flight[position]
         task.call.finish(core, run, _result_of(core, outcome))
     elif _is_awaited(run, position):

@@ -143,6 +143,18 @@ class UpdateHandlers(Protocol):
         ...
 
 
+class PendingItems(Protocol):
+    """The items that the code has written in its present turn: `streams.turn_items.TurnItems`."""
+
+    def add(self, name: str, payload: bytes) -> None:
+        """Take the code's next item. Raises `StreamLimitExceeded` or `UpgradeRequired`."""
+        ...
+
+    def append(self) -> None:
+        """Append the new items. The turn's records must have been appended."""
+        ...
+
+
 class Program(Protocol):
     """The loaded code of one run."""
 
@@ -156,6 +168,8 @@ class Program(Protocol):
     """Whether other tasks were unfinished when `ending` was set."""
     cancelled_children: int
     """How many children the code has cancelled that have not ended yet."""
+    items: PendingItems | None
+    """Set by the turn's first write to a stream. The engine resets it when it records the turn."""
     pending: dict[int, Any]
     """Operations without an outcome, by position: `PendingOp` each."""
     called: list[Any]

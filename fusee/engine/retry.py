@@ -19,6 +19,7 @@ from fusee.base.errors import (
     PayloadTooLarge,
     RetriesExhausted,
     RetryAfter,
+    StreamLimitExceeded,
 )
 from fusee.base.exceptions import add_note
 from fusee.base.exits import pass_on_exit
@@ -40,6 +41,7 @@ _NEVER: tuple[type[BaseException], ...] = (
     EncodeError,
     PayloadTooLarge,
     DecodeError,
+    StreamLimitExceeded,
 )
 
 

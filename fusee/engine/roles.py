@@ -209,7 +209,7 @@ def _reset_to_records(core: Core, run: RunState) -> None:
     run.queries = ()
     run.updates = None
     core.table.end_hold(run)
-    run.links = run.streams = None
+    run.links = run.streams = run.writers = None
     run.queued = run.viewing = False
     run.blocked_turns = 0
     run.last_ticket = Ticket(0)

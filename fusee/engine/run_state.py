@@ -40,7 +40,7 @@ if TYPE_CHECKING:
     from fusee.journal.control import ControlState
     from fusee.journal.links import Links
     from fusee.record.items import StreamTotals
-    from fusee.record.kinds import AttemptFailed, CompletionStarted, Heartbeat
+    from fusee.record.kinds import AttemptFailed, CompletionStarted, Heartbeat, StepWriter
 
 _NO_TICKET = Ticket(0)
 
@@ -240,6 +240,10 @@ class AttemptRelay(Protocol):
         """The function has sent new heartbeat details."""
         ...
 
+    def on_items(self, items: list[tuple[str, bytes]], on_committed: Callable[[], None]) -> None:
+        """The function has written items, each with the name of its stream."""
+        ...
+
     def on_end(self, ended: OpResult | AttemptFailed | None) -> None:
         """The attempt has ended; with None, it has no outcome."""
         ...
@@ -317,6 +321,7 @@ class RunState:
         "updates",
         "viewing",
         "workflow_id",
+        "writers",
     )
 
     def __init__(  # noqa: PLR0915 - it only lists the fields
@@ -363,7 +368,8 @@ class RunState:
         self.in_flight: dict[int, AttemptState] = {}
         """By position, the attempt whose result counts. Results of other attempts are dropped."""
         self.interrupted: set[tuple[int, int]] | None = None
-        """Position and number of the attempts that were asked to stop in this reign (LD-6)."""
+        """Position and number of the attempts of this reign whose results no other primary may
+        get: they were asked to stop (LD-6), or have written to streams."""
         self.attempts: dict[int, AttemptFailed] = {}
         self.heartbeats: dict[int, Heartbeat] | None = None
         """By position, the last heartbeat of a step or completion."""
@@ -381,6 +387,8 @@ class RunState:
         nothing has needed them yet."""
         self.streams: StreamTotals | None = None
         """The totals of the items that it has appended. Set by `streams.append.totals_of`."""
+        self.writers: dict[int, StepWriter] | None = None
+        """By position, the steps that have written to streams. Set when the code is loaded."""
         self.blocked_turns = 0
         """How many turns have blocked the application's loop for too long in this reign."""
 

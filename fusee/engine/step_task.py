@@ -88,6 +88,12 @@ class StepTask(msgspec.Struct, eq=False):
     """Set by the executor if a step worker of this pool is to run the function."""
     awaits_pool: bool = False
     """Set by the executor while no step worker runs that attempt."""
+    is_restart: bool = False
+    """An earlier call of the step has written to a stream; see `streams.writes.restart_step`."""
+    writer: str = ""
+    """The token of the call that writes this attempt's items, once there is one."""
+    written: int = 0
+    """How many items that call has written."""
 
     @property
     def run_key(self) -> str:

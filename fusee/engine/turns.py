@@ -149,6 +149,7 @@ def _restore(run: RunState, signals: Signals, history: History) -> None:
     run.attempts = history.attempts
     run.heartbeats = history.heartbeats or run.heartbeats  # Some may be only in memory.
     run.completions = history.completions
+    run.writers = history.writers
 
 
 def _begin(core: Core, run: RunState, machine: Machine) -> None:
@@ -297,6 +298,9 @@ def _record_turn(core: Core, run: RunState, program: Program) -> None:
             machine.marks = 0
     else:
         ticket = run.last_ticket
+    if program.items is not None:
+        program.items.append()
+        program.items, ticket = None, run.last_ticket
     if machine.warnings:
         for text in machine.warnings:
             program.say(WARNING, text)
@@ -417,6 +421,11 @@ def close(core: Core, run: RunState, program: Program) -> None:
         text = f"{run.key} has ended; its unfinished tasks are cut off: {tasks}"
         program.say(WARNING, text)
     marks = program.machine.marks
+    if program.items is not None:  # They follow the turn's records, and precede the run's end.
+        if records:
+            append_with_messages(core, run, records, marks)
+        program.items.append()
+        records, marks = [], 0
     if ending.next_start is None:
         end = Closed(ending.status, core.log.recent_us, ending.payload)
         run.end = end if run.control is None else control.with_reason(run, end)

@@ -7,11 +7,11 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from fusee.base.errors import EngineStopped
+from fusee.base.errors import EngineStopped, StepCancelled
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import logger
 from fusee.engine.ops.step import is_lost
-from fusee.sdk.current import StepContext, decode_details, encode_details
+from fusee.sdk.current import FullBuffer, RunningStep, decode_details, encode_details
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -28,7 +28,7 @@ class MayNotAct(BaseException):
     """This replica's proof of a quorum expired just before a step function was to be called."""
 
 
-class ObservedStep(StepContext):
+class ObservedStep(RunningStep):
     """A step context that remembers whether its function has seen a request to stop.
 
     A function that has seen one, or that its engine is closing, may have returned early, so its
@@ -80,11 +80,36 @@ class ObservedStep(StepContext):
         return waiters
 
 
-class HeartbeatWatcher(Protocol):
-    """What an attempt uses of the `HeartbeatMonitor`."""
+def refused_write(step: ObservedStep, stream: str) -> StepCancelled:
+    """Return the error for a write of an attempt that has ended. Its result then never counts."""
+    step.saw_stop = True
+    return StepCancelled(
+        f"attempt {step.attempt} of step {step.key} has ended, so it cannot write to stream"
+        f" '{stream}': it has returned, failed or timed out, or its run no longer waits for it"
+    )
+
+
+class Items(Protocol):
+    """What an attempt has written to streams: `executor.items.AttemptItems`."""
+
+    def add(self, name: str, payload: bytes) -> FullBuffer | None:
+        """See `RunningStep.write_item`."""
+        ...
+
+    def close(self) -> None:
+        """Append the remaining items and refuse all further ones, because the attempt ends."""
+        ...
+
+
+class AttemptHost(Protocol):
+    """What an attempt uses of the `StepRunner`, on any thread."""
 
     def watch_soon(self, attempt: Attempt) -> None:
-        """Begin to watch the heartbeats of an attempt. Called on any thread."""
+        """Begin to watch the heartbeats of an attempt."""
+        ...
+
+    def open_items(self, attempt: Attempt) -> Items:
+        """Return the items of an attempt, and create them at its first write."""
         ...
 
 
@@ -105,9 +130,9 @@ class Attempt(ObservedStep):
     cipher: Cipher | None = None
     """With a namespace: the engine's key ring, if it encrypts."""
 
-    def __init__(self, task: StepTask, monitor: HeartbeatWatcher) -> None:
+    def __init__(self, task: StepTask, host: AttemptHost) -> None:
         self.task = task
-        self._monitor = monitor
+        self._host = host
         self.spec: StepSpec = task.call.spec
         # The runner reads these for every attempt, and a default in the class is slower to read.
         self.timed_since_ns: int | None = None
@@ -118,6 +143,8 @@ class Attempt(ObservedStep):
         """Whether the heartbeat monitor has been told of this attempt."""
         self.has_permits = False
         """Whether the attempt has permits of limits, which must be returned."""
+        self.items: Items | None = None
+        """Set at its first write to a stream."""
 
     @property
     def attempt(self) -> int:  # type: ignore[override]
@@ -144,7 +171,11 @@ class Attempt(ObservedStep):
         if payload:
             self.sent_details = payload
             if not self.is_watched:
-                self._monitor.watch_soon(self)
+                self._host.watch_soon(self)
+
+    def write_item(self, name: str, payload: bytes) -> FullBuffer | None:
+        """See `RunningStep.write_item`."""
+        return (self.items or self._host.open_items(self)).add(name, payload)
 
     @property
     def is_lost(self) -> bool:

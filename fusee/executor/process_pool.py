@@ -24,11 +24,13 @@ from fusee.executor import worker as step_worker
 from fusee.executor.attempt import MayNotAct
 from fusee.executor.worker import (
     CLOSING,
+    ENDED,
     MAIN_ALIAS,
     NUMBER_BYTES,
     Load,
     WorkerCall,
     WorkerHeartbeat,
+    WorkerItem,
     WorkerReply,
 )
 from fusee.io.host import fork
@@ -74,14 +76,24 @@ class Worker:
         """Send a request and wait for its reply. Raises `ChildProcessError` if the worker dies."""
         try:
             step_worker.send(self._requests, message)
-            reply: WorkerReply | WorkerHeartbeat = pickle.load(self._replies)
-            while isinstance(reply, WorkerHeartbeat):
-                attempt.take_heartbeat(reply.details)
+            reply: WorkerReply | WorkerHeartbeat | WorkerItem = pickle.load(self._replies)
+            while not isinstance(reply, WorkerReply):
+                if isinstance(reply, WorkerHeartbeat):
+                    attempt.take_heartbeat(reply.details)
+                else:
+                    self._write(attempt, reply)
                 reply = pickle.load(self._replies)
         except (OSError, EOFError, ValueError, pickle.UnpicklingError):
             self.close()
             raise ChildProcessError(f"the step process {self._how_it_ended()}") from None
         return reply
+
+    def _write(self, attempt: Attempt, item: WorkerItem) -> None:
+        try:
+            if (full := attempt.write_item(item.stream, item.payload)) is not None:
+                full.wait_sync()
+        except StepCancelled:
+            self.ask_to_stop(ENDED)
 
     def _how_it_ended(self) -> str:
         code = self._process.returncode
@@ -91,7 +103,7 @@ class Worker:
         return f"was ended by signal {-code} ({signal.strsignal(-code)}){hint}"
 
     def ask_to_stop(self, flag: int = 0) -> None:
-        """Let the current call see `current_step().cancelled`, or with `CLOSING`, `closing`."""
+        """Let the current call see `current_step().cancelled`, or what `flag` says."""
         with self._lock, suppress(OSError):
             if not self._is_closed:
                 os.write(self._stops_fd, (self.calls | flag).to_bytes(NUMBER_BYTES))
@@ -209,7 +221,7 @@ class ProcessPool:
         if job is None:
             return
         if job.is_called and job.worker is not None:
-            job.worker.ask_to_stop()
+            job.worker.ask_to_stop(ENDED if attempt.is_lost or attempt.task.is_partial else 0)
         if kills and job.kill_timer is None:
             job.kill_timer = self._loop.call_later(KILL_AFTER_S, self._kill, job)
 
@@ -267,7 +279,7 @@ class ProcessPool:
             worker.close()
         value = None
         # A worker that is gone cannot say what its function saw.
-        attempt.saw_stop = attempt.is_stop_requested
+        was_refused, attempt.saw_stop = attempt.saw_stop, attempt.is_stop_requested
         if attempt.is_stop_requested and (not job.is_called or (job.was_killed and reply is None)):
             error = StepCancelled(
                 f"step '{attempt.task.name}' was cancelled before it ran to its end"
@@ -275,6 +287,7 @@ class ProcessPool:
         elif reply is not None:
             attempt.saw_stop = reply.saw_stop
             value, error = _read(reply)
+        attempt.saw_stop |= was_refused  # The function may not know that an item was dropped.
         job.on_done(value, error)
 
     # ------------------------------------------------------------ in the threads

@@ -21,6 +21,7 @@ from __future__ import annotations
 import asyncio
 import functools
 import inspect
+from _thread import get_ident
 from collections import deque
 from collections.abc import Callable, Collection, Generator
 from contextlib import contextmanager
@@ -57,6 +58,8 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.meter import Meter
     from fusee.engine.step_task import StepTask
+    from fusee.executor.attempt import Items
+    from fusee.executor.items import ItemAppender
     from fusee.executor.lag_admission import MeasureLag
     from fusee.executor.limiter import T, TableFactory
     from fusee.executor.pools import RemoteAttempts
@@ -73,7 +76,7 @@ _STOP_STEPS, _VALUE = Pressure.STOP_STEPS, Outcome.VALUE
 class StepRunner:
     """Implements `engine.step_task.StepExecutor` on the application's event loop."""
 
-    def __init__(
+    def __init__(  # noqa: PLR0915 - it only lists the fields
         self,
         loop: asyncio.AbstractEventLoop,
         threads: Threads,
@@ -130,6 +133,9 @@ class StepRunner:
             record=self._record_details,
             on_timeout=self._missed_heartbeat,
         )
+        self._appender: ItemAppender | None = None
+        """Made for the first write to a stream."""
+        self._thread_id = get_ident()
         self._limiter = Limiter(loop, self._monotonic_ns, self._permitted)
         self.permits = self._limiter.table
         self._is_start_scheduled = False
@@ -171,9 +177,11 @@ class StepRunner:
 
     def start(self, task: StepTask) -> None:
         """Run an attempt as soon as there is room."""
-        attempt = Attempt(task, self._heartbeats)
+        attempt = Attempt(task, self)
         if attempt.spec.pool and self._has_pools:
             self._start_remote(attempt)
+        elif task.is_restart and not self.restart(attempt):
+            pass
         elif attempt.spec.is_transactional and not self._give_namespace(attempt):
             self._without_namespace.append(attempt)
         elif task.call.limits:
@@ -332,6 +340,9 @@ class StepRunner:
         if self._fetching is not None:
             self._fetching.cancel()
         self.cut_off()
+        for attempt in self.running:
+            if attempt.items is not None:
+                attempt.items.close()  # A thread may be waiting for room.
         self._heartbeats.close()
         self._limiter.close()
 
@@ -390,6 +401,40 @@ class StepRunner:
             self._idle.set_result(None)
             self._idle = None
 
+    # ------------------------------------------------------------ heartbeats and streams
+
+    def watch_soon(self, attempt: Attempt) -> None:
+        """Begin to watch the heartbeats of an attempt. Thread-safe."""
+        self._heartbeats.watch_soon(attempt)
+
+    def open_items(self, attempt: Attempt) -> Items:
+        """Return the items of an attempt, and create them at its first write. Thread-safe."""
+        if self._appender is None:  # Two threads may each make one, which does no harm.
+            from fusee.executor.items import ItemAppender  # A late import (LI-1).
+
+            core, loop = self._core, self._loop
+            self._appender = ItemAppender(self, core, loop, self._thread_id, self._entropy)
+        return self._appender.open(attempt)
+
+    def restart(self, attempt: Attempt, writer: str = "") -> bool:
+        """Give readers the restart markers of a step. If they do not fit, fail it instead."""
+        from fusee.engine.streams.writes import REFUSALS, restart_step  # A late import (LI-1).
+
+        try:
+            restart_step(self._core, attempt.task, writer)
+        except REFUSALS as error:
+            self._fail(attempt, error.with_traceback(None), is_final=True)
+            return False
+        return True
+
+    def stop_writer(self, attempt: Attempt, error: Exception | None) -> None:
+        """Stop a function whose items were dropped. With `error`, fail its step."""
+        attempt.task.is_partial = True
+        if error is not None:
+            self._fail(attempt, error, is_final=True)
+        if attempt.task in self._attempts and not attempt.is_stop_requested:
+            self._request_stop(attempt, kills=error is not None)
+
     # ------------------------------------------------------------ attempts of pools
 
     def _start_remote(self, attempt: Attempt) -> None:
@@ -437,7 +482,7 @@ class StepRunner:
         """End a call that has no outcome, and return the attempt for the next one."""
         self.end_remote(attempt)
         attempt.task.details = attempt.sent_details or attempt.task.details
-        return Attempt(attempt.task, self._heartbeats)
+        return Attempt(attempt.task, self)
 
     def report_value(self, attempt: Attempt, value: Any) -> None:
         """Report the value that a step worker has sent."""
@@ -675,6 +720,8 @@ class StepRunner:
         self.meter.end_step_sample(attempt.task.started.workflow, began_ns)
 
     def _returned(self, attempt: Attempt, value: Any) -> None:
+        if attempt.items is not None:
+            attempt.items.close()
         if attempt.timed_since_ns is not None:
             self._end_sample(attempt, attempt.timed_since_ns)
         task, codec = attempt.task, attempt.spec.result
@@ -756,6 +803,8 @@ class StepRunner:
             self._remote.on_expired(attempt)
 
     def _fail(self, attempt: Attempt, error: BaseException, *, is_final: bool = False) -> None:
+        if attempt.items is not None:
+            attempt.items.close()
         self._heartbeats.flush(attempt)
         if attempt.timed_since_ns is not None and not is_final:
             self._end_sample(attempt, attempt.timed_since_ns)
@@ -763,6 +812,8 @@ class StepRunner:
             fail_attempt(self._core, attempt.task, error, attempt.started_us, is_final=is_final)
 
     def _abandon(self, attempt: Attempt) -> None:
+        if attempt.items is not None:
+            attempt.items.close()
         self._heartbeats.flush(attempt)
         with self.stopping_on_error():
             finish_attempt(self._core, attempt.task, None)

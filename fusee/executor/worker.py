@@ -2,7 +2,7 @@
 
     engine                              worker
     Load(pickled function and input) ─> imports what it needs ─> Reply
-    Call(key, attempt, deadline)     ─> calls the function    ─> Heartbeats, Reply
+    Call(key, attempt, deadline)     ─> calls the function    ─> Heartbeats and items, Reply
 
 Loading is separate so that the step's timeout and the check of the right to act (E-2) come after
 the imports. A second pipe carries requests to stop, and its end tells the worker that the engine's
@@ -26,7 +26,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
 
 from fusee.base.errors import EncodeError
 from fusee.base.exceptions import add_note
-from fusee.executor.attempt import ObservedStep
+from fusee.executor.attempt import ObservedStep, refused_write
 from fusee.executor.heartbeats import CHECKS_PER_TIMEOUT
 from fusee.io.host.fork import keep_from_children
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
@@ -42,6 +42,8 @@ MAIN_ALIAS = "__mp_main__"
 NUMBER_BYTES = 8
 CLOSING = 1 << (8 * NUMBER_BYTES - 1)
 """Added to the number of a request to stop if it only says that the engine is closing."""
+ENDED = CLOSING >> 1
+"""Added to it if the attempt has ended, so that the function can write no more items."""
 SEND_INTERVAL_S_MAX = 0.1
 """A worker sends the heartbeats of a call at this interval, or a shorter one if needed."""
 _PR_SET_PDEATHSIG = 1
@@ -79,6 +81,13 @@ class WorkerHeartbeat(NamedTuple):
     details: bytes
 
 
+class WorkerItem(NamedTuple):
+    """The running function has written an item."""
+
+    stream: str
+    payload: bytes
+
+
 class WorkerReply(NamedTuple):
     """The answer to either request."""
 
@@ -89,7 +98,9 @@ class WorkerReply(NamedTuple):
     saw_stop: bool = False
 
 
-def send(pipe: BinaryIO, message: Load | WorkerCall | WorkerHeartbeat | WorkerReply) -> None:
+def send(
+    pipe: BinaryIO, message: Load | WorkerCall | WorkerHeartbeat | WorkerItem | WorkerReply
+) -> None:
     """Write one message."""
     pickle.dump(message, pipe)
     pipe.flush()
@@ -101,6 +112,8 @@ class _StopRequests:
     def __init__(self, fd: int) -> None:
         self.number = 0
         """The last call that was asked to stop."""
+        self.ended_number = 0
+        """The last call whose attempt has ended."""
         self._closing_number = 0
         self._current: tuple[int, ObservedStep] | None = None
         Thread(target=self._read, args=(fd,), name="fusee-stop-requests", daemon=True).start()
@@ -121,13 +134,15 @@ class _StopRequests:
             if number & CLOSING:
                 self._closing_number = number - CLOSING
                 self._announce_closing()
+            elif number & ENDED:
+                self.number = self.ended_number = number - ENDED
             else:
                 self.number = number
         os._exit(0)
 
 
-class _HeartbeatSender:
-    """Sends the heartbeats of one call to the engine, and combines those that come too fast."""
+class _Sender:
+    """Sends the items and heartbeats of one call, and combines heartbeats that come too fast."""
 
     def __init__(self, pipe: BinaryIO, heartbeat_s: float | None) -> None:
         self._pipe = pipe
@@ -141,7 +156,16 @@ class _HeartbeatSender:
         self._timer: Timer | None = None
         self._is_closed = False
 
-    def add(self, details: bytes) -> None:
+    def add_item(self, item: WorkerItem) -> bool:
+        """Send an item, unless the call has ended. The pipe blocks while the log is behind."""
+        if os.getpid() != self._pid:
+            raise RuntimeError("a process that a step has forked cannot write to a stream")
+        with self._lock:
+            if not self._is_closed:
+                send(self._pipe, item)
+            return not self._is_closed
+
+    def add_heartbeat(self, details: bytes) -> None:
         """Send a heartbeat now, or at the end of the current interval."""
         if os.getpid() != self._pid:
             return  # A process that the function has forked does not have the pipe.
@@ -182,7 +206,7 @@ class _WorkerStep(ObservedStep):
     """What `current_step()` returns in a worker."""
 
     def __init__(self, call: WorkerCall, stop_requests: _StopRequests, replies: BinaryIO) -> None:
-        self.heartbeats = _HeartbeatSender(replies, call.heartbeat_s)
+        self.sender = _Sender(replies, call.heartbeat_s)
         self.attempt = call.attempt
         self.deadline = call.deadline
         self._call = call
@@ -201,7 +225,13 @@ class _WorkerStep(ObservedStep):
 
     def heartbeat(self, details: object = None) -> None:
         """See `StepContext.heartbeat`."""
-        self.heartbeats.add(encode_details(details))
+        self.sender.add_heartbeat(encode_details(details))
+
+    def write_item(self, name: str, payload: bytes) -> None:
+        """See `RunningStep.write_item`."""
+        has_ended = self._stop_requests.ended_number == self._call.number
+        if has_ended or not self.sender.add_item(WorkerItem(name, payload)):
+            raise refused_write(self, name)
 
     @property
     def is_stop_requested(self) -> bool:  # type: ignore[override]
@@ -253,7 +283,7 @@ def _call(function: Callable[[], Any], step: _WorkerStep) -> WorkerReply:
         return WorkerReply(failure=encode_failure(error), saw_stop=step.saw_stop)
     finally:
         CURRENT.reset(token)
-        step.heartbeats.close()
+        step.sender.close()
         for stream in (sys.stdout, sys.stderr):  # A worker ends without flushing.
             with suppress(Exception):
                 stream.flush()

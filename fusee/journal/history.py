@@ -16,6 +16,7 @@ from fusee.journal.control import ControlRecord, ControlState
 from fusee.record.kinds import (
     CANCEL_POSITION,
     OP_TRAITS,
+    SCHEDULED_BUFFERED,
     SCHEDULED_HANDLED,
     Action,
     AnyRecord,
@@ -61,6 +62,8 @@ from fusee.record.kinds import (
     Started,
     StatusText,
     StepDropped,
+    StepWriter,
+    TurnWritten,
     UpdateRefused,
     UpdateRequested,
     UpdatesKnown,
@@ -110,11 +113,16 @@ class History(msgspec.Struct):
     stage: int = Stage.RUNNING
     hangs: tuple[Hung, ...] = ()
     """The workers that the run has hung since its start or its last retry."""
+    writers: dict[int, StepWriter] | None = None
+    """See `add_writer`."""
+    written: tuple[int, TurnWritten] | None = None
+    """The last such record, after how many outcomes the code had received by then."""
 
     @property
     def has_turns(self) -> bool:
         """Whether the code has recorded anything."""
-        return bool(self.position_last or self.deliveries) or self.status_text is not None
+        is_written = self.status_text is not None or self.written is not None
+        return bool(self.position_last or self.deliveries) or is_written
 
     @property
     def first_turn_us(self) -> int:
@@ -131,6 +139,8 @@ class History(msgspec.Struct):
     first_later_call: tuple[int, int] | None = None
     """Where the code first called a child, a cancellation or a completion: how many outcomes it had
     received, and the position (J-12)."""
+    last_turn: int = 0
+    """How many outcomes the code had received when its last recorded turn began."""
 
     def check_copy(self) -> None:
         """Raise `DamagedJournal` if the run lacks an operation that a reset should have copied."""
@@ -176,7 +186,12 @@ def build_history(turns: Iterable[Sequence[AnyRecord]]) -> History:
                 add_record(history, record)
     if history is None:
         raise DamagedJournal("a journal without records")
-    history.delivery_count = len(history.deliveries)
+    history.delivery_count = history.last_turn = len(history.deliveries)
+    for delivery in reversed(history.deliveries) if history.consumed else ():
+        call = history.scheduled.get(delivery.position)
+        if not (isinstance(call, Scheduled) and call.flags & SCHEDULED_BUFFERED):
+            break
+        history.last_turn -= 1  # A handler got this signal within a turn.
     return history
 
 
@@ -213,6 +228,11 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             _add_control(history, record)
         case StatusText():
             history.status_text = record.text
+        case StepWriter():
+            history.writers = history.writers or {}
+            add_writer(history.writers, record)
+        case TurnWritten():
+            history.written = len(history.deliveries), record
         case Finishing():
             history.stage = record.stage
         case Closed():
@@ -246,6 +266,13 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             raise DamagedJournal("a turn holds the items of a stream")
         case _:  # An `Immediate`.
             _add_operation(history, record)
+
+
+def add_writer(writers: dict[int, StepWriter], record: StepWriter) -> None:
+    """Keep the last record of each step, with the streams of all its records."""
+    earlier = writers.get(record.position)
+    streams = record.streams if earlier is None else earlier.streams + record.streams
+    writers[record.position] = msgspec.structs.replace(record, streams=streams)
 
 
 def _add_operation(history: History, record: Scheduled | Immediate) -> None:

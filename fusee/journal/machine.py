@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple, TypeVar, cast
 
 from fusee.base.durations import LATEST_US
-from fusee.base.errors import CodeError, DecodeError
+from fusee.base.errors import CodeError, FuseeError
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import (
     DELTA_INPUT_BYTES_MIN,
@@ -26,6 +26,7 @@ from fusee.base.limits import (
     OPERATIONS_MAX,
     PAYLOAD_BYTES_MAX,
     STEP_INPUT_BYTES_WARN,
+    STREAM_BYTES,
 )
 from fusee.journal.history import DamagedJournal, is_handled_signal
 from fusee.journal.inputs import InputCache
@@ -53,6 +54,8 @@ class JournalLimits(NamedTuple):
 
     operations: int = OPERATIONS_MAX
     size_bytes: int = JOURNAL_BYTES_MAX
+    stream_bytes: int = STREAM_BYTES
+    """The bound of the run's streams, whose items are outside its journal."""
 
 
 USUAL_LIMITS = JournalLimits()
@@ -90,7 +93,7 @@ class Machine:
         now_us: int,
         limits: JournalLimits = USUAL_LIMITS,
     ) -> None:
-        self._operations_max, self._bytes_max = limits
+        self._operations_max, self._bytes_max, _ = limits
         self._operations_warn = self._operations_max * JOURNAL_WARN_PERCENTS[0] // 100
         self._bytes_warn = self._bytes_max * JOURNAL_WARN_PERCENTS[0] // 100
         """The sizes at which the next warning is due; after the last warning, the limits."""
@@ -112,7 +115,7 @@ class Machine:
         """The marks of the group that `out` becomes."""
         self.uses_outbox = False
         """Whether the code has called an operation that goes through the run's outbox."""
-        self.mismatch: CodeError | DecodeError | DamagedJournal | None = None
+        self.mismatch: FuseeError | DamagedJournal | None = None
         self.locate: Callable[[], str] = str
         """Returns the source location of the current call: "file:line in function"."""
 

@@ -42,6 +42,7 @@ from fusee.record.kinds import (
     Scheduled,
     SignalReceived,
     StatusText,
+    TurnWritten,
     UpdateRefused,
     UpdateRequested,
     WaiterAdded,
@@ -52,6 +53,7 @@ if TYPE_CHECKING:
 
     from fusee.record.kinds import AnyRecord
 
+_OF_CODE = Scheduled | Immediate | Delivered | Patched | StatusText | TurnWritten
 _CALLS_FUNCTION = (OpKind.STEP, OpKind.COMPLETION)
 _ENDS_OUTSIDE = (*_CALLS_FUNCTION, OpKind.CHILD, OpKind.SEND, OpKind.CANCEL)
 """The kinds whose outcome is decided outside the run. After the cut, a result of one is kept. A
@@ -137,9 +139,10 @@ def _with_admitted_turn(records: Sequence[AnyRecord]) -> Sequence[AnyRecord]:
         elif _delivered_position(record):
             turn = index
         elif isinstance(record, Queued) and record.stage == QueueStage.ADMITTED:
-            if not turn or records[turn].at_us != reset_us:
+            last = records[turn]
+            if not isinstance(last, Completed | Delivered) or last.at_us != reset_us:
                 break
-            moved = replace(records[turn], at_us=record.at_us)
+            moved = replace(last, at_us=record.at_us)
             return [*records[:turn], moved, *records[turn + 1 :]]
     return records
 
@@ -218,7 +221,7 @@ class Prefix:
             if isinstance(record, Completed):
                 if record.position in self._outcomes:
                     yield record if index < cut else replace(record, delivered=False)
-            elif isinstance(record, Scheduled | Immediate | Delivered | Patched | StatusText):
+            elif isinstance(record, _OF_CODE):
                 if index < cut:
                     yield record
                 elif reapplies_updates and self._is_unrequested_update(record):

@@ -21,6 +21,7 @@ ENTRY_BYTES = 8
 """What an entry counts for beyond its stored bytes. With up to 512 MiB, the offsets suffice."""
 GROUP_BYTES = 8 * KIB
 """A group ends at about this size, because a reader decodes and decrypts whole groups."""
+STEP_COUNTS_MAX = 64
 _RECORD_BYTES = 16
 
 _encode = msgspec.msgpack.Encoder().encode
@@ -36,6 +37,8 @@ class Write(NamedTuple):
     """The position of the step, or 0 for workflow code."""
     attempt: int
     values: Sequence[bytes]
+    first: int = 0
+    """How many items the same call of the step's function has written before these."""
 
 
 class StreamInfo(msgspec.Struct, array_like=True, gc=False):
@@ -55,8 +58,8 @@ class StreamTotals(msgspec.Struct, array_like=True, gc=False):
     count: int = 0
     """The number of the last entry."""
     size_bytes: int = 0
-    code_count: int = 0
-    """How many items the workflow's own code has written."""
+    step_counts: dict[int, int] = {}
+    """For the `STEP_COUNTS_MAX` steps that have written last, the items of their present call."""
     streams: dict[str, StreamInfo] = {}
 
     def add(self, records: Iterable[object], stored_bytes: int) -> None:
@@ -71,17 +74,19 @@ class StreamTotals(msgspec.Struct, array_like=True, gc=False):
             info.last = count = count + (record.count or 1)
             if record.count:
                 info.newest = count
-            if not record.position:
-                self.code_count += record.count
-            elif record.position > info.position_max:
-                info.position_max = record.position
+            if position := record.position:
+                info.position_max = max(info.position_max, position)
+                counts = self.step_counts
+                if counts.pop(position, None) is None and len(counts) >= STEP_COUNTS_MAX:
+                    del counts[next(iter(counts))]
+                counts[position] = record.first + record.count
         self.size_bytes += stored_bytes + ENTRY_BYTES * (count - self.count)
         self.count = count
 
     def copy(self) -> "StreamTotals":
         """Return totals that change independently of these."""
         streams = {name: replace(info) for name, info in self.streams.items()}
-        return replace(self, streams=streams)
+        return replace(self, step_counts=dict(self.step_counts), streams=streams)
 
 
 def count_entries(group: bytes) -> int:
@@ -104,17 +109,19 @@ def pack(writes: Iterable[Write]) -> Iterator[list[ItemsWritten]]:
     """Yield the records of writes, group by group."""
     records: list[ItemsWritten] = []
     size_bytes = 0
-    for stream, position, attempt, values in writes:
+    for stream, position, attempt, values, before in writes:
         size_bytes += _RECORD_BYTES + len(stream)
         first = 0
         for index, value in enumerate(values):
             if size_bytes >= GROUP_BYTES and index > first:
                 some = _encode(values[first:index])
-                yield [*records, ItemsWritten(stream, position, attempt, index - first, some)]
+                full = ItemsWritten(stream, position, attempt, index - first, some, before + first)
+                yield [*records, full]
                 records, size_bytes, first = [], _RECORD_BYTES + len(stream), index
             size_bytes += len(value) + 2
         rest = _encode(values[first:]) if values else b""
-        records.append(ItemsWritten(stream, position, attempt, len(values) - first, rest))
+        count = len(values) - first
+        records.append(ItemsWritten(stream, position, attempt, count, rest, before + first))
         if size_bytes >= GROUP_BYTES:
             yield records
             records, size_bytes = [], 0

@@ -869,6 +869,32 @@ class ItemsWritten(Record, frozen=True, tag=68):
     attempt: int
     count: Annotated[int, msgspec.Meta(ge=0, le=1 << 16)]
     values: bytes = b""
+    first: int = 0
+    """How many items the same call of the step's function has written before these."""
+
+
+class StepWriter(Record, frozen=True, tag=70):
+    """Which call of a step's function writes its items. From format level 5 on (K-4).
+
+    `writer` is the call's token, or "" if a call has begun that has none yet. `streams` has those
+    names that no earlier record of the step has. It is no operation.
+    """
+
+    position: int
+    at_us: int
+    writer: str
+    streams: tuple[str, ...] = ()
+
+
+class TurnWritten(Record, frozen=True, tag=71):
+    """How many items the code has written in its last turn so far. From format level 5 on (K-4).
+
+    It is no operation. Only the replay of a run's last turn uses it.
+    """
+
+    at_us: int
+    count: int
+    checksum: bytes
 
 
 class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -937,6 +963,8 @@ AnyRecord = (
     | Patched
     | Finishing
     | StepDropped
+    | StepWriter
+    | TurnWritten
     | Resumed
     | Hung
     | Reset

@@ -34,6 +34,8 @@ from fusee.base.limits import (
     OPERATIONS_MAX,
     OPERATIONS_MAX_MIN,
     STEP_LEASE_S,
+    STREAM_BYTES,
+    STREAM_BYTES_MAX,
     SYNC_THREADS_MAX,
 )
 from fusee.runtime import setting_types as types
@@ -355,6 +357,9 @@ class EngineConfig(_Table):
     )
     journal_bytes: int = _setting(
         types.size(JOURNAL_BYTES_MAX_MIN), "A run with a larger journal is held.", JOURNAL_BYTES_MAX
+    )
+    stream_bytes: int = _setting(
+        types.size(1, STREAM_BYTES_MAX), "The most that the streams of one run hold.", STREAM_BYTES
     )
     blocked_after: Duration | None = _setting(
         types.or_none(types.duration(BLOCKED_AFTER_S_MIN)),

@@ -174,7 +174,9 @@ class Runtime:
             say=emit,
             random=environment.random,
             permits=self.runner.permits,
-            journal_limits=JournalLimits(self.config.journal_operations, self.config.journal_bytes),
+            journal_limits=JournalLimits(
+                self.config.journal_operations, self.config.journal_bytes, self.config.stream_bytes
+            ),
             child_limits=ChildLimits(self.config.open_children, self.config.child_depth),
             defers_encryption=self.config.defer_encryption,
         )

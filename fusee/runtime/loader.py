@@ -17,10 +17,11 @@ from fusee.sdk.activation import Activation, LegacyActivation
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
-    from fusee.engine.program import Program
+    from fusee.engine.program import PendingItems, Program
     from fusee.engine.run_state import RunState
     from fusee.journal.machine import Machine
     from fusee.journal.texts import RunFacts
+    from fusee.record.kinds import TurnWritten
     from fusee.sdk.ops.search import RunAttributes
     from fusee.sdk.registry import Registry
     from fusee.sdk.workflow import Workflow
@@ -94,6 +95,12 @@ class Loader:
     ) -> None:
         """Add a signal for another run to the present turn."""
         stage(self._core_of(), run, position, target_id, name, payload)
+
+    def begin_items(self, run: RunState, recorded: TurnWritten | None) -> PendingItems:
+        """Return the collector of the items that the present turn writes."""
+        from fusee.engine.streams.turn_items import TurnItems  # A late import (LI-1).
+
+        return TurnItems(self._core_of(), run, recorded)
 
     def begin_next(
         self,

@@ -162,10 +162,11 @@ def whole_number(least: int, most: int | None = None) -> SettingType:
     )
 
 
-def size(least: int) -> SettingType:
+def size(least: int, most: int | None = None) -> SettingType:
     """Return the type of a number of bytes, which a file or a variable may write as "512MiB"."""
-    schema = {"type": ["integer", "string"], "minimum": least}
-    return SettingType("size", schema, whole_number(least).check, _parse_size)
+    count = whole_number(least, most)
+    schema = {**count.schema, "type": ["integer", "string"]}
+    return SettingType("size", schema, count.check, _parse_size)
 
 
 def duration(least_s: float = 0.0) -> SettingType:

@@ -70,11 +70,12 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
     from fusee.base.remote_versions import RemoteVersions
+    from fusee.engine.program import PendingItems
     from fusee.engine.run_state import RunState
     from fusee.journal.machine import ImmediateT, Machine
     from fusee.loop.tasks import WorkflowTask
     from fusee.record.codec.payload import Codec
-    from fusee.record.kinds import Started
+    from fusee.record.kinds import Started, TurnWritten
     from fusee.sdk.messages import Signal
     from fusee.sdk.step import StepOptions, StepSpec
     from fusee.sdk.workflow import Workflow
@@ -129,6 +130,10 @@ class RunServices(Protocol):
         """Add a signal for another run to the current turn. Errors go to the sending code."""
         ...
 
+    def begin_items(self, run: RunState, recorded: TurnWritten | None) -> PendingItems:
+        """Return the collector of the items that the present turn writes."""
+        ...
+
     def begin_next(
         self,
         run: RunState,
@@ -175,6 +180,8 @@ class Activation:
     """Whether other tasks were unfinished when `ending` was set."""
     cancelled_children = 0
     """How many children the code has cancelled that have not ended yet."""
+    items: PendingItems | None = None
+    """What the present turn has written to streams."""
     context: Context | None = None
     """The `ctx` argument of the code, while the code is in memory."""
 
@@ -498,7 +505,7 @@ class Activation:
         parts, self._parts = self._parts, ()  # A crashed simulated process may evict a run twice.
         for part in parts:
             part.close()
-        self._main = self.context = None
+        self._main = self.context = self.items = None
         self.pending.clear()
         self.called.clear()
         self.cancelled = ()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextvars import ContextVar
-from typing import Any
+from typing import Any, Protocol
 
 from fusee.base.errors import IllegalInWorkflow, StepCancelled
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX
@@ -13,6 +13,18 @@ from fusee.record.codec.payload import codec_for
 _DETAILS = codec_for(Any, where="the details of a heartbeat", limit=HEARTBEAT_DETAILS_BYTES_MAX)
 encode_details = _DETAILS.encode
 decode_details = _DETAILS.decode
+
+
+class FullBuffer(Protocol):
+    """The buffer of a step's items, while it has no room."""
+
+    async def wait(self) -> None:
+        """Wait until there is room for more items."""
+        ...
+
+    def wait_sync(self) -> None:
+        """Block until there is room for more items."""
+        ...
 
 
 class StepContext:
@@ -68,7 +80,18 @@ class StepContext:
             raise StepCancelled(f"step {self.key} was asked to stop")
 
 
-CURRENT: ContextVar[StepContext] = ContextVar("fusee_current_step")
+class RunningStep(StepContext):
+    """A step context with what only Fusee itself calls."""
+
+    def write_item(self, name: str, payload: bytes) -> FullBuffer | None:
+        """Take an item of a stream on any thread, and return its buffer if the writer must wait.
+
+        Raises `StepCancelled` if the attempt has ended.
+        """
+        raise NotImplementedError
+
+
+CURRENT: ContextVar[RunningStep] = ContextVar("fusee_current_step")
 
 
 def current_step() -> StepContext:

@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 from functools import cached_property
-from typing import Any, Generic, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar
 
-from fusee.base.limits import MIB
+from fusee.base.errors import FuseeError
+from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
+from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
 from fusee.record.codec.payload import Codec, codec_for
+from fusee.sdk.context import current_context
+from fusee.sdk.current import CURRENT
 from fusee.sdk.messages import type_arguments
+
+if TYPE_CHECKING:
+    from fusee.sdk.activation import Activation
+    from fusee.sdk.current import FullBuffer
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
-
-ITEM_BYTES_MAX = 1 * MIB
 
 
 class StreamSource(Protocol[T_co]):
@@ -45,6 +51,40 @@ class Stream(Generic[T]):
         (annotation,) = type_arguments(self, 1)
         return codec_for(annotation, where=f"item of stream '{self.name}'", limit=ITEM_BYTES_MAX)
 
+    async def write(self, value: T, /) -> None:
+        """Write an item from an async step or from workflow code. The value is copied at once.
+
+        In a step, this waits only while the log is behind. If the items pass a bound of the run's
+        streams, the step fails with `StreamLimitExceeded`. In workflow code it never suspends, and
+        a value that cannot be written holds the run.
+
+        Raises:
+            EncodeError: In a step, if the value cannot be stored.
+            PayloadTooLarge: In a step, if it has more than 1 MiB.
+            StepCancelled: If the step's attempt has ended.
+            ReadOnlyViolation: In a query handler, a validator or a condition's predicate.
+            RuntimeError: Outside any step and workflow.
+        """
+        if (full := self._write(value)) is not None:
+            await full.wait()
+
+    def write_sync(self, value: T, /) -> None:
+        """Like `write`, for a plain function. In a step it blocks while the log is behind."""
+        if (full := self._write(value)) is not None:
+            full.wait_sync()
+
+    def _write(self, value: T) -> FullBuffer | None:
+        """Write an item, and return its buffer if the writer should wait."""
+        if (context := current_context()) is not None:
+            _write_in_turn(context._activation, self, value)  # pyright: ignore[reportPrivateUsage]
+            return None
+        if (step := CURRENT.get(None)) is None:
+            raise RuntimeError(
+                f"only a step or workflow code can write to stream '{self.name}'; run a step's"
+                " thread or callback with `contextvars.copy_context().run`, or `asyncio.to_thread`"
+            )
+        return step.write_item(self.name, self.codec.encode(value))
+
     def decode(self, payload: bytes, /) -> T:
         """Return the value of a payload. Raises `DecodeError`."""
         value: T = self.codec.decode(payload)
@@ -52,6 +92,30 @@ class Stream(Generic[T]):
 
     def __repr__(self) -> str:
         return f"Stream({self.name!r})"
+
+
+def _write_in_turn(activation: Activation, stream: Stream[T], value: T) -> None:
+    """Add an item to the present turn, unless an earlier execution has written it (SW-6)."""
+    machine, run = activation.machine, activation.run_state
+    # A `finally` block that writes must run to its end when its run leaves memory.
+    if activation.loop.evicting or not activation.check_may_record("a write to a stream"):
+        return
+    if activation.items is None:
+        history, recorded = machine.history, None
+        if history is not None:
+            if history.delivery_count - len(history.deliveries) < history.last_turn:
+                return
+            if history.written is not None and history.written[0] >= history.last_turn:
+                recorded = history.written[1]
+        if run.viewing:
+            return
+        activation.items = activation.services.begin_items(run, recorded)
+    try:
+        activation.items.add(stream.name, call_at_level(NEWEST_LEVEL, stream.codec.encode, value))
+    except FuseeError as error:
+        # The code must not catch it: a replay of the turn would not raise it again.
+        error.args = (f"the write at {machine.locate()} holds run {run.key}: {error}",)
+        machine.mismatch = error.with_traceback(None)
 
 
 def stream_of(stream: StreamSource[Any] | str) -> Stream[Any]:

@@ -73,6 +73,12 @@ class StepOutcome(CallStruct, frozen=True):
     """Set if the attempt failed and will be retried."""
     is_heartbeat: bool = False
     """The function still runs, and `payload` has its heartbeat details. From format level 5 on."""
+    writer: Name = ""
+    """The token of the call, if it has written to streams. From format level 5 on."""
+    written: Annotated[int, Meta(ge=0)] = 0
+    """How many items the call has written before this message."""
+    has_items: bool = False
+    """The function still runs, and `payload` has its next items, each with its stream's name."""
 
 
 # ---------------------------------------------------------------- replies

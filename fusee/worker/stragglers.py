@@ -1,7 +1,7 @@
 """Stragglers: step functions that go on after their worker has released their shard (SV-20).
 
     its worker ── Stragglers, StragglersEnded ──> server ──> the shard's owner
-               ── heartbeat details and the outcome, as calls ──>
+               ── items, heartbeat details and the outcome, as calls ──>
                <── StopStragglers ── server <──
 
 `OwnStragglers` is the side of the worker on which the function runs, and `RemoteStragglers` that of
@@ -15,6 +15,9 @@ import copy
 from collections import defaultdict
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
+
+import msgspec
+from msgspec.structs import replace
 
 from fusee.base.checksum import shard_of
 from fusee.base.errors import EngineStopped, FuseeError, Overloaded
@@ -62,18 +65,30 @@ class _Own:
     task: AttemptState
     on_change: Callable[[_Own], None]
     unsent: list[StepOutcome] = field(default_factory=list[StepOutcome])
-    """Its newest heartbeat details and its outcome, until an owner has committed them."""
+    """Its items, newest heartbeat details and outcome, until an owner has committed them."""
+    on_sent: dict[int, Callable[[], None]] = field(default_factory=dict[int, "Callable[[], None]"])
+    """By `StepOutcome.written`, what makes room for further items."""
     has_ended: bool = False
 
     def on_details(self, details: bytes) -> None:
-        self.unsent = [StepOutcome(self.step, False, details, is_heartbeat=True)]
+        self.unsent = [other for other in self.unsent if not other.is_heartbeat]
+        self.unsent.append(StepOutcome(self.step, False, details, is_heartbeat=True))
+        self.on_change(self)
+
+    def on_items(self, items: list[tuple[str, bytes]], on_committed: Callable[[], None]) -> None:
+        self.on_sent[self.task.written] = on_committed
+        self._add(StepOutcome(self.step, False, msgspec.msgpack.encode(items), has_items=True))
+        self.task.written += len(items)
         self.on_change(self)
 
     def on_end(self, ended: OpResult | AttemptFailed | None) -> None:
         self.has_ended = True
         if ended is not None:
-            self.unsent.append(outcome_of(self.step, ended))
+            self._add(outcome_of(self.step, ended))
         self.on_change(self)
+
+    def _add(self, outcome: StepOutcome) -> None:
+        self.unsent.append(replace(outcome, writer=self.task.writer, written=self.task.written))
 
 
 Batch = list[tuple[_Own, StepOutcome]]
@@ -191,6 +206,8 @@ class OwnStragglers:
         waiting = self._unsent.get(shard, {})
         for own, outcome in batch:
             own.unsent = [other for other in own.unsent if other is not outcome]
+            if outcome.has_items and (make_room := own.on_sent.pop(outcome.written, None)):
+                make_room()
             if not own.unsent and own in waiting:
                 del waiting[own]
                 self._changed(own)

@@ -229,7 +229,8 @@ async def opened(
 ) -> AsyncIterator[World]:
     """Open an engine on what a log holds; its clock begins where the log ends."""
     if clock is None:
-        clock = ManualClock(max([MORNING_US, *(r.at_us for _, r in records_in(log))]))
+        times_us = [getattr(record, "at_us", 0) for _, record in records_in(log)]  # Not items.
+        clock = ManualClock(max([MORNING_US, *times_us]))
     config = EngineConfig(drain=drain, sync_threads=sync_threads, async_steps=async_steps)
     copy = [list(ticket) for ticket in log]
     async with open_world(clock, storage, copy, Registry(workflows), config, environment) as world:

@@ -111,6 +111,8 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
         attempt.attempt, attempt.first_started_us = failed.attempt + 1, failed.first_started_us
     if run.heartbeats and position in run.heartbeats:
         attempt.details = run.heartbeats[position].details
+    if run.writers and position in run.writers:
+        attempt.is_restart = True
     core.steps.start(attempt)
     if (attempt.awaits_permit or attempt.pool) and core.crash_guard is not None:
         core.crash_guard.review(run)
@@ -187,7 +189,7 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
     if task.call.finish is not None:
         task.call.finish(core, run, ended)
         return
-    if task.was_interrupted:
+    if task.was_interrupted or task.writer:  # A deposition may lose its last items (SW-4).
         if run.interrupted is None:
             run.interrupted = set()
         run.interrupted.add((position, task.attempt))

@@ -44,6 +44,7 @@ ENCRYPTED = frozenset(
         "SignalReceived.reason",
         "Started.input",
         "StatusText.text",
+        "TurnWritten.checksum",  # Short values could be guessed from it.
         "UpdateRefused.failure",
         "UpdateRequested.payload",
     }

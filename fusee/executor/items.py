@@ -1,0 +1,177 @@
+"""Move the items that local step functions write into the log.
+
+Functions add items to the buffers of their attempts, on any thread. One callback in each iteration
+of the application's loop appends them, and their commit makes room in the buffers (SW-1).
+"""
+
+from __future__ import annotations
+
+import threading
+from asyncio import _get_running_loop
+from collections import deque
+from functools import partial
+from typing import TYPE_CHECKING, Protocol
+
+from fusee.engine.commit_log import Pressure
+from fusee.engine.run_state import AttemptState
+from fusee.engine.streams.writes import REFUSALS, too_much, write_items
+from fusee.executor.attempt import refused_write
+from fusee.executor.item_buffer import ItemBuffer
+from fusee.io.host.wakeup import wake_loop
+
+if TYPE_CHECKING:
+    import asyncio
+    from collections.abc import Callable
+    from contextlib import AbstractContextManager
+
+    from fusee.engine.core import Core
+    from fusee.executor.attempt import Attempt, Items
+
+RECHECK_S = 0.05
+"""How often writers look for room while the run store lags, or after their reign has ended."""
+_CREATION = threading.Lock()
+
+
+class ItemHost(Protocol):
+    """What the writers use of the `StepRunner`."""
+
+    def stop_writer(self, attempt: Attempt, error: Exception | None) -> None:
+        """See `StepRunner.stop_writer`."""
+        ...
+
+    def stopping_on_error(self) -> AbstractContextManager[None]:
+        """See `StepRunner.stopping_on_error`."""
+        ...
+
+
+class AttemptItems:
+    """The items of one attempt. Implements `attempt.Items` and `sdk.current.FullBuffer`."""
+
+    def __init__(self, attempt: Attempt, appender: ItemAppender) -> None:
+        assert type(attempt.task) is AttemptState
+        self.attempt = attempt
+        self.task = attempt.task
+        self.buffer = ItemBuffer(partial(appender.append_soon, self))
+        self.wait = self.buffer.wait
+        self._appender = appender
+
+    def add(self, name: str, payload: bytes) -> AttemptItems | None:
+        """See `RunningStep.write_item`."""
+        task = self.task
+        # An attempt that is forwarded may count again, which only the loop can decide.
+        is_lost = task.run.in_flight.get(task.position) is not task and task.forward is None
+        if is_lost or not self.buffer.add(name, payload):
+            raise refused_write(self.attempt, name)
+        return self if self.buffer.is_full else None
+
+    def wait_sync(self) -> None:
+        """Wait for room. The loop's thread cannot, so it buffers up to the bound of the run."""
+        appender = self._appender
+        if threading.get_ident() != appender.thread_id:
+            self.buffer.wait_sync()
+        elif self.buffer.size_bytes > appender.bytes_max:
+            raise too_much(self.task.run_key, appender.bytes_max)
+
+    def close(self) -> None:
+        """See `Items.close`."""
+        self.buffer.close()
+        self._appender.append_now(self)
+
+
+class ItemAppender:
+    """Appends the items of one engine's attempts. Any thread may create it."""
+
+    def __init__(
+        self,
+        host: ItemHost,
+        core: Core,
+        loop: asyncio.AbstractEventLoop,
+        thread_id: int,
+        entropy: Callable[[int], bytes],
+    ) -> None:
+        self._host = host
+        self._core = core
+        self._loop = loop
+        self._wake = wake_loop(loop)
+        self._entropy = entropy
+        self.thread_id = thread_id
+        self.bytes_max = core.journal_limits.stream_bytes
+        self._waiting: deque[AttemptItems] = deque()
+        self._is_scheduled = False
+        self._appended: deque[tuple[int, int, ItemBuffer, int]] = deque()
+        """The batches that take room: reign, ticket, buffer and size."""
+        self._timer: asyncio.TimerHandle | None = None
+
+    def open(self, attempt: Attempt) -> Items:
+        """Return the items of an attempt, and create them at its first write. Thread-safe."""
+        with _CREATION:
+            if attempt.items is None:
+                attempt.items = AttemptItems(attempt, self)
+            return attempt.items
+
+    def append_soon(self, items: AttemptItems) -> None:
+        """Have new items appended in the loop's next iteration. Thread-safe."""
+        self._waiting.append(items)
+        if self._is_scheduled:
+            return
+        self._is_scheduled = True
+        if _get_running_loop() is self._loop:
+            self._loop.call_soon(self._append_waiting)
+            self._core.wake()  # The pump then flushes them in the same iteration.
+        else:
+            self._wake(self._append_waiting)
+
+    def append_now(self, items: AttemptItems) -> None:
+        """Append the items of one attempt."""
+        with self._host.stopping_on_error():
+            self._append(items)
+
+    def _append_waiting(self) -> None:
+        self._is_scheduled = False
+        core, waiting = self._core, self._waiting
+        with self._host.stopping_on_error():
+            for _ in range(len(waiting)):
+                self._append(waiting.popleft())
+        if self._appended:
+            core.gate.when(core.log.appended, self._make_room, None)
+            if self._timer is None:
+                self._timer = self._loop.call_later(RECHECK_S, self._recheck)
+
+    def _append(self, items: AttemptItems) -> None:
+        core, task, buffer = self._core, items.task, items.buffer
+        while True:
+            batch, size_bytes = buffer.take()
+            if not batch:
+                return
+            is_lost = task.run.in_flight.get(task.position) is not task
+            if is_lost or (core.gate.shut and task.relay is None):
+                buffer.discard()
+                if task.forward is not None:  # Its outcome would lack these items (SW-4).
+                    task.forward = None
+                    self._host.stop_writer(items.attempt, None)
+                return
+            task.writer = task.writer or self._entropy(8).hex()
+            if task.relay is not None:
+                task.relay.on_items(batch, partial(buffer.release, size_bytes))
+                continue
+            try:
+                write_items(core, task, batch, size_bytes)
+            except REFUSALS as error:
+                buffer.discard()
+                self._host.stop_writer(items.attempt, error.with_traceback(None))
+            else:
+                self._appended.append((core.log.reign, task.run.last_ticket, buffer, size_bytes))
+
+    def _make_room(self, _: object = None) -> None:
+        log, gate, appended = self._core.log, self._core.gate, self._appended
+        while appended:
+            reign, ticket, buffer, size_bytes = appended[0]
+            is_decided = ticket <= gate.committed and log.pressure is Pressure.NONE
+            if not (is_decided or gate.shut or reign != log.reign):
+                return
+            appended.popleft()
+            buffer.release(size_bytes)
+
+    def _recheck(self) -> None:
+        self._make_room()
+        self._timer = self._loop.call_later(RECHECK_S, self._recheck) if self._appended else None
