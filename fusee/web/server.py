@@ -17,6 +17,7 @@ from fusee.base.addresses import join_address
 from fusee.base.errors import ConfigError
 from fusee.base.limits import WEB_CONNECTIONS_MAX
 from fusee.web.access import AUTHENTICATION_SETTINGS, is_loopback
+from fusee.web.events import THREAD
 from fusee.web.guard import CERTIFICATE_KEY
 from fusee.web.listener import WebListener
 
@@ -75,6 +76,7 @@ class WebServer:
         self._thread.start()
 
     def _run(self, listener: WebListener) -> None:
+        THREAD.server = self._server
         with listener, asyncio.Runner(loop_factory=asyncio.SelectorEventLoop) as runner:
             runner.run(self._server.serve([listener]))
 

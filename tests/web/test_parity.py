@@ -29,6 +29,8 @@ ROUTE_OF = {
     "Run.result": "get_result",
     "Run.describe": "describe_run",
     "Run.journal": "get_journal",
+    "Run.read": "read_stream",
+    "Run.latest": "get_latest_item",
     **{
         f"Run.{verb}": f"{verb}_run"
         for verb in [
@@ -81,6 +83,7 @@ FIELDS_OF = {
     "value": {"BODY", "signal", "update"},
     "details": {"BODY"},
     **{name: {"name"} for name in ("signal", "query", "update", "limit", "queue", "workflow")},
+    "stream": {"name"},
     **{name: {"KEY"} for name in ("request_id", "signal_id", "update_id")},
 }
 """Where an argument goes if the route has no field of its name."""

@@ -33,6 +33,7 @@ from fusee.web.bulk_jobs import BulkJobs
 from fusee.web.errors import INTERNAL_ERROR, status_of
 from fusee.web.guard import RequestGuard
 from fusee.web.identity import AccessDenied, Role, identity_of
+from fusee.web.stream_events import StreamEvents
 from fusee.web.values import parse_json
 
 if TYPE_CHECKING:
@@ -127,6 +128,8 @@ async def _answer(target: WebTarget, jobs: BulkJobs, route: ApiRoute, request: R
             call = ApiCall(target, path, parameters, body, key, identity, jobs)
             work = route.handler(call)
             answer = await (_while_connected(request, work) if route.ends_with_client else work)
+        if isinstance(answer, StreamEvents):
+            return await answer.response(request.headers)
         return _json(200, answer, headers)
     except AccessDenied as denied:
         return _refusal(denied)

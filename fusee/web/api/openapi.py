@@ -13,6 +13,8 @@ from fusee.web.api.route import IDEMPOTENCY_HEADER
 from fusee.web.api.routes import ROUTES
 from fusee.web.api.schemas import ErrorResponse
 from fusee.web.api.typed_paths import COMPONENTS, add_typed_paths
+from fusee.web.events import MEDIA_TYPE
+from fusee.web.stream_events import LAST_EVENT_HEADER
 
 if TYPE_CHECKING:
     from fusee.api.code_types import CodeTypes
@@ -32,6 +34,16 @@ _KEY_PARAMETER: Schema = {
     "in": "header",
     "description": "Requests with the same key take effect once. Send one if you may retry.",
     "schema": {"type": "string"},
+}
+_LAST_EVENT_PARAMETER: Schema = {
+    "name": LAST_EVENT_HEADER,
+    "in": "header",
+    "description": "The ID of the last event that you have received. It replaces `after`.",
+    "schema": {"type": "string"},
+}
+_EVENT_RESPONSES: Schema = {
+    "200": {"description": "Server-sent events.", "content": {MEDIA_TYPE: {}}},
+    "204": {"description": f"`{LAST_EVENT_HEADER}` is that of the event `end`."},
 }
 
 
@@ -95,7 +107,11 @@ def _operation(route: ApiRoute, schema_of: dict[Any, Schema]) -> Schema:
         "description": description or summary,
         "parameters": _parameters(route),
         "responses": {
-            "200": {"description": "Success.", "content": content(route.response)},
+            **(
+                _EVENT_RESPONSES
+                if route.response is None
+                else {"200": {"description": "Success.", "content": content(route.response)}}
+            ),
             "default": {"description": "An error.", "content": content(ErrorResponse)},
         },
     }
@@ -127,4 +143,6 @@ def _parameters(route: ApiRoute) -> list[Schema]:
     definition = msgspec.json.schema(route.parameters)["$defs"][route.parameters.__name__]
     for name, schema in definition["properties"].items():
         parameters.append({"name": name, "in": "query", "allowEmptyValue": True, "schema": schema})
+    if route.response is None:
+        parameters.append(_LAST_EVENT_PARAMETER)
     return [*parameters, _KEY_PARAMETER] if route.takes_key else parameters

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
     from fusee.web.bulk_jobs import BulkJobs
     from fusee.web.identity import Identity, Role
+    from fusee.web.stream_events import StreamEvents
     from fusee.web.target import WebTarget
 
 P = TypeVar("P")
@@ -70,8 +71,9 @@ class ApiRoute:
     path: str
     role: Role | None
     """The role that a client needs. None if the path holds a credential of its own."""
-    handler: Callable[[ApiCall[Any, Any]], Awaitable[msgspec.Struct]]
-    response: type[msgspec.Struct]
+    handler: Callable[[ApiCall[Any, Any]], Awaitable[msgspec.Struct | StreamEvents]]
+    response: type[msgspec.Struct] | None
+    """None if the handler returns `StreamEvents`."""
     parameters: type[msgspec.Struct] = NoParameters
     body: Any = None
     """A struct type, `Any` for a value of the user's, or None if the route takes no body."""

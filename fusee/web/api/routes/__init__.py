@@ -14,6 +14,7 @@ from fusee.web.api.routes import (
     schedules,
     starts,
     steps,
+    streams,
 )
 
 ROUTES = (
@@ -21,6 +22,7 @@ ROUTES = (
     *starts.ROUTES,
     *runs.ROUTES,
     *messages.ROUTES,
+    *streams.ROUTES,
     *control.ROUTES,
     *bulk.ROUTES,
     *completions.ROUTES,

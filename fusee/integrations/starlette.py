@@ -1,0 +1,77 @@
+"""Return a run's stream from a route of Starlette or FastAPI."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import replace
+from starlette.datastructures import Headers
+from starlette.exceptions import HTTPException
+from starlette.responses import Response
+
+from fusee.base.errors import FuseeError
+from fusee.embed.run_handle import Run
+from fusee.sdk.streams import stream_of
+from fusee.web.errors import status_of
+from fusee.web.events import OpenResponses
+from fusee.web.stream_events import StreamEvents
+
+if TYPE_CHECKING:
+    from starlette.types import Receive, Scope, Send
+
+    from fusee.sdk.streams import StreamSource
+
+__all__ = ["EventSourceResponse"]
+_OPEN = OpenResponses()
+
+
+class EventSourceResponse(Response):
+    """Sends a run's stream as server-sent events, which resume from the request's `Last-Event-ID`.
+
+    The events are those of the HTTP API. An error before the first event, such as a missing run,
+    is raised as an `HTTPException` with the status that the HTTP API would give.
+
+    Args:
+        run: The run, from `engine.get` or `engine.start`. Check first that the client may read it.
+        stream: The stream's definition, or its name.
+        after: The offset after which to begin, if the request has no `Last-Event-ID`.
+        max_open: How many such responses the process sends at a time. The default is 500, or a
+            quarter of the limit on open files if that is less.
+    """
+
+    def __init__(
+        self,
+        run: Run[Any],
+        stream: StreamSource[Any] | str,
+        *,
+        after: int | None = None,
+        max_open: int | None = None,
+    ) -> None:
+        if not isinstance(run, Run):
+            raise TypeError(f"{run!r} is no fusee.Run: pass engine.get(workflow, workflow_id)")
+        self.status_code = 200
+        self.background = None
+        self.raw_headers = []
+        self._run, self._name = run, stream_of(stream).name
+        self._after, self._max_open = after, max_open
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Answer the request."""
+        try:
+            reader: Any = self._run.read(self._name, after=self._after)
+            request, follows = reader._request, reader._follows
+            if follows:
+                request = replace(request, ordinal=follows)
+            events = StreamEvents(
+                reader._client, request, _OPEN, self._max_open, follows=bool(follows)
+            )
+            response = await events.response(Headers(scope=scope))
+        except FuseeError as error:
+            # Its text is for operators: it may say who has deleted the run, and why.
+            raise HTTPException(status_of(error), type(error).__name__) from error
+        except ValueError as error:
+            raise HTTPException(400, str(error)) from error
+        response.raw_headers += self.raw_headers
+        await response(scope, receive, send)
+        if self.background is not None:
+            await self.background()

@@ -1,0 +1,147 @@
+"""An ASGI response that sends server-sent events for as long as its client and its server last.
+
+ASGI does not tell an application that its server is shutting down, and uvicorn waits for every
+response before it ends the lifespan. ASGI also cannot drop a client that has stopped reading. So
+this module asks uvicorn itself, if that is the server. Other servers cancel a response after their
+grace period.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import resource
+import signal
+import threading
+from contextlib import aclosing, suppress
+from typing import TYPE_CHECKING, Any
+
+from starlette.responses import Response
+
+from fusee.base.errors import Overloaded
+from fusee.base.limits import KIB, WEB_CONNECTIONS_MAX
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncGenerator
+
+    from starlette.types import Receive, Scope, Send
+
+HEADERS = {"cache-control": "no-store, no-transform", "x-accel-buffering": "no"}
+"""They keep proxies from caching, compressing and buffering the events."""
+MEDIA_TYPE = "text/event-stream"
+SEND_S_MAX = 60.0
+"""A client that takes nothing for this long is disconnected."""
+_PART_BYTES = 64 * KIB
+_POLL_S = 0.25
+THREAD = threading.local()
+"""`server` is the uvicorn server of this thread, if Fusee has started one."""
+
+
+class OpenResponses:
+    """Counts the event responses that are being sent, so that other requests find room."""
+
+    def __init__(self) -> None:
+        self.responses: set[object] = set()
+
+    def check_room(self, limit: int | None = None) -> None:
+        """Raise `Overloaded` at `limit`, which by default follows from the limit on open files."""
+        if limit is None:
+            files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+            limit = WEB_CONNECTIONS_MAX // 2
+            if files != resource.RLIM_INFINITY:
+                limit = min(limit, files // 4)
+        if len(self.responses) >= limit:
+            raise Overloaded(
+                f"this process is sending {limit:,} streams, which is its limit; try again later,"
+                " or at another process"
+            )
+
+
+class EventResponse(Response):
+    """Sends the chunks of a generator. It takes the next only when the client has room for it."""
+
+    media_type = MEDIA_TYPE
+
+    def __init__(
+        self,
+        chunks: AsyncGenerator[bytes, None],
+        counted_in: OpenResponses,
+        send_s_max: float = SEND_S_MAX,
+    ) -> None:
+        self.status_code = 200
+        self.background = None
+        self.init_headers(HEADERS)
+        self._chunks = chunks
+        self._open = counted_in.responses
+        self._send_s_max = send_s_max
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Send the response. It ends early if the client leaves or stalls, or the server stops."""
+        self._open.add(self)
+        try:
+            await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
+            await self._send_body(scope, receive, send)
+        finally:
+            self._open.discard(self)
+
+    async def _send_body(self, scope: Scope, receive: Receive, send: Send) -> None:
+        server = _uvicorn_server()
+        sender = asyncio.ensure_future(self._send_all(scope, send))
+        watcher = asyncio.ensure_future(_until_disconnect(receive))
+        try:
+            while not (sender.done() or watcher.done() or getattr(server, "should_exit", False)):
+                await asyncio.wait(
+                    (sender, watcher), timeout=_POLL_S, return_when=asyncio.FIRST_COMPLETED
+                )
+            sender.cancel()
+            await asyncio.wait((sender,))
+            if watcher.done():
+                return
+            is_cut_short = sender.cancelled() or not sender.result()
+            if is_cut_short and _abort_if_stalled(server, scope):
+                await watcher  # Otherwise uvicorn logs an error about an incomplete response.
+                return
+            with suppress(OSError):  # Also a timeout.
+                async with asyncio.timeout(self._send_s_max):
+                    await send({"type": "http.response.body", "body": b""})
+        finally:
+            sender.cancel()
+            watcher.cancel()
+
+    async def _send_all(self, scope: Scope, send: Send) -> bool:
+        """Return whether the client has taken every chunk."""
+        async with aclosing(self._chunks) as chunks:
+            if scope["method"] == "HEAD":
+                return True
+            async for chunk in chunks:
+                for start in range(0, len(chunk), _PART_BYTES):
+                    part = chunk[start : start + _PART_BYTES]
+                    try:
+                        async with asyncio.timeout(self._send_s_max):
+                            await send(
+                                {"type": "http.response.body", "body": part, "more_body": True}
+                            )
+                    except OSError:  # A timeout, or how ASGI 2.4 reports a disconnect.
+                        return False
+        return True
+
+
+async def _until_disconnect(receive: Receive) -> None:
+    while (await receive())["type"] != "http.disconnect":
+        pass
+
+
+def _uvicorn_server() -> Any:
+    """Return Fusee's own server, or else the one whose method handles SIGTERM, or else None."""
+    handler = signal.getsignal(signal.SIGTERM)
+    return getattr(THREAD, "server", None) or getattr(handler, "__self__", None)
+
+
+def _abort_if_stalled(server: Any, scope: Scope) -> bool:
+    """Drop a request's connection if it has unsent bytes, for which uvicorn would wait forever."""
+    for connection in getattr(getattr(server, "server_state", None), "connections", ()):
+        # Middleware copies the scope, but not the dictionaries in it.
+        own: Scope = getattr(connection, "scope", None) or {}
+        if own.get("asgi") is scope["asgi"] and connection.transport.get_write_buffer_size():
+            connection.transport.abort()
+            return True
+    return False
