@@ -96,6 +96,7 @@ nav:
       - docs/values.md
       - docs/errors.md
       - docs/search.md
+      - docs/interceptors.md
       - docs/sync.md
       - docs/database.md
       - docs/agents.md

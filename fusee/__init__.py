@@ -107,6 +107,7 @@ if TYPE_CHECKING:
     )
     from fusee.sdk.context import Context, current_context
     from fusee.sdk.current import StepContext, current_step
+    from fusee.sdk.interceptors import InterceptedRun, InterceptedStart, Interceptor
     from fusee.sdk.limits import Limit, RateLimit
     from fusee.sdk.messages import Query, Signal, Update
     from fusee.sdk.op import Op
@@ -158,6 +159,9 @@ __all__ = [
     "FuseeError",
     "HeartbeatTimeout",
     "IllegalInWorkflow",
+    "InterceptedRun",
+    "InterceptedStart",
+    "Interceptor",
     "JournalEntry",
     "KeyMissing",
     "Limit",
@@ -282,6 +286,7 @@ _HOMES = {
     ),
     "fusee.sdk.context": ("Context", "current_context"),
     "fusee.sdk.current": ("StepContext", "current_step"),
+    "fusee.sdk.interceptors": ("InterceptedRun", "InterceptedStart", "Interceptor"),
     "fusee.sdk.messages": ("Query", "Signal", "Update"),
     "fusee.sdk.ops.updates": ("UpdateHandler",),
     "fusee.sdk.op": ("Op",),

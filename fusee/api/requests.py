@@ -320,7 +320,7 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
     trace_context: dict[str, str] = {}
     """The caller's OpenTelemetry context, as headers."""
     options: RunOptions | None = None
-    """The run's delay, timeout and memo, from format level 4 on; its queue and debounce, from 5."""
+    """The run's delay, timeout and memo, from format level 4 on; its other options, from 5."""
     message: StartMessage | None = None
     """A signal or an update for the run that the start creates or finds."""
 

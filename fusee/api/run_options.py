@@ -1,4 +1,4 @@
-"""The options of a start that become part of the run: its delay, time limit, memo and queue."""
+"""The options of a start that become part of the run: its delay, memo, queue and the like."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from fusee.base.durations import LATEST_US, to_us
 from fusee.base.errors import EncodeError, PayloadTooLarge, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
-from fusee.base.limits import MEMO_BYTES_MAX, TIMEOUT_GRACE_US
+from fusee.base.limits import HEADERS_BYTES_MAX, MEMO_BYTES_MAX, TIMEOUT_GRACE_US
 from fusee.record.kinds import AnyRecord, Configured, Queued, QueueOptions, QueueStage
 
 if TYPE_CHECKING:
@@ -33,6 +33,7 @@ class RunOptions(msgspec.Struct, frozen=True, array_like=True):
     queue: QueueOptions | None = None
     debounce_us: Microseconds = 0
     debounce_max_us: Microseconds = 0
+    headers: bytes = b""
 
     def updated(
         self,
@@ -55,6 +56,10 @@ class RunOptions(msgspec.Struct, frozen=True, array_like=True):
             options = replace(options, memo=encode_memo(memo))
         return options
 
+    def with_headers(self, headers: Mapping[str, str] | None) -> RunOptions:
+        """Like `updated`, for the headers."""
+        return self if headers is None else replace(self, headers=encode_headers(headers))
+
     def debounced(self, debounce: Duration | None, debounce_max: Duration | None) -> RunOptions:
         """Like `updated`, for the options of a debounced start. Call it last."""
         options = self
@@ -72,7 +77,11 @@ class RunOptions(msgspec.Struct, frozen=True, array_like=True):
     @property
     def is_empty(self) -> bool:
         """Whether the options make no difference to a run."""
-        return not (self.delay_us or self.timeout_us or self.memo or self.queue or self.debounce_us)
+        return not (self._is_configured or self.queue or self.headers)
+
+    @property
+    def _is_configured(self) -> bool:
+        return bool(self.delay_us or self.timeout_us or self.memo or self.debounce_us)
 
     def check_policy(self, on_conflict: str, reuse: str) -> None:
         """Raise `ValueError` if the start is debounced, and has a policy that contradicts that."""
@@ -86,6 +95,8 @@ class RunOptions(msgspec.Struct, frozen=True, array_like=True):
         if (self.queue or self.debounce_us) and format_level < FormatLevel.QUEUES:
             feature = "a start with a queue or a debounce"
             raise UpgradeRequired(level_needed(feature, FormatLevel.QUEUES))
+        if self.headers and format_level < FormatLevel.HEADERS:
+            raise UpgradeRequired(level_needed("a start with headers", FormatLevel.HEADERS))
         if format_level < FormatLevel.RUN_CONTROL:
             feature = "a start with a delay, a timeout or a memo"
             raise UpgradeRequired(level_needed(feature, FormatLevel.RUN_CONTROL))
@@ -100,11 +111,49 @@ class RunOptions(msgspec.Struct, frozen=True, array_like=True):
 
     def records(self, now_us: int) -> tuple[AnyRecord, ...]:
         """Return the records that follow the `Started` of a run that is started now."""
+        configured = (self.record(now_us),) if self._is_configured else ()
         if self.queue is None:
-            return (self.record(now_us),)
-        queued = Queued(now_us, QueueStage.OUTSIDE, self.queue)
-        has_more = self.delay_us or self.timeout_us or self.memo or self.debounce_us
-        return (self.record(now_us), queued) if has_more else (queued,)
+            return configured
+        return *configured, Queued(now_us, QueueStage.OUTSIDE, self.queue)
+
+
+def encode_headers(headers: object) -> bytes:
+    """Return headers as a JSON object, or as no bytes if there are none. No error shows a value."""
+    if not isinstance(headers, Mapping):
+        kind = type(headers).__name__
+        raise TypeError(f"headers is a dict, such as {{'tenant': 'acme'}}, not a {kind}")
+    entries: dict[object, object] = dict(headers)  # pyright: ignore[reportUnknownArgumentType]
+    for name, value in entries.items():
+        if not isinstance(name, str):
+            raise TypeError(f"the name of a header is a string, not a {type(name).__name__}")
+        if not isinstance(value, str):
+            raise TypeError(f"the header {name!r} must be a string, not a {type(value).__name__}")
+    try:
+        # `str.__str__` gives the text of a subclass, such as a member of an enum.
+        plain = {str.__str__(name): str.__str__(value) for name, value in entries.items()}  # type: ignore[arg-type]
+        data = msgspec.json.encode(plain) if plain else b""
+    except UnicodeError:
+        raise EncodeError("a header has a lone surrogate, which is not valid Unicode") from None
+    if len(data) > HEADERS_BYTES_MAX:
+        text = (
+            f"the headers have {len(data):,} bytes, and the limit is {HEADERS_BYTES_MAX:,}; pass"
+            " large values as arguments"
+        )
+        raise PayloadTooLarge(text, len(data), HEADERS_BYTES_MAX)
+    return data
+
+
+def decode_headers(data: bytes) -> dict[str, str]:
+    """Invert `encode_headers`."""
+    return msgspec.json.decode(data, type=dict[str, str]) if data else {}
+
+
+def checked_headers(data: bytes) -> bytes:
+    """Return encoded headers if they are valid. Raises `ValueError` or `PayloadTooLarge`."""
+    try:
+        return encode_headers(decode_headers(data))
+    except (msgspec.MsgspecError, UnicodeError):
+        raise ValueError("the headers of a start must be a JSON object of strings") from None
 
 
 def encode_memo(memo: object) -> bytes:

@@ -39,6 +39,8 @@ class StepCall(msgspec.Struct, omit_defaults=True):
     timeout: float | None = None
     heartbeat: float | None = None
     trace: dict[str, str] = {}
+    headers: dict[str, str] = {}
+    """The headers of the step's run."""
 
 
 class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True):

@@ -115,6 +115,8 @@ class FormatLevel(IntEnum):
     """The primary passes the attempts of steps from their owners to step workers."""
     STORED_CALLS = 5
     """A server stores a client's starts and signals until a worker executes them."""
+    HEADERS = 5
+    """A start has headers, which go to the run's steps and children."""
     STREAMS = 5
     """A run can write items to streams, and the primary answers their readers."""
 

@@ -38,6 +38,7 @@ WEIGHED_BYTES_MIN = 16 * KIB
 """A record group or result of this size is counted at once; a smaller one when it is written."""
 WAITING_CALLS_MAX = 10_000
 MEMO_BYTES_MAX = 32 * KIB
+HEADERS_BYTES_MAX = 8 * KIB
 STATUS_TEXT_BYTES_MAX = 512
 REASON_CHARS_MAX = 1_000
 """The longest reason for cancelling, terminating, pausing or resuming a run."""

@@ -7,13 +7,27 @@ import os
 import sys
 import traceback
 from collections.abc import Iterable
+from operator import attrgetter
 from types import ModuleType
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
+
+import click
 
 from fusee.cli.exit_codes import CommandFailed, ExitCode
+from fusee.sdk.registry import chain_of
 from fusee.sdk.workflow import Workflow
 
+if TYPE_CHECKING:
+    from fusee.sdk.interceptors import Interceptor
+
 _FORM = "name it as MODULE:ATTR, for example shop.app:workflows"
+_INTERCEPTOR_FORM = "name it as MODULE:ATTR, for example shop.app:interceptors"
+
+interceptors_option = click.option(
+    "--interceptors",
+    metavar="MODULE:ATTR",
+    help="The application's list of interceptors, or a single one.",
+)
 
 
 def load_workflows(target: str) -> list[Workflow[Any, Any]]:
@@ -36,6 +50,31 @@ def load_workflows(target: str) -> list[Workflow[Any, Any]]:
         f"{target} is {_described(value)}; it must be a function decorated with @fusee.workflow,"
         f" or a list of such functions; {_known(module)}"
     )
+
+
+def load_interceptors(target: str | None) -> list[Interceptor]:
+    """Import and return the interceptors that `target` names, or fail with a usage error."""
+    if target is None:
+        return []
+    module_name, _, path = target.partition(":")
+    if not (module_name and path):
+        raise _usage(f"{target!r} names no interceptors; {_INTERCEPTOR_FORM}")
+    module = load_module(split_target(target)[0], _INTERCEPTOR_FORM)
+    try:
+        value: Any = attrgetter(path)(module)
+    except AttributeError:
+        raise _usage(f"{module_name} has no attribute {path!r}") from None
+    found: list[Any] = [*value] if isinstance(value, list | tuple) else [value]
+    try:
+        chain_of(found)
+    except TypeError as error:
+        raise _usage(f"{target}: {error}") from None
+    return found
+
+
+def interceptors_arguments(target: str | None) -> list[str]:
+    """Return the option `--interceptors` as arguments for a child process."""
+    return [] if target is None else [f"--interceptors={target}"]
 
 
 def split_target(target: str) -> tuple[str, str]:

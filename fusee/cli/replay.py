@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from fusee.base.escapes import escape_message
-from fusee.cli.app_loader import load_workflows
+from fusee.cli.app_loader import interceptors_option, load_interceptors, load_workflows
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.key_option import command_keys, key_option
 from fusee.cli.options import output_option
@@ -37,6 +37,7 @@ _RUNS_NAMED_MAX = 5
     metavar="ID",
     help="Replay only the runs of this ID, once and in this process, so that breakpoints work.",
 )
+@interceptors_option
 @key_option
 @output_option
 def replay(
@@ -45,6 +46,7 @@ def replay(
     hash_seeds: int,
     strict: bool,
     workflow_id: str | None,
+    interceptors: str | None,
     output: str,
 ) -> None:
     """Replay the runs in DIR, which `fusee export` wrote, with the workflows MODULE:ATTR.
@@ -53,7 +55,12 @@ def replay(
     """
     keys = command_keys() or None
     try:
-        replayer = Replayer(load_workflows(target), hash_seeds=hash_seeds, key=keys)
+        replayer = Replayer(
+            load_workflows(target),
+            hash_seeds=hash_seeds,
+            key=keys,
+            interceptors=load_interceptors(interceptors),
+        )
     except (TypeError, ValueError) as error:
         raise CommandFailed(ExitCode.USAGE, str(error)) from error
     try:

@@ -12,7 +12,13 @@ import click
 import fusee
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
-from fusee.cli.app_loader import load_workflows, split_target
+from fusee.cli.app_loader import (
+    interceptors_arguments,
+    interceptors_option,
+    load_interceptors,
+    load_workflows,
+    split_target,
+)
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
 from fusee.cli.host_config import config_option, loaded_config
@@ -48,6 +54,7 @@ LOGGER = logger("fusee")
     help="With --workers: the first worker serves its probes and metrics here, and the others at"
     " the following ports.",
 )
+@interceptors_option
 @relay_options
 @click.option(FD_OPTION, type=int, hidden=True, help="The socket to the supervising process.")
 @log_level_option
@@ -57,6 +64,7 @@ def run(
     target: str,
     workers: int | None,
     worker_health: str | None,
+    interceptors: str | None,
     relays: tuple[str, ...],
     no_relay: bool,
     supervisor_fd: int | None,
@@ -81,11 +89,12 @@ def run(
         split_target(target)
         _set_up_logging(log_level, LOG_FORMAT, loaded.warnings)
         arguments = [target, f"--log-level={log_level}", *relay_arguments(relays, no_relay)]
+        arguments += interceptors_arguments(interceptors)
         ctx.exit(run_workers(loaded, arguments, workers, worker_health))
     if supervisor_fd is not None:
         end_with_supervisor()
         os.set_inheritable(supervisor_fd, False)
-    workflows = load_workflows(target)
+    workflows, loaded_interceptors = load_workflows(target), load_interceptors(interceptors)
     relayed = Relays(relays, no_relay)
     if supervisor_fd is None:
         _set_up_logging(log_level, LOG_FORMAT, loaded.warnings)
@@ -96,7 +105,7 @@ def run(
     config = replace(loaded.config, on_stop="exit", wait="listening")
     config = replace(config, worker=replace(config.worker, exit_after=exit_after_s(config)))
     try:
-        engine = Engine.open(workflows=workflows, config=config)
+        engine = Engine.open(workflows=workflows, interceptors=loaded_interceptors, config=config)
     except ValueError as error:  # Two workflows have the same name and version.
         raise click.UsageError(str(error)) from None
     if supervisor_fd is not None and not wait_for_supervisor(supervisor_fd):

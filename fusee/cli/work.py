@@ -21,7 +21,7 @@ from fusee.base.errors import ConfigError
 from fusee.base.limits import STEP_SLOTS_MAX
 from fusee.base.logging import logger
 from fusee.base.text import decode_text, stripped
-from fusee.cli.app_loader import load_module
+from fusee.cli.app_loader import interceptors_option, load_interceptors, load_module
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.key_option import command_cipher, key_option
 from fusee.cli.options import LOG_FORMAT, log_level_option
@@ -29,6 +29,7 @@ from fusee.client.step_connection import StepApi
 from fusee.client.step_worker import StepWorker
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
 from fusee.runtime.systemd import SystemdNotifier
+from fusee.sdk.registry import chain_of
 from fusee.sdk.step import pool_steps_in
 from fusee.telemetry.export import exporting
 
@@ -78,6 +79,7 @@ _FILE = click.Path(exists=True, dir_okay=False, path_type=Path)
     metavar="FILE",
     help="A client certificate and its private key, in one file (PEM).",
 )
+@interceptors_option
 @key_option
 @click.option(
     "--drain",
@@ -96,6 +98,7 @@ def work(
     token_file: Path | None,
     ca_file: Path | None,
     cert_file: Path | None,
+    interceptors: str | None,
     drain: str,
     log_level: str,
 ) -> None:
@@ -110,7 +113,7 @@ def work(
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--drain") from None
     api = StepApi(urls, _token_in(token_file), _tls_of(ca_file, cert_file))
-    steps = _steps_of(modules, pools)
+    steps, chain = _steps_of(modules, pools), chain_of(load_interceptors(interceptors))
     logging.basicConfig(level=log_level.upper(), format=LOG_FORMAT)
     ends: SimpleQueue[Exception | None] = SimpleQueue()
 
@@ -131,7 +134,13 @@ def work(
         signal.signal(stop, on_signal)
     with exporting({"service.name": "fusee-work"}):
         worker = StepWorker(
-            steps, api, slots=slots, cipher=command_cipher(), on_failure=ends.put, on_ready=on_ready
+            steps,
+            api,
+            slots=slots,
+            cipher=command_cipher(),
+            interceptors=chain,
+            on_failure=ends.put,
+            on_ready=on_ready,
         )
         worker.start()
         failure = ends.get()

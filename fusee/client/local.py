@@ -17,6 +17,7 @@ from msgspec.structs import asdict, astuple, replace
 from fusee.api import requests
 from fusee.api.archive_report import ArchiveReport
 from fusee.api.encryption import check_call
+from fusee.api.run_options import checked_headers
 from fusee.base.errors import (
     AlreadyRunning,
     ConfigError,
@@ -438,6 +439,8 @@ class LocalDispatcher:
         if request.options is not None:
             request.options.check_level(started.format_level)
             following = request.options.records(started.at_us)
+            if request.options.headers:  # They may have come from another process.
+                started = started.with_headers(checked_headers(request.options.headers))
         if request.options is not None and request.options.debounce_us:
             admitted = await self._debounce(request, started, request.options)
         elif request.message is None:

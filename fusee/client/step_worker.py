@@ -55,6 +55,7 @@ if TYPE_CHECKING:
     from fusee.api.step_documents import Kind
     from fusee.client.step_connection import Answer, GivenAttempt, StepApi
     from fusee.record.encryption.cipher import Cipher
+    from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.step import StepSpec
 
     _Encrypt = Callable[[Kind, str, bytes], bytes]
@@ -92,6 +93,16 @@ class _Job(ObservedStep):
     def key(self) -> str:
         """See `StepContext.key`."""
         return self.call.key
+
+    @property
+    def name(self) -> str:
+        """See `StepContext.name`."""
+        return self.call.step
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """See `StepContext.headers`."""
+        return dict(self.call.headers)
 
     @property
     def details(self) -> Any:
@@ -133,12 +144,14 @@ class StepWorker:
         *,
         slots: int,
         cipher: Cipher | None = None,
+        interceptors: InterceptorChain | None = None,
         on_failure: Callable[[Exception], None],
         on_ready: Callable[[], None] = lambda: None,
     ) -> None:
         self._steps = {(spec.pool, spec.name): spec for spec in steps}
         self._api = api
         self._cipher = cipher
+        self._interceptors = interceptors
         self._on_failure = on_failure
         self._on_ready = on_ready
         self._slots = self._free = slots
@@ -340,7 +353,10 @@ class StepWorker:
             arguments = _arguments_of(spec, call)
             spec.signature.check_names(arguments)  # The workflow's code may be newer than this.
             args, kwargs = spec.signature.decode_step_call(arguments, {})
-            value = spec.fn(*args, **kwargs)
+            function = spec.fn
+            if self._interceptors is not None:
+                function = self._interceptors.around_step(function, is_async=spec.is_async)
+            value = function(*args, **kwargs)
             if inspect.isawaitable(value):
                 ending = asyncio.run_coroutine_threadsafe(self._await(job, value), self._loop)
                 value, error = ending.result()

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from fusee.engine.command_types import OnConflict, Reuse
     from fusee.engine.reports.list_types import BulkResult, RunCount
     from fusee.engine.reports.tree import RunTree
+    from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.ops.search import SearchChange
     from fusee.sdk.queues import Queue
     from fusee.sdk.retry import Duration
@@ -63,6 +64,7 @@ class StartView:
         debounce: Duration | None = None,
         debounce_max: Duration | None = None,
         wait_for_worker: bool | None = None,
+        headers: Mapping[str, str] | None = None,
     ) -> Self:
         """Return a view whose starts use the given options.
 
@@ -103,11 +105,15 @@ class StartView:
                 return once the server has stored the call, also while no worker is connected. A
                 refusal is then reported to operators, not raised. An engine that runs workflows
                 executes the call as usual.
+            headers: Strings that a new run passes on to its steps and children, such as a tenant.
+                They may have 8 KiB in all. An `Interceptor` can add to them.
 
         Raises:
             ValueError: An option has an invalid value.
         """
         options = self._options.updated(on_conflict, reuse, version, request_id, search)
+        if headers is not None:
+            options = options.with_headers(headers)
         if wait_for_worker is not None:
             options = replace(options, waits_for_worker=wait_for_worker)
         return self._with_options(
@@ -384,6 +390,22 @@ class EngineCalls(StartView, CompletionCalls):
     ) -> Run[R]:
         """Start a run. Unless `is_acknowledged`, this may return before the start is durable."""
         raise NotImplementedError
+
+    async def _start_intercepted(
+        self,
+        chain: InterceptorChain,
+        workflow: Workflow[Any, R],
+        workflow_id: str,
+        args: tuple[Any, ...],
+        kwargs: dict[str, Any],
+        message: StartMessage | None,
+    ) -> Run[R]:
+        """Like `_start`, inside the blocks of interceptors. They end once the start is durable."""
+        with chain.around_start(workflow_id, workflow, self._options.run_options.headers) as start:
+            view = self._with_options(self._options.intercepted(start.headers))
+            return await view._start(
+                workflow, workflow_id, args, kwargs, is_acknowledged=True, message=message
+            )
 
     def _new_id(self) -> str:
         """Return a random request ID."""

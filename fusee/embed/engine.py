@@ -69,6 +69,7 @@ if TYPE_CHECKING:
     from fusee.runtime.backends.bootstrap import PendingOpen
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.health import HealthMonitor
+    from fusee.sdk.interceptors import Interceptor
     from fusee.sdk.queues import Queue
     from fusee.web.frontend import WebFrontend
     from fusee.wire.calls import StartMessage
@@ -131,7 +132,7 @@ class Engine(OpenableEngine):
         self._state = _OpenState()
         self._opening = opening or OpenProgress()
         self._has_health_app = False
-        self._options = StartOptions()
+        self._options = StartOptions(interceptors=registry.interceptors)
         self._joins_group = joins_group
         self._cipher = cipher
 
@@ -142,6 +143,7 @@ class Engine(OpenableEngine):
         workflows: Workflows | UnsetType = UNSET,
         limits: Iterable[Limit | RateLimit] = (),
         queues: Iterable[Queue] = (),
+        interceptors: Iterable[Interceptor] = (),
         config: StrPath | EngineConfig | None = None,
         drain: Duration | UnsetType = UNSET,
         sync_threads: int | UnsetType = UNSET,
@@ -184,6 +186,8 @@ class Engine(OpenableEngine):
                 they may be left out. The engine is then a client: it executes no runs, and can
                 start any workflow that a worker has.
             queues: Queues that no workflow has, and that are no globals of a workflow's module.
+            interceptors: Code around this engine's starts, runs and steps, the first outermost;
+                see `Interceptor`.
             limits: Limits to register now, so that they can be listed and changed before a step
                 uses them. Those in the workflows' own modules are found without this.
             config: The configuration file to read, or an `EngineConfig` to use instead of the file
@@ -277,7 +281,7 @@ class Engine(OpenableEngine):
             accept_unknown_workflows=accept_unknown_workflows,
         )
         environment, opening = Environment(), OpenProgress()
-        registry = Registry(() if workflows is UNSET else workflows, limits, queues)
+        registry = Registry(() if workflows is UNSET else workflows, limits, queues, interceptors)
         cipher = resolve_cipher(key, settings)
         if is_server_url(settings):
             # Imported here because the other modes need none of it.
@@ -517,6 +521,10 @@ class Engine(OpenableEngine):
         is_acknowledged: bool,
         message: StartMessage | None = None,
     ) -> Run[R]:
+        if (chain := self._options.interceptors) is not None and chain.of_starts:
+            return await self._start_intercepted(
+                chain, workflow, workflow_id, args, kwargs, message
+            )
         try:
             definition = self._registered(workflow)
         except UnknownWorkflow:

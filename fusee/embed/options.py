@@ -16,6 +16,7 @@ from fusee.sdk.ops.search import SearchChange, check_count, collect
 from fusee.sdk.retry import Duration
 
 if TYPE_CHECKING:
+    from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.queues import Queue
 
 
@@ -32,6 +33,18 @@ class StartOptions(msgspec.Struct, frozen=True):
     sent_options: RunOptions | None = None
     """What a request carries: `run_options`, or None if they make no difference."""
     waits_for_worker: bool = True
+    interceptors: InterceptorChain | None = None
+    """The interceptors that a start has yet to pass."""
+
+    def with_headers(self, headers: Mapping[str, str]) -> StartOptions:
+        """Return a copy with other headers. Raises an error for bad ones."""
+        options = self.run_options.with_headers(headers)
+        sent = None if options.is_empty else options
+        return msgspec.structs.replace(self, run_options=options, sent_options=sent)
+
+    def intercepted(self, headers: Mapping[str, str]) -> StartOptions:
+        """Return the options of a start that has passed its interceptors with these headers."""
+        return msgspec.structs.replace(self.with_headers(headers), interceptors=None)
 
     def with_run_options(
         self,
@@ -87,4 +100,5 @@ class StartOptions(msgspec.Struct, frozen=True):
             self.run_options,
             self.sent_options,
             self.waits_for_worker,
+            self.interceptors,
         )

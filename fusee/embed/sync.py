@@ -103,6 +103,7 @@ class SyncEngine:
         debounce: Duration | None = None,
         debounce_max: Duration | None = None,
         wait_for_worker: bool | None = None,
+        headers: Mapping[str, str] | None = None,
     ) -> SyncEngine:
         """Return this engine with options for `start` and `run`; see `Engine.options`."""
         view = self._engine.options(
@@ -121,6 +122,7 @@ class SyncEngine:
             debounce=debounce,
             debounce_max=debounce_max,
             wait_for_worker=wait_for_worker,
+            headers=headers,
         )
         return SyncEngine(view, self._bridge)
 

@@ -148,7 +148,7 @@ class Meter:
     def _count_record(
         self, counters: WorkflowMeasurements, run: RunState, record: AnyRecord
     ) -> None:
-        if type(record) is Started:
+        if isinstance(record, Started):
             counters.runs_started += 1
         elif type(record) is Closed:
             counters.runs_finished[_OUTCOME_LABELS[record.status]] += 1
@@ -193,7 +193,9 @@ class Meter:
             if type(record) is Scheduled:
                 if record.op == OpKind.STEP and not record.flags & SCHEDULED_READ_ONLY:
                     found.append(measurements.step_gate_wait)
-            elif type(record) is Started or (type(record) is SignalReceived and not record.sender):
+            elif isinstance(record, Started) or (
+                type(record) is SignalReceived and not record.sender
+            ):
                 found.append(measurements.output_gate_wait["ack"])
             elif type(record) is Closed:
                 found.append(measurements.output_gate_wait["result"])

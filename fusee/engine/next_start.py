@@ -44,7 +44,7 @@ def begin_next_run(core: Core, ended: RunState, asked: NextStart) -> Part:
         asked.attributes,
         asked.trace_context,
         core.log.format_level,
-    )
+    ).with_headers(asked.headers)
     start_us = max(asked.start_us, now_us)
     options = Configured(
         now_us, start_us, 0, asked.grace_us, asked.memo, asked.timeout_us, (), asked.since_us

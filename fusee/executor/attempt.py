@@ -7,6 +7,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
+from fusee.api.run_options import decode_headers
 from fusee.base.errors import EngineStopped, StepCancelled
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import logger
@@ -155,6 +156,16 @@ class Attempt(ObservedStep):
     def key(self) -> str:
         """The idempotency key, "id/ordinal/position"."""
         return self.task.key
+
+    @property
+    def name(self) -> str:
+        """See `StepContext.name`."""
+        return self.task.name
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """See `StepContext.headers`."""
+        return decode_headers(self.task.started.headers)
 
     @property
     def details(self) -> Any:

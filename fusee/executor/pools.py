@@ -187,7 +187,7 @@ class RemoteAttempts:
         started = task.started
         names = task.run_key, task.position, task.attempt, spec.name, started.request_id
         attempt_id = hash128(msgspec.msgpack.encode(names), data).hex()
-        size_bytes = len(data) + len(task.details)
+        size_bytes = len(data) + len(task.details) + len(started.headers)
         offer = Offer(next(self._numbers), 0, attempt_id, spec.pool, spec.name, size_bytes)
         if task.call.limits:
             offer = replace(offer, limits=self._limits_of(task))
@@ -389,6 +389,7 @@ class RemoteAttempts:
             task.timeout_s,
             task.call.heartbeat_s,
             self._host.begin_remote(attempt, is_attached=False),
+            attempt.headers,
         )
         token = f"{offer.attempt_id}.{self._entropy(8).hex()}"
         cipher = self._core.table.codec.cipher if self._core.encryption.encrypts else None

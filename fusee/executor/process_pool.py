@@ -46,6 +46,7 @@ if TYPE_CHECKING:
 
     from fusee.executor.attempt import Attempt
     from fusee.io.host.thread_pool import OnResult
+    from fusee.sdk.interceptors import InterceptorChain
 
 KILL_AFTER_S = 2.0
 """How long a function that timed out or was cancelled has to return before its worker is killed."""
@@ -185,6 +186,7 @@ class ProcessPool:
         loop: asyncio.AbstractEventLoop,
         workers_max: int | None,
         may_call: Callable[[Attempt], bool],
+        interceptors: InterceptorChain | None = None,
     ) -> None:
         """`workers_max` of None is one worker for each CPU that this process may use.
 
@@ -195,6 +197,7 @@ class ProcessPool:
         self._loop = loop
         self._workers_max = workers_max or usable_cpus()
         self._may_call = may_call
+        self._interceptors = interceptors
         self._threads = StepThreads(self._workers_max, wake_loop(loop))
         self._jobs: dict[Attempt, _Job] = {}
         self._idle: list[Worker] = []
@@ -293,7 +296,10 @@ class ProcessPool:
     # ------------------------------------------------------------ in the threads
 
     def _load(self, job: _Job) -> WorkerReply:
-        load = job.attempt.call(partial(_load_request, job.attempt.spec.fn))
+        function = job.attempt.spec.fn
+        if self._interceptors is not None:
+            function = self._interceptors.around_process_step(function)
+        load = job.attempt.call(partial(_load_request, function))
         if job.worker is not None:
             with suppress(ChildProcessError):  # It died while it was idle: no fault of this step.
                 return job.worker.request(load, job.attempt)
@@ -315,6 +321,8 @@ class ProcessPool:
             attempt.deadline,
             task.details,
             task.call.heartbeat_s,
+            task.name,
+            task.started.headers,
         )
         return worker.request(call, attempt)
 

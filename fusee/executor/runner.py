@@ -65,6 +65,7 @@ if TYPE_CHECKING:
     from fusee.executor.pools import RemoteAttempts
     from fusee.executor.process_pool import ProcessPool
     from fusee.io.host.environment import Environment, Threads
+    from fusee.sdk.interceptors import InterceptorChain
 
 _JSON_CLASSES = frozenset({type(None), bool, int, float, str, list, dict})
 """Results of these classes are spared the slow test for an awaitable."""
@@ -98,6 +99,7 @@ class StepRunner:
         self._log: CommitLog
         self._random = environment.random
         self._function_of = environment.function_of
+        self._interceptors: InterceptorChain | None = None
         self._monotonic_ns = environment.clock.monotonic_ns
         self._waiting_async: deque[Attempt] = deque()
         self._waiting_sync: deque[Attempt] = deque()
@@ -151,6 +153,11 @@ class StepRunner:
         """Connect the runner to the engine that it reports to."""
         self._core = core
         self._log = core.log
+
+    def intercept(self, chain: InterceptorChain) -> None:
+        """Call each function inside the blocks of these interceptors."""
+        self._interceptors, inner = chain, self._function_of
+        self._function_of = lambda spec: chain.around_step(inner(spec), is_async=spec.is_async)
 
     def replace_permits(self, create: TableFactory[T]) -> T:
         """Use another table of permits from the start: a worker's is on its server (SV-11)."""
@@ -608,7 +615,9 @@ class StepRunner:
             # Loaded here: most applications never need subprocess and pickle.
             from fusee.executor.process_pool import ProcessPool
 
-            self._processes = ProcessPool(self._loop, self._processes_max, self._may_call)
+            self._processes = ProcessPool(
+                self._loop, self._processes_max, self._may_call, self._interceptors
+            )
         # The worker gets no context variables, but this call also starts the attempt's span.
         attempt.task.call.variables.copy().run(self.prepare_context, attempt)
         self._processes.submit(attempt, functools.partial(self._done, attempt), on_start)

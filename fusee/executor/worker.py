@@ -24,6 +24,7 @@ from threading import Lock, Thread, Timer
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
 
+from fusee.api.run_options import decode_headers
 from fusee.base.errors import EncodeError
 from fusee.base.exceptions import add_note
 from fusee.executor.attempt import ObservedStep, refused_write
@@ -73,6 +74,8 @@ class WorkerCall(NamedTuple):
     deadline: float | None
     details: bytes
     heartbeat_s: float | None
+    name: str
+    headers: bytes
 
 
 class WorkerHeartbeat(NamedTuple):
@@ -217,6 +220,16 @@ class _WorkerStep(ObservedStep):
     def key(self) -> str:
         """Idempotency key "id/ordinal/position"."""
         return self._call.key
+
+    @property
+    def name(self) -> str:
+        """See `StepContext.name`."""
+        return self._call.name
+
+    @property
+    def headers(self) -> dict[str, str]:
+        """See `StepContext.headers`."""
+        return decode_headers(self._call.headers)
 
     @property
     def details(self) -> Any:

@@ -27,15 +27,17 @@ from fusee.loop.illegal import refuse
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.codec.signature import signature_of
 from fusee.sdk.messages import signal_of
+from fusee.sdk.registry import chain_of
 from fusee.sdk.step import TRANSACTIONAL, step
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterable
 
     from fusee.engine.step_task import OnCancel
     from fusee.integrations.connection import Driver
     from fusee.io.encryption.keys import KeySource
+    from fusee.sdk.interceptors import Interceptor
     from fusee.sdk.limits import LimitOption
     from fusee.sdk.messages import SignalSender
     from fusee.sdk.retry import Duration, Retry
@@ -60,10 +62,16 @@ class StepOptions(TypedDict, total=False):
 class BaseDatabase(StartView):
     """The application's database. A subclass adds `step`, `start` and `signal`."""
 
-    def __init__(self, driver: Driver, key: KeySource | None, outbox: str) -> None:
+    def __init__(
+        self,
+        driver: Driver,
+        key: KeySource | None,
+        outbox: str,
+        interceptors: Iterable[Interceptor],
+    ) -> None:
         cipher = None if key is None else cipher_of(load_keys(key))
         self._outbox = Outbox(driver, check_name(outbox, what="name of the outbox"), cipher)
-        self._options = StartOptions()
+        self._options = StartOptions(interceptors=chain_of(interceptors))
         OUTBOX_NAMES[self] = outbox
 
     def relay(
@@ -138,6 +146,10 @@ class BaseDatabase(StartView):
                 f"start takes a function decorated with @fusee.workflow, not {workflow!r}"
             )
         options, sent = self._options, self._options.sent_options
+        if (chain := options.interceptors) is not None:
+            with chain.around_start(workflow_id, workflow, options.run_options.headers) as start:
+                view = self._with_options(options.intercepted(start.headers))
+                return view._start_request(workflow, workflow_id, args, kwargs)
         if workflow.queue is not None:
             sent = workflow.queue._as_default(options.run_options)  # pyright: ignore[reportPrivateUsage]
         if sent is not None and sent.queue is not None and not sent.queue.name:

@@ -19,12 +19,13 @@ from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable, Coroutine
+    from collections.abc import AsyncGenerator, Callable, Coroutine, Iterable
 
     from sqlalchemy.ext.asyncio import AsyncConnection, AsyncEngine, AsyncSession
 
     from fusee.integrations.outbox import OutboxRequest
     from fusee.io.encryption.keys import KeySource
+    from fusee.sdk.interceptors import Interceptor
     from fusee.sdk.messages import SignalSender
     from fusee.sdk.workflow import Workflow
 
@@ -82,6 +83,7 @@ class Database(BaseDatabase):
         key: Encrypts the arguments in the outbox. Pass what `Engine.open` gets.
         outbox: A name for this application's rows, if several applications with engines of their
             own share the tables.
+        interceptors: Their method `start` sets the headers of the starts in the outbox.
 
     Raises:
         ConfigError: The database is of another kind, or the key is invalid.
@@ -94,8 +96,9 @@ class Database(BaseDatabase):
         sessions: Callable[..., Session | AsyncSession] | None = None,
         key: KeySource | None = None,
         outbox: str = "default",
+        interceptors: Iterable[Interceptor] = (),
     ) -> None:
-        super().__init__(_Driver(engine, sessions), key, outbox)
+        super().__init__(_Driver(engine, sessions), key, outbox, interceptors)
 
     @overload
     def step(self, function: Callable[Concatenate[Any, P], R], /) -> Callable[P, R]: ...

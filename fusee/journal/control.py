@@ -27,7 +27,7 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from fusee.record.kinds import AnyRecord
+    from fusee.record.kinds import AnyRecord, Started
 
 NO_OPTIONS = Configured(0)
 ControlRecord = Configured | Controlled | Queued | Debounced
@@ -46,8 +46,8 @@ class ControlState(msgspec.Struct, eq=False):
     queued: Queued | None = None
     needs_slot: bool = False
     """Whether the run has a queue, and no slot of it."""
-    input: bytes | None = None
-    """The input by which a debounced start has replaced that of `Started`."""
+    debounced: Debounced | None = None
+    """The last debounced start that has replaced the input and the headers of `Started`."""
     next_start: NextStart | None = None
     debounced_count: int = 0
     debounced_bytes: int = 0
@@ -75,13 +75,19 @@ class ControlState(msgspec.Struct, eq=False):
 
     def _apply_debounced(self, record: Debounced) -> None:
         self.debounced_count += 1
-        self.debounced_bytes += len(record.input)
+        self.debounced_bytes += len(record.input) + len(record.headers)
         if isinstance(record, NextStart):
             self.next_start = record
             return
-        self.input, options = record.input, self.options
+        self.debounced, options = record, self.options
         deadline_us = options.deadline_us and min(record.start_us + options.timeout_us, LATEST_US)
         self.options = replace(options, start_us=record.start_us, deadline_us=deadline_us)
+
+    def replaced(self, started: Started) -> Started:
+        """Return the run's first record with the input and the headers that its code gets."""
+        if self.debounced is None:
+            return started
+        return replace(started, input=self.debounced.input).with_headers(self.debounced.headers)
 
     def note_delivery(self, at_us: int) -> None:
         """Note that the code has received the cancellation. A grace period starts again."""

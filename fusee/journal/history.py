@@ -299,7 +299,7 @@ def _add_control(history: History, record: ControlRecord) -> None:
         history.control = ControlState()
     history.control.apply(record)
     if type(record) is Debounced:
-        history.started = msgspec.structs.replace(history.started, input=record.input)
+        history.started = history.control.replaced(history.started)
     is_resumed = isinstance(record, Controlled) and record.action == Action.RESUME
     if is_resumed and not history.has_turns:
         history.resumed_us = record.at_us

@@ -13,7 +13,7 @@ only a `Completed` record with `delivered` set. The rules are in docs/internals/
 import uuid
 from enum import IntEnum
 from functools import reduce
-from typing import Annotated, ClassVar, Literal, NamedTuple, get_args
+from typing import Annotated, Any, ClassVar, Literal, NamedTuple, get_args
 
 import msgspec
 
@@ -174,6 +174,23 @@ class Started(Record, frozen=True, tag=1):
     """The group's level at the start. It decides how the run behaves and what it may write."""
     parent: OpRef | None = None
     """The call that started the run or its chain as a child. From format level 4 on (K-4)."""
+    headers: ClassVar[bytes] = b""
+
+    def with_headers(self, headers: bytes) -> "Started":
+        """Return this record with other headers, as the kind that stores them."""
+        values = msgspec.structs.astuple(self)[: len(Started.__struct_fields__)]
+        kind: Any = StartedWithHeaders if headers else Started
+        started: Started = kind(*values, headers) if headers else kind(*values)
+        return started
+
+
+class StartedWithHeaders(Started, frozen=True, tag=76):
+    """The first record of a run with headers, a JSON object. From format level 5 on (K-4).
+
+    It is a kind of its own, so that the first record of any other run does not grow.
+    """
+
+    headers: bytes = b""  # type: ignore[misc]  # pyright: ignore[reportIncompatibleVariableOverride]
 
 
 class Scheduled(Record, frozen=True, tag=2):
@@ -498,8 +515,14 @@ class Queued(Record, frozen=True, tag=56):
         return self.stage >= QueueStage.ADMITTED
 
 
-class Debounced(Record, frozen=True, tag=57):
-    """A start has replaced the input of a run that has not begun, and the end of its delay.
+class _LastHeaders(Record, frozen=True, kw_only=True):
+    """A keyword-only field is stored last, in `NextStart` as well as in `Debounced`."""
+
+    headers: bytes = b""
+
+
+class Debounced(_LastHeaders, frozen=True, tag=57):
+    """A start has replaced the input, the headers and the delay of a run that has not begun.
 
     From format level 5 on (K-4).
     """
@@ -929,6 +952,7 @@ IMMEDIATE_MARKS: int = reduce(int.__or__, [kind.marks for kind in get_args(Immed
 
 AnyRecord = (
     Started
+    | StartedWithHeaders
     | Scheduled
     | Completed
     | Delivered

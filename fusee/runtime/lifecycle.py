@@ -184,6 +184,8 @@ class Runtime:
         self.scheduler = RunScheduler(self.core, RunningLoop)
         self.scheduler.has_injected_crashes = environment.has_injected_crashes
         self.runner.bind(self.core)
+        if (chain := self.registry.interceptors) is not None and chain.of_steps:
+            self.runner.intercept(chain)
         self.runner.permits.register(self.registry.limits)
         if not self.registry.is_empty:
             self.scheduler.declare_queues(self.registry.queues, self.registry.default_queues)

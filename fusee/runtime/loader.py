@@ -13,6 +13,7 @@ from fusee.engine.ops.message import stage
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.run_state import Hold
 from fusee.record.kinds import Started
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.activation import Activation, LegacyActivation
 
 if TYPE_CHECKING:
@@ -63,9 +64,11 @@ class Loader:
         workflow = self._registry.find(facts.workflow, facts.version)
         if workflow is None:
             return _no_code(self._registry, run, facts)
-        if facts.format_level < NEWEST_CODEC_LEVEL:
-            return LegacyActivation(workflow, machine, run, self)
-        return Activation(workflow, machine, run, self)
+        kind = LegacyActivation if facts.format_level < NEWEST_CODEC_LEVEL else Activation
+        activation, chain = kind(workflow, machine, run, self), self._registry.interceptors
+        if chain is not None and chain.of_runs and facts.workflow != SCHEDULE_WORKFLOW:
+            activation.interceptors = chain
+        return activation
 
     def now_us(self) -> int:
         """Return the time of the group."""
@@ -135,4 +138,4 @@ class Loader:
             search.attributes,
             started.trace_context,
             self._core_of().log.format_level,
-        )
+        ).with_headers(started.headers)

@@ -76,6 +76,7 @@ if TYPE_CHECKING:
     from fusee.loop.tasks import WorkflowTask
     from fusee.record.codec.payload import Codec
     from fusee.record.kinds import Started, TurnWritten
+    from fusee.sdk.interceptors import InterceptorChain, RunBlock
     from fusee.sdk.messages import Signal
     from fusee.sdk.step import StepOptions, StepSpec
     from fusee.sdk.workflow import Workflow
@@ -184,6 +185,9 @@ class Activation:
     """What the present turn has written to streams."""
     context: Context | None = None
     """The `ctx` argument of the code, while the code is in memory."""
+    interceptors: InterceptorChain | None = None
+    """If set, `begin` enters their blocks, and `evict` leaves them."""
+    _block: RunBlock | None = None
 
     def __init__(
         self, workflow: Workflow[Any, Any], machine: Machine, run: RunState, services: RunServices
@@ -286,6 +290,8 @@ class Activation:
 
     def begin(self, input_payload: bytes) -> None:
         """Run the code from its first line until it waits for something."""
+        if (chain := self.interceptors) is not None:
+            self._block = self._keep(chain.around_run(self._run, self.machine, self._variables))
         facts = self.machine.facts
         identity = RunIdentity(facts.workflow_id, facts.ordinal, facts.workflow, facts.version)
         try:
@@ -424,6 +430,8 @@ class Activation:
                 return
         if isinstance(error, Evicted):
             return
+        if self._block is not None:
+            self._block.error = error
         called = CodeAction.raised(error, wait_or_raise_site(error))
         hold = self._workflow.hold_reason(error)
         self.ending = RunOutcome(Status.FAILED, encode_failure(error), called, hold)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
 import msgspec
 
+from fusee.api.run_options import decode_headers
 from fusee.base.durations import instant, instant_us, to_us
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import STATUS_TEXT_BYTES_MAX
@@ -729,6 +730,11 @@ class Context:
     def schedule(self) -> ScheduledStart | None:
         """The schedule that started this run, with its time and last result; otherwise None."""
         return scheduled_start_of(self._activation.run_state)
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        """The recorded headers of the run's start, which its steps and children get too."""
+        return decode_headers(self._activation.run_state.facts().headers)
 
     @property
     def log(self) -> RunLog:

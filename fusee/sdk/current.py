@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 from contextvars import ContextVar
-from typing import Any, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from fusee.base.errors import IllegalInWorkflow, StepCancelled
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX
 from fusee.loop.workflow_loop import in_workflow_code
 from fusee.record.codec.payload import codec_for
+
+if TYPE_CHECKING:
+    from collections.abc import Mapping
 
 _DETAILS = codec_for(Any, where="the details of a heartbeat", limit=HEARTBEAT_DETAILS_BYTES_MAX)
 encode_details = _DETAILS.encode
@@ -47,6 +50,16 @@ class StepContext:
     @property
     def key(self) -> str:
         """The idempotency key, "id/ordinal/position". Retries and crashes do not change it."""
+        raise NotImplementedError
+
+    @property
+    def name(self) -> str:
+        """The step's name in the journal. On a step worker, it is the name in the pool."""
+        raise NotImplementedError
+
+    @property
+    def headers(self) -> Mapping[str, str]:
+        """The headers of the step's run."""
         raise NotImplementedError
 
     @property

@@ -5,7 +5,7 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -18,6 +18,9 @@ from fusee.sdk.limits import LimitOption, rules_of, uses_of
 from fusee.sdk.step import limits_in_modules
 from fusee.sdk.workflow import Workflow
 
+if TYPE_CHECKING:
+    from fusee.sdk.interceptors import Interceptor, InterceptorChain
+
 LOGGER = logger("fusee")
 
 
@@ -29,7 +32,9 @@ class Registry:
         workflows: Iterable[Workflow[Any, Any]],
         limits: LimitOption = (),
         queues: Iterable[object] = (),
+        interceptors: Iterable[Interceptor] = (),
     ) -> None:
+        self.interceptors = chain_of(interceptors)
         self._by_name: dict[str, dict[str, Workflow[Any, Any]]] = {}
         self._chosen: dict[tuple[str, str | None], str] = {}
         if not isinstance(workflows, Iterable):  # pyright: ignore[reportUnnecessaryIsInstance]
@@ -119,6 +124,15 @@ class Registry:
     def versions(self, name: str) -> list[str]:
         """Return the registered versions of a name, the newest last."""
         return in_order(self._by_name.get(name, {}))
+
+
+def chain_of(interceptors: Iterable[Interceptor]) -> InterceptorChain | None:
+    """Check the argument `interceptors`, and return None if it is empty. Raises `TypeError`."""
+    if not interceptors:
+        return None
+    from fusee.sdk.interceptors import InterceptorChain  # Most applications have none.
+
+    return InterceptorChain(interceptors)
 
 
 def name_bare_argument(workflow: Workflow[Any, Any], data: bytes) -> bytes:

@@ -215,7 +215,7 @@ class SharedLog:
                 after = _head_after(head, group, records)
                 if after != head:
                     changed[workflow_id] = after
-                if type(first := next(iter(records), None)) is Started and after[2]:
+                if isinstance(first := next(iter(records), None), Started) and after[2]:
                     self._on_start(shard, (first.workflow, first.version))
         return decoded, changed
 
@@ -296,7 +296,7 @@ def _head_after(head: Head, group: Group, records: list[StoredRecord]) -> Head:
 
 
 def _is_start(record: StoredRecord) -> bool:
-    return type(record) is Started and _is_time(record.at_us) and _is_time(record.retention_s)
+    return isinstance(record, Started) and _is_time(record.at_us) and _is_time(record.retention_s)
 
 
 def _is_end(record: StoredRecord) -> bool:

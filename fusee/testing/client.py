@@ -35,6 +35,7 @@ if TYPE_CHECKING:
 
     from fusee.embed.engine import Engine
     from fusee.record.kinds import Closed
+    from fusee.sdk.interceptors import InterceptorChain
     from fusee.testing.world.world import World
     from fusee.wire.calls import StartMessage
 
@@ -73,9 +74,9 @@ def _own_engine(world: World, what: str) -> Engine | None:
 class SimEngine(EngineCalls):
     """Offers the calls of `fusee.Engine`, and sends them to the current simulated process."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, interceptors: InterceptorChain | None = None) -> None:
         self._world = world
-        self._options = StartOptions()
+        self._options = StartOptions(interceptors=interceptors)
 
     @property
     def sync(self) -> SyncEngine:
@@ -93,6 +94,12 @@ class SimEngine(EngineCalls):
         message: StartMessage | None = None,
     ) -> Run[R]:
         own = _own_engine(self._world, "sim.engine.start(...)")
+        if (chain := self._options.interceptors) is not None:
+            # A cold process has its own interceptors.
+            chain = chain if own is None else own.runtime.registry.interceptors or chain
+            return await self._start_intercepted(
+                chain, workflow, workflow_id, args, kwargs, message
+            )
         options, client = self._options, self._client()
         world = self._world
         world.trace.add(world.now_us, "start", workflow_id, str(getattr(workflow, "name", "")))

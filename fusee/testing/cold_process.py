@@ -15,9 +15,11 @@ encoded and decoded, as they would be between two real processes.
 
 from __future__ import annotations
 
+import copy
 import sys
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from importlib.util import module_from_spec
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from fusee.record.failure.decode import find_class
@@ -34,6 +36,7 @@ if TYPE_CHECKING:
     from types import ModuleType
 
     from fusee.io.host.thread_pool import OnResult
+    from fusee.sdk.interceptors import Interceptor, InterceptorChain
 
 Call = tuple[tuple[Any, ...], dict[str, Any]]
 _MISSING: Any = object()
@@ -42,7 +45,10 @@ _MISSING: Any = object()
 class ColdImporter:
     """Imports fresh copies of the modules that define the given workflows."""
 
-    def __init__(self, workflows: Iterable[Workflow[Any, Any]]) -> None:
+    def __init__(
+        self, workflows: Iterable[Workflow[Any, Any]], chain: InterceptorChain | None = None
+    ) -> None:
+        self._interceptors = [] if chain is None else chain.all
         self._workflows = list(workflows)
         for workflow in self._workflows:
             _check_importable(workflow)
@@ -59,9 +65,10 @@ class ColdImporter:
                     _import_again(name, original)
             modules.adopt()
             copies = [_find(workflow) for workflow in self._workflows]
+            interceptors = [_with_current_class(one) for one in self._interceptors]
         finally:
             modules.leave()
-        return ColdRegistry(copies, modules)
+        return ColdRegistry(copies, modules, interceptors)
 
 
 class _ModuleBinding(NamedTuple):
@@ -156,8 +163,13 @@ class ModuleCopies:
 class ColdRegistry(Registry):
     """The workflows of one process, defined by its own module copies."""
 
-    def __init__(self, workflows: Iterable[Workflow[Any, Any]], modules: ModuleCopies) -> None:
-        super().__init__(workflows)
+    def __init__(
+        self,
+        workflows: Iterable[Workflow[Any, Any]],
+        modules: ModuleCopies,
+        interceptors: Iterable[Interceptor] = (),
+    ) -> None:
+        super().__init__(workflows, interceptors=interceptors)
         self.modules = modules
 
     def call(self, workflow: Workflow[Any, Any], version: str | None, given: Call) -> Call:
@@ -225,6 +237,20 @@ def as_current_class(error: BaseException) -> BaseException:
     if here is None or here is cls:
         return error
     return decode_failure(encode_failure(error))
+
+
+def _with_current_class(interceptor: Interceptor) -> Interceptor:
+    """Return an interceptor that uses the current modules' globals, such as a context variable."""
+    cls = type(interceptor)
+    try:
+        here = attrgetter(cls.__qualname__)(sys.modules[cls.__module__])
+    except (AttributeError, KeyError):  # The class is defined inside a function.
+        return interceptor
+    if here is cls:
+        return interceptor
+    copied = copy.copy(interceptor)
+    object.__setattr__(copied, "__class__", here)
+    return copied
 
 
 def _package_of(name: str) -> dict[str, Any]:

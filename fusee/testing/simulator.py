@@ -38,6 +38,7 @@ from fusee.testing.world.world import SMALL, Settings, World, WorldWatcher
 if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
     from fusee.integrations.database import BaseDatabase
+    from fusee.sdk.interceptors import Interceptor
     from fusee.testing.world.process import Process
 
 REST_S = 1.0
@@ -75,6 +76,7 @@ class Simulator:
             to 20 events.
         key: Encrypts payloads, as in `Engine.open`. Use a key that is only for tests, because the
             nonces come from the seed.
+        interceptors: As in `Engine.open`.
 
     Raises:
         ConfigError: `key` is invalid.
@@ -91,12 +93,14 @@ class Simulator:
         faults: Faults | None = None,
         events_max: int = 200_000,
         key: KeySource | None = None,
+        interceptors: Iterable[Interceptor] = (),
     ) -> None:
         self.seed = _check_seed(seed)
         self.faults = _check_faults(faults)
         workflows = _check_workflows(workflows)
-        self._registry = Registry(workflows)
-        self._cold = ColdImporter(workflows) if self.faults.cold_process else None
+        self._registry = Registry(workflows, interceptors=interceptors)
+        chain = self._registry.interceptors
+        self._cold = ColdImporter(workflows, chain) if self.faults.cold_process else None
         self._guard = Guard(lambda: self.world.is_unwinding)
         self._idle = _IdleWatcher(self.faults.evict, seed)
         self._calls = CallRecorder()
@@ -116,7 +120,7 @@ class Simulator:
         )
         self.world.function_of = self._calls.function_of
         self.world.has_pools = False
-        self.engine = SimEngine(self.world)
+        self.engine = SimEngine(self.world, chain)
         """The engine for the scenario and for steps, with the calls of `fusee.Engine`.
 
         The scenario's calls are retried after a crash.
@@ -142,7 +146,7 @@ class Simulator:
         else:
             registry = Registry(workflows)
         registry.limits, registry.queues = real.limits, real.queues
-        registry.default_queues = real.default_queues
+        registry.default_queues, registry.interceptors = real.default_queues, real.interceptors
         return registry
 
     @overload

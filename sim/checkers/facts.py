@@ -151,7 +151,7 @@ class Facts:
                         continue
                     self.record_count += 1
                     self.batches[-1].append((run, record))
-                    if type(record) is Started:
+                    if isinstance(record, Started):
                         self._begins(group.workflow_id, group.ordinal)
                     self.learn(run, record)
 

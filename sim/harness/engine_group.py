@@ -348,7 +348,8 @@ class Group:
             return ScriptedBackend(node, fold.table, SEAL_SLOW_S, (), store, membership=membership)
 
         options.setdefault("config", EngineConfig(drain=0.0))
-        replica.engine = Engine(assemble, Registry(workflows), **options)
+        registry = Registry(workflows, interceptors=options.pop("interceptors", ()))
+        replica.engine = Engine(assemble, registry, **options)
         async with replica.engine:
             self.replicas.append(replica)
             yield replica

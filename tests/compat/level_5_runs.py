@@ -133,7 +133,14 @@ async def report(ctx: Context) -> str:
     return ctx.schedule.local_time.isoformat()
 
 
+@workflow
+async def headed(ctx: Context) -> str:
+    await ctx.wait_for(app.go)
+    return ctx.headers["tenant"]
+
+
 WORKFLOWS = [
+    headed,
     obeys,
     tolerant,
     late_parent,
@@ -206,6 +213,9 @@ async def record_runs(engine):
     await timed.retry()
     await engine.get(tolerant, "tolerant").reset(to=2, new_id="forked", repeat_effects=True)
     await record_queued_runs(engine)
+    for name, wait in (("old", "3650d"), ("new", 0.001), ("next", 0.001)):
+        await engine.options(headers={"tenant": name}, debounce=wait).start(headed, "headed")
+        await asyncio.sleep(0.5)  # The second start begins the run, and the third follows it.
     acted = await engine.start(obeys, "acted")
     with fusee.acting_as("anna", reason="INC-1"):
         await acted.signal("note", 1)
@@ -219,6 +229,7 @@ async def record_runs(engine):
         "conditions": ["undecided"],
         "acted": ["acted"],
         "forked": ["forked"],
+        "headers": ["new", "next"],
     }
 
 
@@ -307,6 +318,11 @@ async def check_runs_finish(engine, said):
         (place,) = (await engine.get(undecided, name).describe()).conditions
         assert place.endswith(" in undecided")
         assert await finish(undecided, name) == "go"
+
+    for ordinal, name in enumerate(said.get("headers", ()), start=1):
+        run = fusee.Run(engine._client(), "headed", ordinal, headed.signature.result_codec)
+        await run.signal(app.go, "go")
+        assert await run.result() == name
 
     for name in said.get("forked", ()):
         assert (await engine.get(tolerant, name).describe()).forked_from == "tolerant"

@@ -27,7 +27,7 @@ STORED = {
     "pause-reason", "reset-input", "reapplied-signal", "limited-input", "schedule-input",
     "schedule-note", "reset-reason", "signal-reason", "debounced-input", "next-start",
     "next-memo", "remote-input", "remote-details", "remote-error", "remote-traceback",
-    "remote-result",
+    "remote-result", "header", "debounced-header", "next-header", "remote-header",
 }  # fmt: skip
 """The canaries that a directory without encryption holds."""
 SENT = {"query-input", "query-answer", "rejection"}
@@ -206,7 +206,9 @@ async def exercise(engine) -> None:
         await waiting.update(change, "refuse rejection")
 
     memo = {"m": canary("memo")}
-    run = await engine.options(memo=memo).start(everything, "everything", canary("input"))
+    run = await engine.options(memo=memo, headers={"h": canary("header")}).start(
+        everything, "everything", canary("input")
+    )
     token = await next_token()
     await engine.heartbeat(token, canary("token-heartbeat"))
     await engine.complete(token, canary("completion"))
@@ -246,21 +248,25 @@ async def exercise(engine) -> None:
     await engine.queues.pause(QUEUE)
     debounced = engine.options(debounce=0.001, queue=QUEUE.key(canary("queue-key")))
     await debounced.start(repeated, "debounced", "")
+    debounced = debounced.options(headers={"h": canary("debounced-header")})
     first = await debounced.start(repeated, "debounced", canary("debounced-input"))
     await engine.queues.resume(QUEUE)
     while not await first.journal():
         await asyncio.sleep(0.001)
-    debounced = debounced.options(memo={"m": canary("next-memo")})
+    debounced = debounced.options(
+        memo={"m": canary("next-memo")}, headers={"h": canary("next-header")}
+    )
     following = await debounced.start(repeated, "debounced", canary("next-start"))
     for run, text in ((first, "debounced-input"), (following, "next-start")):
         await run.signal(go, "")
         assert await run.result() == canary(text)
 
-    run = await engine.start(rendering, "rendering")
+    run = await engine.options(headers={"h": canary("remote-header")}).start(rendering, "rendering")
     failure = {"message": canary("remote-error"), "traceback": canary("remote-traceback")}
     await run_remotely(engine, {"failure": failure})
     call = await run_remotely(engine, {"value": canary("remote-result")})
     assert (call["input"], call["details"]) == (canary("remote-input"), canary("remote-details"))
+    assert call["headers"] == {"h": canary("remote-header")}
     assert await run.result() == canary("remote-result")
 
     await engine.schedules.put("daily", fusee.Every("1d"), repeated, canary("schedule-input"))

@@ -17,6 +17,7 @@ import fusee
 from fusee import Context, Engine, SearchKey, Signal
 from fusee.api.requests import StartRequest
 from fusee.integrations.outbox import BATCH_ROWS_MAX, Batch
+from tests.embed.hooks import tenants
 from tests.encryption.canaries import KEY, OTHER_KEY, canaries_in, canary
 from tests.integrations.apps import (
     needs_postgresql,
@@ -68,6 +69,23 @@ def copy_outbox(app):
     app.query("CREATE TABLE copies AS SELECT * FROM fusee_outbox")
     app.query("UPDATE copies SET attempts = 1")
     return lambda: app.query("INSERT INTO fusee_outbox SELECT * FROM copies")
+
+
+@in_loop
+async def test_a_start_has_the_headers_of_its_transaction_and_not_those_of_the_relay(app):
+    db = app.database(interceptors=tenants.INTERCEPTORS, key=KEY)
+    with tenants.setting(tenants.tenant, canary("header")):
+        await app.transact(lambda sql: sql.start(tenants.leaf, "a"), db)
+    assert not canaries_in(bytes(app.column("SELECT request FROM fusee_outbox")[0]))
+
+    with tenants.setting(tenants.tenant, "relay"):
+        engine = Engine.open(
+            ":memory:", workflows=[tenants.leaf], interceptors=tenants.INTERCEPTORS
+        )
+        async with engine, db.relay(engine) as relay:
+            await relay.drain()
+
+            assert await engine.get(tenants.leaf, "a").result() == canary("header")
 
 
 @in_loop

@@ -42,6 +42,7 @@ def test_the_example_of_the_page_is_a_valid_file(tmp_path):
 def test_each_setting_is_an_argument_of_the_same_name():
     of_open = set(inspect.signature(Engine.open).parameters) - {
         "workflows",
+        "interceptors",
         "limits",
         "queues",
         "config",

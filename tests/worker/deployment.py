@@ -90,9 +90,9 @@ class Deployment:
         if server is not None:
             await server.close()
 
-    async def join(self, *workflows, keys=(), **settings):
+    async def join(self, *workflows, keys=(), interceptors=(), **settings):
         """Open a worker, or without workflows a client."""
-        pipes, registry = Pipes(lambda: self.server), Registry(workflows)
+        pipes, registry = Pipes(lambda: self.server), Registry(workflows, interceptors=interceptors)
         config = EngineConfig(dir="fusee://pipe", **{"drain": 0.0, **settings})
         opening = OpenProgress()
         cipher = cipher_of(keys) if keys else None

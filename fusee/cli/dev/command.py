@@ -18,7 +18,12 @@ import msgspec
 import fusee
 from fusee.base.addresses import WEB_PORT, split_address
 from fusee.base.errors import ConfigError
-from fusee.cli.app_loader import load_workflows
+from fusee.cli.app_loader import (
+    interceptors_arguments,
+    interceptors_option,
+    load_interceptors,
+    load_workflows,
+)
 from fusee.cli.dev.reload import run_reloading
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.foreground import run_until_stopped
@@ -93,6 +98,7 @@ class StartupBanner(msgspec.Struct, frozen=True):
 )
 @click.option("--no-ui", is_flag=True, help="Serve no web UI, and the HTTP API only if api is set.")
 @click.option("--no-api", is_flag=True, help="Do not serve the HTTP API.")
+@interceptors_option
 @relay_options
 @click.option("--stop-fd", type=int, hidden=True, help="The pipe for stop requests of --reload.")
 @output_option
@@ -107,6 +113,7 @@ def dev(
     ui_actions: bool,
     no_ui: bool,
     no_api: bool,
+    interceptors: str | None,
     relays: tuple[str, ...],
     no_relay: bool,
     stop_fd: int | None,
@@ -122,12 +129,13 @@ def dev(
         arguments = ["--dir", str(directory), "--drain", str(drain_s), "--output", output, "--"]
         flags = {"--ui-actions": ui_actions, "--no-ui": no_ui, "--no-api": no_api}
         arguments[:0] = [flag for flag in flags if flags[flag]] + relay_arguments(relays, no_relay)
+        arguments[:0] = interceptors_arguments(interceptors)
         if ui_port is not None:
             arguments[:0] = ["--ui-port", str(ui_port)]
         if keys is not None:
             arguments = ["--key-file", str(keys), *arguments]
         ctx.exit(run_reloading(arguments, target, drain_s))
-    workflows = load_workflows(target)
+    workflows, loaded_interceptors = load_workflows(target), load_interceptors(interceptors)
     relayed = Relays(relays, no_relay)
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     web = config_defaults().web
@@ -135,7 +143,13 @@ def dev(
     addresses = _web_addresses(ui_port, no_ui=no_ui, no_api=no_api)
     try:
         engine = Engine.open(
-            directory, workflows=workflows, drain=drain_s, on_stop="exit", key=keys, web=web
+            directory,
+            workflows=workflows,
+            interceptors=loaded_interceptors,
+            drain=drain_s,
+            on_stop="exit",
+            key=keys,
+            web=web,
         )
     except ValueError as error:  # Two workflows have the same name and version.
         raise click.UsageError(str(error)) from None

@@ -45,6 +45,14 @@ _OPTIONS = (
         "--memo", type=TEXT, metavar="JSON", help="A JSON object that `runs show` displays."
     ),
     click.option(
+        "--header",
+        "headers",
+        type=TEXT,
+        multiple=True,
+        metavar="NAME=VALUE",
+        help="A header for the run's steps and children. Repeatable.",
+    ),
+    click.option(
         "--debounce",
         type=Seconds(0.001, _SECONDS_MAX),
         metavar="DURATION",
@@ -113,6 +121,7 @@ def run_options(command: F) -> F:
         run_timeout_s: float | None,
         grace_s: float | None,
         memo: str | None,
+        headers: tuple[str, ...],
         debounce: float | None,
         debounce_max: float | None,
         queued: RunOptions,
@@ -127,12 +136,24 @@ def run_options(command: F) -> F:
             raise click.UsageError(str(error)) from None
         if memo is not None:
             options = _with_memo(options, memo)
+        options = _with_headers(options, headers)
         return command(*args, options=None if options.is_empty else options, **kwargs)
 
     decorated: Any = queue_options(run)
     for option in reversed(_OPTIONS):
         decorated = option(decorated)
     return cast("F", decorated)
+
+
+def _with_headers(options: RunOptions, texts: tuple[str, ...]) -> RunOptions:
+    parts = [text.partition("=") for text in texts]
+    headers = {name: value for name, _, value in parts}
+    if not all(name and equals for name, equals, _ in parts) or len(headers) < len(parts):
+        raise click.BadParameter("give each header once, as NAME=VALUE", param_hint="--header")
+    try:
+        return options.with_headers(headers)
+    except PayloadError as error:
+        raise click.BadParameter(str(error), param_hint="--header") from None
 
 
 def _with_memo(options: RunOptions, text: str) -> RunOptions:

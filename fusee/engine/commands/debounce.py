@@ -80,7 +80,9 @@ def debounce(
         # A run in its queue keeps its place, and one that has had very many starts begins.
         is_fixed = now_us >= state.start_us or _is_over(state, share=2)
         start_us = state.start_us if is_fixed else max(start_us, now_us)
-        record = Debounced(now_us, started.request_id, started.input, start_us)
+        record = Debounced(
+            now_us, started.request_id, started.input, start_us, headers=started.headers
+        )
     ticket = core.append(run, [record])
     core.wake()
     state.apply(record)
@@ -174,4 +176,5 @@ def _next_start(
         options.timeout_us,
         options.grace_us,
         queue,
+        headers=started.headers,
     )

@@ -404,9 +404,7 @@ def _start_successor(
     cut = cut_of_retry(records) if position is None else cut_at(records, position)
     plan = plan_of(core, source, records, request_id, cut, reapply, is_retry=position is None)
     copy = Prefix(records, plan).records
-    old, state = source.facts(), read_control([records])
-    if state.input is not None:
-        old = replace(old, input=state.input)
+    old = read_control([records]).replaced(source.facts())
     notifies = old.parent is not None and core.log.format_level >= FormatLevel.RETRIED_LINKS
     plan = replace(plan, groups=group_sizes(copy), notifies_parent=notifies)
     plan = replace(plan, by=actor.by, reason=actor.reason)

@@ -24,6 +24,7 @@ class StartChild(Message, frozen=True, tag="start"):
     call: ChildScheduled
     trace_context: dict[str, str]
     ancestor_slots: tuple[tuple[str, int], ...] = ()
+    headers: bytes = b""
 
 
 class SendSignal(Message, frozen=True, tag="signal"):
@@ -120,7 +121,7 @@ ACCEPTED = Receipt()
 def size_of(message: AnyMessage) -> int:
     """Return the size of the user data in a message."""
     if isinstance(message, StartChild):
-        return len(message.call.input) + len(message.call.memo)
+        return len(message.call.input) + len(message.call.memo) + len(message.headers)
     if isinstance(message, ChildResult) and message.outcome is not None:
         return len(message.outcome.payload)
     if isinstance(message, ReopenChild):

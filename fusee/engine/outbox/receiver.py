@@ -226,6 +226,8 @@ def _start_child(core: Core, workflow_id: str, message: StartChild, delivery: De
         core.log.format_level,
         parent=message.sender,
     )
+    if message.headers:
+        started = started.with_headers(message.headers)
     options: list[AnyRecord] = []
     # A debounce counts from the delivery, like the other starts that it competes with.
     late_us = now_us - call.at_us if call.debounce_us else 0

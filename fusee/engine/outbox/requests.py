@@ -147,7 +147,8 @@ def message_for(
     if isinstance(call, ChildScheduled):
         parent = OpRef(run.workflow_id, call.origin, call.position, _child_depth(run))
         slots = () if core.queues is None else state_of(run).slots
-        return StartChild(parent, call, run.facts().trace_context, slots)
+        started = run.facts()
+        return StartChild(parent, call, started.trace_context, slots, started.headers)
     links, sender = links_of(run), OpRef(run.workflow_id, call.origin, call.position)
     is_stop = call.op == OpKind.CANCEL
     if call.child in links.refusals and not is_stop:

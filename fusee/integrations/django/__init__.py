@@ -17,10 +17,11 @@ from fusee.integrations.database import BaseDatabase, StepOptions
 from fusee.integrations.relay import Relay
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Callable
+    from collections.abc import AsyncGenerator, Callable, Iterable
 
     from fusee.integrations.outbox import OutboxRequest
     from fusee.io.encryption.keys import KeySource
+    from fusee.sdk.interceptors import Interceptor
     from fusee.sdk.messages import SignalSender
     from fusee.sdk.workflow import Workflow
 
@@ -41,6 +42,7 @@ class Database(BaseDatabase):
         key: Encrypts the arguments in the outbox. Pass what `Engine.open` gets.
         outbox: A name for this application's rows, if several applications with engines of their
             own share the tables.
+        interceptors: Their method `start` sets the headers of the starts in the outbox.
 
     Raises:
         ConfigError: The key is invalid.
@@ -52,8 +54,9 @@ class Database(BaseDatabase):
         *,
         key: KeySource | None = None,
         outbox: str = "default",
+        interceptors: Iterable[Interceptor] = (),
     ) -> None:
-        super().__init__(_Driver(using), key, outbox)
+        super().__init__(_Driver(using), key, outbox, interceptors)
         self._using = using
 
     @overload

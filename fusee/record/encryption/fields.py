@@ -29,6 +29,7 @@ ENCRYPTED = frozenset(
         "Configured.memo",
         "Controlled.reason",
         "Continues.known",  # Digests of signal values, from which short values could be guessed.
+        "Debounced.headers",
         "Debounced.input",
         "Drawn.value",
         "Heartbeat.details",
@@ -37,12 +38,15 @@ ENCRYPTED = frozenset(
         "MessageScheduled.reason",
         "Reset.reason",
         "Resumed.reason",
+        "NextStart.headers",
         "NextStart.input",
         "NextStart.memo",
         "Scheduled.input",
         "SignalReceived.payload",
         "SignalReceived.reason",
         "Started.input",
+        "StartedWithHeaders.headers",
+        "StartedWithHeaders.input",
         "StatusText.text",
         "TurnWritten.checksum",  # Short values could be guessed from it.
         "UpdateRefused.failure",
@@ -59,6 +63,7 @@ CLEAR = frozenset(
         "Reset.request_id",
         "Resumed.request_id",
         "Started.request_id",
+        "StartedWithHeaders.request_id",
         "UpdatesKnown.entries",
     }
 )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import pickle
 import subprocess
 import sys
 from collections.abc import Iterable
@@ -14,6 +15,7 @@ import msgspec
 
 from fusee.base.errors import KeyMissing, RunNotFound
 from fusee.io.encryption.keys import KeySource, load_keys
+from fusee.sdk.interceptors import Interceptor
 from fusee.sdk.registry import Registry
 from fusee.sdk.workflow import Workflow, Workflows
 from fusee.testing.replay.worker import ReplayResult, Task, replay_directory, workflow_at
@@ -72,12 +74,13 @@ class Replayer:
             module.
         hash_seeds: How many values of `PYTHONHASHSEED` to try.
         key: The keys of an encrypted directory, as for `Engine.open`.
+        interceptors: As for `Engine.open`. Only their method `run` is called, in a pickled copy.
 
     Raises:
         ConfigError: `key` is invalid.
         TypeError: `workflows` is not a list of workflows.
-        ValueError: A subprocess could not import a workflow, or `hash_seeds` is not a positive
-            integer.
+        ValueError: A subprocess could not import a workflow or an interceptor, or `hash_seeds` is
+            not a positive integer.
     """
 
     def __init__(
@@ -86,13 +89,16 @@ class Replayer:
         *,
         hash_seeds: int = 1,
         key: KeySource | None = None,
+        interceptors: Iterable[Interceptor] = (),
     ) -> None:
         if type(hash_seeds) is not int or hash_seeds < 1:
             raise ValueError(f"hash_seeds={hash_seeds!r}: expected an integer of at least 1")
         given: Any = workflows
         if isinstance(given, Workflow) or not isinstance(given, Iterable):
             raise TypeError(f"Replayer takes a list of workflows, not {given!r}")
-        registry = Registry(workflows)
+        registry = Registry(workflows, interceptors=interceptors)
+        self._interceptors = [] if registry.interceptors is None else registry.interceptors.of_runs
+        self._pickled = _pickled(self._interceptors)
         self._hash_seeds = hash_seeds
         self._keys = [] if key is None else load_keys(key)
         self._workflows = list(registry)
@@ -118,7 +124,7 @@ class Replayer:
         path = Path(directory)
         check_directory(path)
         import_path = [os.path.abspath(p) for p in sys.path]
-        task = Task(str(path.absolute()), self._places, import_path, self._keys)
+        task = Task(str(path.absolute()), self._places, import_path, self._keys, self._pickled)
         found = [_replay(task, hash_seed) for hash_seed in range(1, self._hash_seeds + 1)]
         different: dict[str, str] = {}
         for hash_seed, replayed in enumerate(found, start=1):
@@ -148,7 +154,7 @@ class Replayer:
 
         path = Path(directory)
         check_directory(path)
-        found = replay_directory(path, self._workflows, self._keys, workflow_id)
+        found = replay_directory(path, self._workflows, self._keys, workflow_id, self._interceptors)
         _check_key(found, str(path))
         if not (found.same or found.different or found.without_code):
             raise RunNotFound(f"{directory} has no run with the ID {workflow_id!r}")
@@ -167,6 +173,18 @@ def _place_of(workflow: Workflow[Any, Any]) -> tuple[str, str]:
         f"Replayer imports workflow {workflow.name!r} in subprocesses, but it cannot be found "
         f"as {module}.{name}; define it at the top of a module that can be imported"
     )
+
+
+def _pickled(interceptors: list[Interceptor]) -> bytes:
+    advice = "define its class at the top of a module that can be imported"
+    if any(type(one).__module__ == "__main__" for one in interceptors):
+        raise ValueError(
+            f"Replayer cannot send an interceptor of __main__ to a subprocess; {advice}"
+        )
+    try:
+        return pickle.dumps(interceptors) if interceptors else b""
+    except Exception as error:
+        raise ValueError(f"Replayer cannot pickle an interceptor ({error}); {advice}") from error
 
 
 def _replay(task: Task, hash_seed: int) -> ReplayResult:

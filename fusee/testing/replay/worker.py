@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import importlib
 import os
+import pickle
 import platform
 import sys
 from pathlib import Path
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
     from fusee.engine.step_task import StepTask
     from fusee.journal.machine import Machine
+    from fusee.sdk.interceptors import Interceptor
 
 _ENDED_BY_CODE = (Status.COMPLETED, Status.FAILED, Status.CANCELLED, Status.CONTINUED)
 
@@ -53,6 +55,8 @@ class Task(msgspec.Struct, frozen=True):
     workflows: list[tuple[str, str]]
     path: list[str]
     keys: list[bytes] = []
+    interceptors: bytes = b""
+    """A pickled list, or nothing."""
 
 
 class ReplayResult(msgspec.Struct):
@@ -87,10 +91,18 @@ class NoSteps:
 class Replay:
     """Replays the runs of one table."""
 
-    def __init__(self, workflows: Iterable[Workflow[Any, Any]], table: RunTable) -> None:
+    def __init__(
+        self,
+        workflows: Iterable[Workflow[Any, Any]],
+        table: RunTable,
+        interceptors: Iterable[Interceptor] = (),
+    ) -> None:
         self._program: Program | None = None
         self._load = Loader(
-            Registry(workflows), lambda: self._core, os.urandom, platform.python_version()
+            Registry(workflows, interceptors=interceptors),
+            lambda: self._core,
+            os.urandom,
+            platform.python_version(),
         ).load
         backend = open_memory_backend(SystemClock(), _ignore_wake)
         self._core = Core(
@@ -175,10 +187,11 @@ def replay_directory(
     workflows: Iterable[Workflow[Any, Any]],
     keys: list[bytes],
     workflow_id: str | None = None,
+    interceptors: Iterable[Interceptor] = (),
 ) -> ReplayResult:
     """Replay the runs of a data directory in this process."""
     return OfflineDirectory(directory, cipher_of(keys) if keys else None).ask(
-        lambda found: Replay(workflows, found.table).all(workflow_id)
+        lambda found: Replay(workflows, found.table, interceptors).all(workflow_id)
     )
 
 
@@ -202,7 +215,8 @@ def main() -> None:
     task = msgspec.json.decode(sys.stdin.buffer.read(), type=Task)
     sys.path[:] = task.path
     workflows = [workflow_at(module, name) for module, name in task.workflows]
-    replayed = replay_directory(Path(task.directory), workflows, task.keys)
+    interceptors = pickle.loads(task.interceptors) if task.interceptors else ()
+    replayed = replay_directory(Path(task.directory), workflows, task.keys, None, interceptors)
     answer = msgspec.json.encode(replayed)
     # Put the result on the last line, after anything that imported modules have printed.
     sys.stdout.flush()

@@ -82,13 +82,15 @@ async def speaker(ctx: Context) -> None:
 
 @asynccontextmanager
 async def three(
-    *workflows: Workflow, primary: int = 0
+    *workflows: Workflow, primary: int = 0, **options
 ) -> AsyncIterator[tuple[Group, list[InMemoryReplica]]]:
     """Open three engines, one of which leads."""
     group = Group(has_stores=True)
     async with AsyncExitStack() as stack:
         replicas = [
-            await stack.enter_async_context(group.joined(*(workflows or (waiter, doomed))))
+            await stack.enter_async_context(
+                group.joined(*(workflows or (waiter, doomed)), **options)
+            )
             for _ in range(3)
         ]
         group.elect(replicas[primary])

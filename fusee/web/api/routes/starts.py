@@ -57,6 +57,9 @@ class RunBody(QueueFields, frozen=True, kw_only=True):
     timeout: Duration | None = None
     timeout_grace: Duration | None = None
     memo: dict[str, Any] | None = None
+    headers: Annotated[dict[str, str], Meta(description="For its steps and children.")] | None = (
+        None
+    )
     debounce: Duration | None = None
     debounce_max: Duration | None = None
     search: Search | None = None
@@ -115,7 +118,7 @@ async def _start(
     level, wait_s = call.target.format_level, wait_s_of(call.parameters.wait)
     options = RunOptions().updated(body.delay, body.timeout, body.timeout_grace, body.memo)
     options = with_queue(options, body.queue, body.priority, body.queue_timeout, body.queue_key)
-    options = options.debounced(body.debounce, body.debounce_max)
+    options = options.debounced(body.debounce, body.debounce_max).with_headers(body.headers)
     options.check_policy(body.on_conflict, body.reuse)
     request = requests.StartRequest(
         check_id(body.id, what="workflow ID"),
