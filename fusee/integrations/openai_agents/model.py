@@ -5,16 +5,20 @@ of a streamed request reach workflow code when the step has ended, with adjacent
 live text goes to a `fusee.Stream`.
 """
 
+# pyright: reportPrivateUsage=false
+
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from contextlib import aclosing
+from importlib import import_module
 from typing import Any, cast, get_args
 
 import openai
 from agents import (
     AgentsException,
+    FunctionTool,
     HostedMCPTool,
     Model,
     ModelBehaviorError,
@@ -29,6 +33,7 @@ from agents import (
 from agents import usage as sdk_usage
 from agents.models._openai_retry import get_openai_retry_advice
 from openai.types.responses import Response, ResponseStreamEvent
+from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
 import fusee
@@ -109,7 +114,7 @@ class StepModel(Model):
     ) -> dict[str, Any]:
         ctx, scope = fusee.current_context(), self._scope
         assert ctx is not None
-        prepare_tools(tool for tool in tools if not hasattr(tool, "_mcp_tool_binding"))
+        prepare_tools(tool for tool in tools if not isinstance(tool, FunctionTool))
         definitions = (model_settings, tools, output_schema, handoffs, tracing)
         request = _Request(self._model, definitions, scope.options.tokens, with_events)
         step, name = ctx.options(**scope.options.model).step, f"{scope.agent.name}.model"
@@ -120,11 +125,13 @@ class StepModel(Model):
             input, given = to_jsonable_python((input, given), fallback=list, exclude_none=True)
             operation = step(name, request.send, system_instructions, input, given)
         try:
-            return await operation
+            record: dict[str, Any] = await operation
         except (fusee.RetriesExhausted, fusee.NonRetryable) as error:
             own = own_error(error)
             if type(own) is fusee.NonRetryable and own.__cause__ is not None:
                 own = own.__cause__
+        else:
+            return record
         raise own
 
 
@@ -259,12 +266,14 @@ def _present(value: Any, names: Iterable[str]) -> dict[str, Any]:
 
 
 def _dump(value: Any) -> Any:
-    if isinstance(value, dict):
+    if not isinstance(value, BaseModel):
         return value
     return value.model_dump(mode="json", by_alias=True, exclude_unset=True, warnings=False)
 
 
-_new_response: Any = getattr(ModelResponse, "_from_provider_output", ModelResponse)
+_new_response: Callable[..., ModelResponse] = getattr(
+    ModelResponse, "_from_provider_output", ModelResponse
+)
 
 
 def _dump_response(response: ModelResponse) -> dict[str, Any]:
@@ -281,8 +290,7 @@ def _load_response(record: dict[str, Any]) -> ModelResponse:
     # Like the client, `construct` accepts the fields and kinds that it does not know.
     output = Response.construct(output=record["output"]).output
     usage = _USAGE.validate_python(record["usage"])
-    response: ModelResponse = _new_response(**record | {"output": output, "usage": usage})
-    return response
+    return _new_response(**record | {"output": output, "usage": usage})
 
 
 def _dump_events(events: list[Any]) -> dict[str, Any]:
@@ -310,8 +318,9 @@ def _load_events(record: dict[str, Any]) -> Iterable[Any]:
 
 
 def build_schemas() -> None:
-    """Build now what pydantic would build during the first request, which blocks the loop."""
-    text = {"type": "output_text", "text": "", "annotations": []}
+    """Do now what the client would do during its first request, which blocks the loop."""
+    import_module("openai.resources")
+    text: Any = {"type": "output_text", "text": "", "annotations": []}
     message = {"type": "message", "id": "", "role": "assistant", "status": "completed"}
     call = {"type": "function_call", "call_id": "", "name": "", "arguments": ""}
     output = [{**message, "content": [text]}, call]

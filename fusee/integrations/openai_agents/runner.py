@@ -1,12 +1,14 @@
 """`durable`, and the runner that gives the SDK steps in place of its model, tools and session."""
 
+# pyright: reportPrivateUsage=false
+
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Iterator, Sequence
+from collections.abc import Generator, Sequence
 from contextlib import contextmanager, nullcontext
 from datetime import timedelta
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 from agents import (
     Agent,
@@ -112,7 +114,7 @@ def _prepare_reachable(first: Agent[Any]) -> None:
     seen: set[int] = set()
     while pending:
         agent = pending.pop()
-        if isinstance(agent, Agent) and id(agent) not in seen:
+        if issubclass(type(agent), Agent) and id(agent) not in seen:
             seen.add(id(agent))
             _prepare(agent)
             pending += [getattr(tool, "_agent_instance", None) for tool in agent.tools]
@@ -185,11 +187,12 @@ class _Runner(AgentRunner):
 
 
 @contextmanager
-def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> Iterator[None]:
+def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> Generator[None]:
     """Replace the arguments of a run in workflow code, and make its scope the current one."""
     outer = CURRENT.get()
-    inherited = outer and dataclasses.replace(outer.options, tokens=None)
-    if (options := getattr(agent, _OPTIONS, inherited)) is None:
+    inherited = dataclasses.replace(outer.options, tokens=None) if outer else None
+    options: Options | None = getattr(agent, _OPTIONS, inherited)
+    if options is None:
         raise DurabilityError(
             f"agent '{agent.name}' is not durable, so a replay would repeat its model requests and "
             "tool calls; pass it to durable() of fusee.integrations.openai_agents, or run it in a "
@@ -197,7 +200,7 @@ def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> It
         )
     given = _given_config(arguments.get("run_config"))
     if isinstance(input, RunState):
-        agent = input._current_agent or agent
+        agent = cast("Any", input)._current_agent or agent
     scope = Scope(agent, options, given)
     config = dataclasses.replace(
         given,

@@ -1,9 +1,11 @@
 """What the parts of the integration know about the agent that workflow code is running."""
 
+# pyright: reportPrivateUsage=false
+
 from __future__ import annotations
 
 from contextvars import ContextVar
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from agents import Agent, RunConfig
@@ -41,6 +43,8 @@ class Scope:
     """Its options: its own, or else those of the agent before it."""
     config: RunConfig
     """The configuration as the caller gave it, without steps."""
+    listings: dict[int, tuple[str, list[Any]]] = field(default_factory=dict[int, Any])
+    """The digest and the tools that each MCP server has listed last, by the server's `id`."""
 
 
 CURRENT: ContextVar[Scope | None] = ContextVar("fusee_openai_agents_scope", default=None)

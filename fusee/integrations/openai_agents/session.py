@@ -4,6 +4,8 @@ A session cannot take an idempotency key. So a write first looks at the session'
 does nothing if an interrupted call of the same step has already written them.
 """
 
+# pyright: reportPrivateUsage=false
+
 from __future__ import annotations
 
 import dataclasses

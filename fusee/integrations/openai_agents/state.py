@@ -6,6 +6,10 @@ code then applies them. What JSON cannot hold, such as a client, is shared with 
 *watched*: a change of it is refused.
 """
 
+# The values are the application's, and have any type.
+# pyright: reportUnknownVariableType=false, reportUnknownArgumentType=false
+# pyright: reportUnknownMemberType=false
+
 from __future__ import annotations
 
 import copy
@@ -36,22 +40,25 @@ class ContextState:
 
     def __init__(self, context: Any, tool: str) -> None:
         self._context, self._tool = context, tool
+        self._at_call = copy.copy(context) if _has_fields(context) else context
         self._adapters: dict[str, TypeAdapter[Any]] = {}
         self.recorded: dict[str, Any] = {}
-        declared = _declared_adapters(type(context))
+        cls: Any = type(context)
+        declared = _declared_adapters(cls)
         for name, value in _fields(context).items():
             # Without an annotation, a value must keep the class that it has.
             is_typed = name not in declared and _is_record(value)
             adapter = adapter_for(type(value)) if is_typed else declared.get(name, ANY)
-            with suppress(ValueError):
-                self.recorded[name] = dump(adapter, value)
-                self._adapters[name] = adapter
+            if adapter is not None:
+                with suppress(ValueError):
+                    self.recorded[name] = dump(adapter, value)
+                    self._adapters[name] = adapter
 
     def copy(self, recorded: dict[str, Any]) -> Any:
         """Return the context for one attempt of the step."""
         if not _has_fields(self._context):
             return self._context
-        context = copy.copy(self._context)
+        context = copy.copy(self._at_call)
         for name, data in recorded.items():
             _set(context, name, self._load(name, data))
         return context
@@ -60,9 +67,11 @@ class ContextState:
         """Return the parts of an attempt's context that are not recorded, by their names."""
         if not _has_fields(context):
             return {"the context": context}
-        rest = {**_fields(context), **(getattr(context, "__pydantic_private__", None) or {})}
-        for name in _fields(context).keys() - _fields(self._context).keys() | self.recorded.keys():
-            rest.pop(name, None)
+        fields = _fields(context)
+        rest = {
+            n: fields.get(n, _MISSING) for n in _fields(self._at_call) if n not in self.recorded
+        }
+        rest.update(getattr(context, "__pydantic_private__", None) or {})
         return {f"the context's field '{name}'": value for name, value in rest.items()}
 
     def changes(self, context: Any, recorded: dict[str, Any]) -> dict[str, list[Any]]:
@@ -70,7 +79,7 @@ class ContextState:
         fields = _fields(context)
         changed: dict[str, list[Any]] = {name: [] for name in recorded if name not in fields}
         for name, value in fields.items():
-            if name in recorded or name not in _fields(self._context):
+            if name in recorded or name not in _fields(self._at_call):
                 try:
                     data = dump(self._adapters.get(name, ANY), value)
                 except ValueError as error:
@@ -194,11 +203,13 @@ def _set(owner: Any, name: str, value: Any) -> None:
 
 
 @lru_cache(maxsize=_CLASSES_MAX)
-def _declared_adapters(cls: Any) -> dict[str, TypeAdapter[Any]]:
-    annotations: dict[str, Any] = {}
+def _declared_adapters(cls: Any) -> dict[str, TypeAdapter[Any] | None]:
+    """Return the adapter of each annotated field, or None for one that must not be stored."""
     if issubclass(cls, BaseModel):
-        annotations = {name: field.annotation for name, field in cls.model_fields.items()}
-    elif dataclasses.is_dataclass(cls):
+        fields = cls.model_fields.items()
+        return {name: None if one.exclude else adapter_for(one.annotation) for name, one in fields}
+    annotations: dict[str, Any] = {}
+    if dataclasses.is_dataclass(cls):
         try:
             annotations = get_type_hints(cls)
         except NameError:  # A class is imported only for type checkers.

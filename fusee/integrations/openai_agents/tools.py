@@ -5,13 +5,17 @@ each. Outside workflow code, the replacement calls the original. For a tool it s
 error handler: the step fails with the tool's own error, and can be retried.
 """
 
+# pyright: reportPrivateUsage=false
+
 from __future__ import annotations
 
 import copy
 import dataclasses
 import functools
+import hashlib
 import inspect
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+import json
+from collections.abc import Awaitable, Callable, Generator, Iterable
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
 from typing import Any, NoReturn
@@ -85,7 +89,7 @@ def workflow_tool(tool: FunctionTool) -> FunctionTool:
 
 
 @contextmanager
-def loud_errors(source: str) -> Iterator[None]:
+def loud_errors(source: str) -> Generator[None]:
     """Keep the SDK from turning an error of Fusee into text for the model."""
     try:
         yield
@@ -124,11 +128,14 @@ def prepare_server(server: MCPServer) -> None:
         return
 
     async def call(run_context: Any = None, agent: Any = None) -> list[MCPTool]:
-        # The name can differ between machines, so it is not a part of the step's name.
-        step = f"{current_scope().agent.name}.list_mcp_tools"
+        scope = current_scope()
+        digest, tools = scope.listings.get(id(server), ("", []))
+        # The server's name can differ between machines, so it is not a part of the step's name.
+        step, name = f"{scope.agent.name}.list_mcp_tools", get_mcp_server_log_name(server.name)
         listing = _Listing(list_tools, run_context, agent)
-        listed = await _workflow().step(step, listing.run, get_mcp_server_log_name(server.name))
-        return [MCPTool.model_validate(tool) for tool in listed]
+        if changed := await _workflow().step(step, listing.run, name, digest):
+            _, tools = scope.listings[id(server)] = changed
+        return [MCPTool.model_validate(tool) for tool in tools]
 
     _replace(server, "list_tools", list_tools, call)
 
@@ -142,9 +149,12 @@ class _Listing:
     agent: Any
 
     @fusee.step(read_only=True)
-    async def run(self, server: str) -> list[Any]:
-        tools = await self.list_tools(self.run_context, self.agent)
-        return [tool.model_dump(mode="json", by_alias=True, exclude_unset=True) for tool in tools]
+    async def run(self, server: str, known: str) -> tuple[str, list[Any]] | None:
+        """Return the digest and the tools, or None if the digest is the `known` one."""
+        listed = await self.list_tools(self.run_context, self.agent)
+        tools = [tool.model_dump(mode="json", by_alias=True, exclude_unset=True) for tool in listed]
+        digest = hashlib.sha256(json.dumps(tools).encode()).hexdigest()
+        return None if digest == known else (digest, tools)
 
 
 def _place_of_function(tool: FunctionTool) -> tuple[Any, str]:
@@ -213,14 +223,12 @@ class _ToolStep:
             # The tool may have been defined in workflow code, and see its variables.
             names = function.__code__.co_freevars
             self._cells = dict(zip(names, function.__closure__ or (), strict=True))
-        if any(hasattr(function, name) for name in _STEP_ATTRIBUTES):
+        if all(hasattr(function, name) for name in _STEP_ATTRIBUTES):
             # Like a decorator, take over the options of `@fusee.step`, but not the signature.
             async def step(arguments: str, context: dict[str, Any]) -> dict[str, Any]:
                 return await _run_tool(arguments, context)
 
-            functools.update_wrapper(step, function, assigned=())
-            for name in ("__wrapped__", "__signature__"):
-                vars(step).pop(name, None)
+            vars(step).update({name: getattr(function, name) for name in _STEP_ATTRIBUTES})
             self._step = functools.partial(step)  # A pool refuses a partial.
 
     async def call(self, context: RunContextWrapper[Any], arguments: str) -> Any:
@@ -324,7 +332,7 @@ class _UsageOfAttempt(Usage):
         return [getattr(self, n) - sum(getattr(u, n) or 0 for u in added) for n in totals]
 
 
-def _copy_usage(usage: Usage, cls: Any) -> Any:
+def _copy_usage(usage: Usage, cls: type[Usage]) -> Any:
     fields = {field.name: getattr(usage, field.name) for field in dataclasses.fields(Usage)}
     copied = object.__new__(cls)
     vars(copied).update(fields, request_usage_entries=list(usage.request_usage_entries))

@@ -4,6 +4,8 @@ Workflow code creates its traces and spans again on every replay. They get the s
 so that later spans join the same trace. The SDK's processors see only what happens live.
 """
 
+# pyright: reportPrivateUsage=false
+
 from __future__ import annotations
 
 import asyncio

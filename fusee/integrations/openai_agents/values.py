@@ -4,6 +4,8 @@ An existing tool may return anything, and has had its effect by then. So a value
 hold is never refused: the journal gets the text that the model would get.
 """
 
+# pyright: reportPrivateUsage=false
+
 from __future__ import annotations
 
 import json
