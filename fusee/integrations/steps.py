@@ -17,7 +17,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.checksum import hash128
-from fusee.base.errors import ConfigError, NonRetryable, StepCancelled
+from fusee.base.errors import CodeError, ConfigError, NonRetryable, StepCancelled
 from fusee.base.format_levels import call_at_level
 from fusee.base.logging import logger
 from fusee.executor.attempt import Attempt
@@ -49,6 +49,10 @@ _UPDATE = f"UPDATE fusee_results SET result = :result WHERE {_ROW} AND result IS
 _DELETE = f"DELETE FROM fusee_results WHERE {_ROW}"
 
 _IS_INSIDE: ContextVar[bool] = ContextVar("fusee_in_transactional_step", default=False)
+
+
+class CalledOutsideItsStep(CodeError, RuntimeError):
+    """Other code called the function of a transactional step. No further attempt would help."""
 
 
 class _RollBack(Exception):
@@ -193,7 +197,7 @@ def _current_attempt(name: str) -> Attempt:
         refuse(f"a direct call of the transactional step {name}", f"use ctx.step({name}, ...)")
     attempt = CURRENT.get(None)
     if not isinstance(attempt, Attempt) or attempt.namespace is None or _IS_INSIDE.get():
-        raise RuntimeError(
+        raise CalledOutsideItsStep(
             f"{name} is a transactional step, so only ctx.step({name}, ...) can call it, and not"
             f" in a step process or a pool. Other code can call {name}.__wrapped__"
         )
