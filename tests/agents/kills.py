@@ -73,10 +73,11 @@ def check_calls(expected, seen, parallel=()):
 
 
 class Killer:
-    """Runs an application's conversation with and without kills."""
+    """Runs an application's conversation with and without kills, and with environment variables."""
 
-    def __init__(self, application, script, directory):
+    def __init__(self, application, script, directory, **variables):
         self._application, self._script, self._directory = application, script, Path(directory)
+        self._variables = variables
         self._bodies = {}
         self.server = ModelServer(self._answer)
 
@@ -85,7 +86,9 @@ class Killer:
         variables = {URL_VARIABLE: self.server.url, DIRECTORY_VARIABLE: str(self._directory)}
         self._parent = subprocess.Popen(
             [sys.executable, "-m", __name__, self._application],
-            env=children.environment(OPENAI_AGENTS_DISABLE_TRACING="1", **variables),
+            env=children.environment(
+                OPENAI_AGENTS_DISABLE_TRACING="1", **variables, **self._variables
+            ),
             cwd=children.ROOT,
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
