@@ -34,6 +34,8 @@ T = TypeVar("T")
 ROUTE = "/api/v1/completions/"
 """The path of the HTTP API at which a POST completes the token that follows it."""
 
+_IN_CHECK = "the check of a completion's value"
+
 
 @dataclass(frozen=True, repr=False)
 class Completion(Generic[T]):
@@ -139,8 +141,10 @@ def check_value(activation: Activation, query_name: str, payload: bytes) -> None
     if not isinstance(op, CompletionOp):
         raise CompletionClosed("the completion has ended")  # The caller looks up how.
     assert op.codec is not None, "a completion has a type"
-    op.codec.decode(payload)
-    op.codec.decode_from(JsonSource.OPERATOR, payload)
+    # The type's validators run like a query's handler, so they may ask for `current_context()`.
+    call = activation.queries.call_read_only
+    call(op.codec.decode, (payload,), _IN_CHECK)
+    call(op.codec.decode_from, (JsonSource.OPERATOR, payload), _IN_CHECK)
 
 
 def _start_spec(start: Callable[..., object], codec: Codec) -> StepSpec:

@@ -96,6 +96,33 @@ async def test_the_workflow_gets_the_value_as_its_declared_type(value):
         assert sent[0].url is None
 
 
+@dataclass
+class OwnRun:
+    id: str
+
+    def __post_init__(self):
+        ctx = fusee.current_context()
+        if ctx is not None and ctx.info.id != self.id:
+            raise ValueError(f"this is run {ctx.info.id}")
+
+
+@in_loop
+async def test_the_check_of_a_value_knows_its_run():
+    @fusee.workflow
+    async def wait(ctx: Context) -> str:
+        return (await ctx.await_completion("own", OwnRun, sent.append)).id
+
+    async with Engine.open(":memory:", workflows=[wait]) as engine:
+        run = await engine.start(wait, "a")
+        token = await token_of()
+
+        with pytest.raises(DecodeError, match="this is run a"):
+            await engine.complete(token, OwnRun("b"))
+        await engine.complete(token, OwnRun("a"))
+
+        assert await run.result() == "a"
+
+
 @pytest.mark.parametrize(
     "wrong", [None, 5, {"amount": "much"}, {"amount": "1", "nite": "misspelled"}, [Decimal(1)]]
 )
