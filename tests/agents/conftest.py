@@ -4,8 +4,11 @@ The variables are set at collection, because the frameworks read some of them wh
 imported. Child processes inherit them.
 """
 
+import logging
 import os
 from importlib.util import find_spec
+
+import pytest
 
 os.environ.update(
     OPENAI_API_KEY="dummy",
@@ -22,3 +25,11 @@ collect_ignore_glob = [
     for module, pattern in (("pydantic_ai", "*pydantic_ai*"), ("agents", "*openai_agents*"))
     if find_spec(module) is None
 ]
+
+
+@pytest.fixture
+def no_warning_is_logged(caplog):
+    """Fail on a warning, such as that a replay passes other arguments or leaves a task behind."""
+    yield
+    logged = [r.getMessage() for r in caplog.get_records("call") if r.levelno >= logging.WARNING]
+    assert [line for line in logged if "keeps failing" not in line] == []

@@ -1,0 +1,228 @@
+"""`FuseeDurability`, the capability that makes an agent durable inside a workflow."""
+
+# pyright: reportPrivateUsage=false
+from __future__ import annotations
+
+import asyncio
+import copy
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from typing import TYPE_CHECKING, Any, TypeVar, cast
+
+from pydantic_ai import UserError, _utils, durable_exec
+from pydantic_ai.capabilities import RetryOnModelErrors
+from pydantic_ai.messages import PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
+from pydantic_ai.models import infer_model
+
+import fusee
+from fusee.integrations.frameworks import MODEL_RETRY
+from fusee.integrations.pydantic_ai.approvals import Waiter
+from fusee.integrations.pydantic_ai.history import History
+from fusee.integrations.pydantic_ai.inputs import FIELD_TYPES
+from fusee.integrations.pydantic_ai.state import ALWAYS_SHARED
+from fusee.integrations.pydantic_ai.steps import HISTORIES, SPEC, Backend, workflow_context
+from fusee.integrations.pydantic_ai.values import CODEC, register_types
+
+if TYPE_CHECKING:
+    from collections.abc import AsyncIterable, AsyncIterator, Callable, Mapping, Sequence
+
+    from pydantic_ai import AbstractToolset, AgentRunResult, RunContext
+    from pydantic_ai.agent import AbstractAgent, EventStreamHandler
+    from pydantic_ai.capabilities import AbstractCapability, WrapRunHandler
+    from pydantic_ai.messages import AgentStreamEvent
+    from pydantic_ai.models import Model
+
+Deps = TypeVar("Deps")
+AnyLimit = fusee.Limit | fusee.RateLimit
+
+register_types()
+for _annotation in FIELD_TYPES.values():
+    CODEC.prepare(_annotation)
+
+
+class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
+    """Makes an agent durable: in a workflow, each model request and tool call becomes a step.
+
+    Pass it in `Agent(capabilities=[...])`. Outside workflow code, the agent runs as without it.
+
+    Args:
+        name: The first part of the steps' names. The default is the agent's name, or "agent".
+        tokens: A stream that gets the text of each answer while the model writes it.
+        retry: The policy of a model request, for errors that may pass. By default a request gets
+            six attempts, or one if the agent has `RetryOnModelErrors`.
+        timeout: The time limit of one attempt of a model request.
+        limit: A `Limit` or `RateLimit` for model requests, or a list of them.
+        tool_retry: The policy of all other steps, such as tool calls. By default they get one
+            attempt. `@fusee.step(...)` on a tool's function replaces this and `tool_timeout`.
+        tool_timeout: The time limit of one attempt of those steps.
+        shared: The classes of the clients and connections in `deps`. A step gets their instances
+            themselves, and a copy of everything else.
+        models: Further model instances that a run may select, by name.
+        event_stream_handler: A handler of the agent's events, which is called in steps.
+
+    Raises:
+        TypeError: If an option has the wrong type.
+        ValueError: If a duration is invalid.
+    """
+
+    engine_spec = SPEC
+    _records_wrapper_toolset_leaves = True
+
+    def __init__(
+        self,
+        *,
+        name: str | None = None,
+        tokens: fusee.Stream[str] | None = None,
+        retry: fusee.Retry | None = None,
+        timeout: str | timedelta | float | None = None,
+        limit: AnyLimit | Sequence[AnyLimit] | None = None,
+        tool_retry: fusee.Retry | None = None,
+        tool_timeout: str | timedelta | float | None = None,
+        shared: Sequence[type] = (),
+        models: Mapping[str, Model] | None = None,
+        event_stream_handler: EventStreamHandler[Deps] | None = None,
+    ) -> None:
+        super().__init__(name=name, models=models, event_stream_handler=event_stream_handler)
+        if not isinstance(cast("object", tokens), fusee.Stream | None):
+            raise TypeError(f"tokens={tokens!r}: give a fusee.Stream[str](name)")
+        classes = (shared,) if isinstance(shared, type) else tuple(shared)
+        if not all(isinstance(cast("object", cls), type) for cls in classes):
+            raise TypeError("shared= takes classes, as in shared=[httpx.AsyncClient]")
+        self._tokens = tokens
+        self._shared = (*ALWAYS_SHARED, *classes)
+        self._model_options: dict[str, Any] = {"retry": retry, "timeout": timeout, "limit": limit}
+        self._tool_options: dict[str, Any] = {"retry": tool_retry, "timeout": tool_timeout}
+        self._backend = Backend(self.name, self._model_options, self._tool_options, self._shared)
+
+    def for_agent(self, agent: AbstractAgent[Deps, Any]) -> AbstractCapability[Deps]:
+        """Bind a copy to an agent, and prepare what would block the loop in a workflow."""
+        bound = copy.copy(self)
+        bound.name = self.name or agent.name or "agent"
+        others = _capabilities_of(agent)
+        options = dict(self._model_options)
+        if options["retry"] is None and not any(isinstance(c, RetryOnModelErrors) for c in others):
+            options["retry"] = MODEL_RETRY
+        bound._backend = Backend(bound.name, options, self._tool_options, self._shared)
+        is_resolved = any(c.has_resolve_model_id and not isinstance(c, type(self)) for c in others)
+        if isinstance(agent.model, str) and not is_resolved:
+            # Otherwise workflow code would import the provider, and each step make a client.
+            with suppress(Exception):  # The run reports it, unless it selects another model.
+                model = self._extra_models.get(agent.model) or infer_model(agent.model)
+                self.register_model(agent.model, model)
+        return super(FuseeDurability, bound).for_agent(agent)
+
+    @property
+    def in_durable_context(self) -> bool:
+        """Whether workflow code is running."""
+        return fusee.current_context() is not None
+
+    def get_durable_operation_backend(self) -> Backend:
+        """Return the backend that turns operations into steps."""
+        return self._backend
+
+    def get_default_run_id(self) -> str | None:
+        """Return a recorded ID in a workflow."""
+        return str(workflow_context().uuid4()) if self.in_durable_context else None
+
+    def get_default_conversation_id(self, run_id: str) -> str | None:
+        """Return an ID that follows from the run's, in a workflow."""
+        return durable_exec.conversation_id_from_run_id(run_id) if self.in_durable_context else None
+
+    def get_run_clock(self) -> Callable[[], datetime] | None:
+        """Return the workflow's clock, and from here on keep Pydantic AI's threads out of it."""
+        if not self.in_durable_context:
+            return None
+        # Every run asks for its clock before it calls a plain `def`, some of which precede
+        # `wrap_run`. Both settings apply to workflow code only, although steps inherit them.
+        _utils._disable_threads.set(cast("bool", _InWorkflowCode()))
+        _utils._now_utc_clock.set(_now)
+        HISTORIES.set((History(), History()))
+        return _now
+
+    async def wrap_run(
+        self, ctx: RunContext[Deps], *, handler: WrapRunHandler
+    ) -> AgentRunResult[Any]:
+        """Run the agent, and keep its replayed work out of traces."""
+        if not self.in_durable_context:
+            return await handler()
+        self.get_run_clock()  # Another capability may have answered in this one's place.
+        with durable_exec.replay_scope(is_replaying=_is_replaying):
+            return await super().wrap_run(ctx, handler=handler)
+
+    def external_event_waiter(self) -> Waiter:
+        """Return the waiter that turns an approval into a completion."""
+        return Waiter(self.name, self._shared)
+
+    def get_wrapper_toolset(self, toolset: AbstractToolset[Deps]) -> AbstractToolset[Deps] | None:
+        """Replace the toolsets with durable ones, and refuse those that have no such form."""
+        wrapped = super().get_wrapper_toolset(toolset)
+        if self.in_durable_context:
+            toolset.apply(self._check_recorded)
+        return wrapped
+
+    def _check_recorded(self, leaf: AbstractToolset[Deps]) -> None:
+        is_custom = not type(leaf).__module__.startswith("pydantic_ai.")
+        if is_custom and leaf._executes_tools and leaf.id not in self._toolsets_by_id:
+            raise UserError(
+                f"Fusee cannot record the calls of the toolset {type(leaf).__name__}. Give the "
+                "agent DynamicToolset(lambda ctx: toolset, id='...') in its place."
+            )
+
+    @property
+    def has_wrap_run_event_stream(self) -> bool:
+        """Whether the model's answers are streamed."""
+        return super().has_wrap_run_event_stream or bool(self._tokens and self.in_durable_context)
+
+    def _model_stream_event_handler(self) -> EventStreamHandler[Deps] | None:
+        handler, tokens = super()._model_stream_event_handler(), self._tokens
+        if tokens is None:
+            return handler
+
+        async def handle(ctx: RunContext[Deps], events: AsyncIterable[AgentStreamEvent]) -> None:
+            written = _write_text(events, tokens)
+            if handler is not None:
+                await handler(ctx, written)
+            async for _ in written:
+                pass
+
+        return handle
+
+
+async def _write_text(
+    events: AsyncIterable[AgentStreamEvent], tokens: fusee.Stream[str]
+) -> AsyncIterator[AgentStreamEvent]:
+    async for event in events:
+        match event:
+            case (
+                PartStartEvent(part=TextPart(content=text))
+                | PartDeltaEvent(delta=TextPartDelta(content_delta=text))
+            ) if text:
+                await tokens.write(text)
+            case _:
+                pass
+        yield event
+
+
+def _capabilities_of(agent: AbstractAgent[Any, Any]) -> list[AbstractCapability[Any]]:
+    found: list[AbstractCapability[Any]] = []
+    agent.root_capability.apply(found.append)
+    return found
+
+
+class _InWorkflowCode:
+    """True in workflow code, and false in a step that has inherited this object."""
+
+    def __bool__(self) -> bool:
+        return fusee.current_context() is not None
+
+
+def _now() -> datetime:
+    """Return the recorded time of the turn. Unlike `ctx.now()`, this is not an operation."""
+    if fusee.current_context() is None:
+        return datetime.now(UTC)
+    return datetime.fromtimestamp(asyncio.get_running_loop().time(), UTC)
+
+
+def _is_replaying() -> bool:
+    ctx = fusee.current_context()
+    return ctx is not None and ctx.is_replaying

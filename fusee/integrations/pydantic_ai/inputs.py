@@ -1,0 +1,118 @@
+"""The input of an operation, as a step records it and as each attempt gets it.
+
+An attempt gets a copy of the workflow's own objects as long as their JSON equals the record. That
+spares it a second validation, which is slow and may not be idempotent. After a restart the JSON can
+differ, for example with a changed prompt. The attempt then reads the record, so one idempotency key
+has one input.
+"""
+
+from __future__ import annotations
+
+import copy
+import dataclasses
+from collections.abc import Iterator
+from functools import partial
+from typing import Any, cast
+
+from pydantic_ai.durable_exec import (
+    DurabilityEngineSpec,
+    ToolsetCallToolParams,
+    WorkspaceCall,
+    revalidate_function_call,
+)
+from pydantic_ai.messages import AgentStreamEvent, ModelResponse
+from pydantic_ai.models import ModelRequestParameters
+from pydantic_ai.toolsets import FunctionToolset
+from pydantic_core import to_jsonable_python
+
+from fusee.integrations.pydantic_ai.history import History
+from fusee.integrations.pydantic_ai.values import CODEC, Messages, dump_parameters
+
+FIELD_TYPES: dict[str, Any] = {
+    "messages": Messages,
+    "model_request_parameters": ModelRequestParameters,
+    "instructions": str | None,
+    "response": ModelResponse,
+    "event": AgentStreamEvent,
+    "arguments": dict[str, Any],
+    "call": WorkspaceCall,
+}
+"""The fields of the operations' parameters that are recorded whole, and their types."""
+_FIELDS = (*FIELD_TYPES, "model_settings", "tool_args")
+
+_UNRECORDED_SETTINGS = ("extra_headers", "timeout")
+"""Headers may hold credentials, and a timeout may be an object of the HTTP client."""
+
+_to_json = partial(
+    to_jsonable_python, bytes_mode="base64", inf_nan_mode="strings", serialize_unknown=True
+)
+
+
+class Input:
+    """The input of one call of an operation. `data` is its JSON data, for the journal."""
+
+    def __init__(self, params: Any, history: History) -> None:
+        args: dict[str, Any] = getattr(params, "tool_args", {})
+        # An `Iterable` argument could be read only once.
+        if lists := {k: list(cast("Any", v)) for k, v in args.items() if isinstance(v, Iterator)}:
+            params = dataclasses.replace(params, tool_args=args | lists)
+        self.params = params
+        fields: dict[str, Any] = {
+            **vars(getattr(params, "request_context", params)),
+            **vars(params),
+        }
+        self._fields = fields
+        self._messages = history.watch(fields["messages"]) if "messages" in fields else []
+        self.data: dict[str, Any] = {}
+        for name in _FIELDS:
+            if name in fields:
+                self.data[name] = self._dump(name, fields[name])
+
+    def _dump(self, name: str, value: Any) -> Any:
+        if name == "messages":
+            return [message.data for message in self._messages]
+        if name == "model_request_parameters":
+            return dump_parameters(value)
+        if name == "model_settings":
+            settings: dict[str, Any] = value or {}
+            return _to_json({k: v for k, v in settings.items() if k not in _UNRECORDED_SETTINGS})
+        return _to_json(value) if name == "tool_args" else CODEC.dump(FIELD_TYPES[name], value)
+
+    async def for_attempt(self, recorded: dict[str, Any], spec: DurabilityEngineSpec) -> Any:
+        """Return the parameters of one attempt, given the data that the journal has."""
+        changes: dict[str, Any] = {}
+        for name, given in self.data.items():
+            value, earlier = self._fields[name], recorded.get(name, given)
+            if name == "tool_args":
+                read = {} if given == earlier else await _read_arguments(self.params, earlier, spec)
+                same = {k: value[k] for k, v in given.items() if earlier.get(k, ...) == v}
+                value = copy.deepcopy(read | same)
+            elif name == "model_settings":
+                settings: dict[str, Any] = value or {}
+                kept = {k: v for k, v in settings.items() if k in _UNRECORDED_SETTINGS}
+                value = copy.copy(value) if given == earlier else earlier | kept
+            elif given != earlier:
+                value = CODEC.load(FIELD_TYPES[name], earlier)
+            elif name == "messages":
+                value = [message.twin().message for message in self._messages]
+            elif name != "model_request_parameters":  # A model makes its own copy of these.
+                value = copy.deepcopy(value)
+            changes[name] = value
+        if (request := getattr(self.params, "request_context", None)) is not None:
+            instructions = changes.pop("instructions")
+            request = dataclasses.replace(request, **changes)
+            changes = {"request_context": request, "instructions": instructions}
+        return dataclasses.replace(self.params, **changes)
+
+
+async def _read_arguments(
+    params: Any, recorded: dict[str, Any], spec: DurabilityEngineSpec
+) -> dict[str, Any]:
+    """Return the recorded arguments of a tool. Only a function tool takes more than JSON data."""
+    if isinstance(params, ToolsetCallToolParams) and params.tool is not None:
+        toolset: Any = params.tool.toolset
+        if isinstance(toolset, FunctionToolset):
+            call = dataclasses.replace(params, tool_args=recorded)
+            functions = cast("FunctionToolset[Any]", toolset)
+            return (await revalidate_function_call(functions, call, engine_spec=spec)).tool_args
+    return recorded

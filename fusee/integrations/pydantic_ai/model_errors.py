@@ -1,0 +1,82 @@
+"""Which errors of a model are retried, and how the last one reaches Pydantic AI."""
+
+from __future__ import annotations
+
+from typing import Any, NoReturn, cast
+
+from pydantic_ai import exceptions
+from pydantic_ai.durable_exec import model_error_retry_after
+from pydantic_ai.exceptions import FallbackExceptionGroup, ModelAPIError, ModelHTTPError
+from pydantic_ai.models import Model
+from pydantic_ai.models.wrapper import WrapperModel
+
+import fusee
+from fusee.integrations import frameworks
+
+_PERMANENT = (exceptions.ModelQuotaExceededError, exceptions.ModelRequestRejectedError)
+_TRANSIENT = (
+    exceptions.ModelRateLimitError,
+    exceptions.ModelUnavailableError,
+    exceptions.ModelServerError,
+    exceptions.ModelConnectionError,
+    exceptions.ModelRequestTimeout,
+    exceptions.ModelEmptyResponseError,
+    ConnectionError,
+    TimeoutError,
+)
+
+
+def has_own_retries(model: Any) -> bool:
+    """Return whether a model takes the setting `max_retries`. Others warn about it."""
+    if isinstance(model, WrapperModel):
+        return has_own_retries(model.wrapped)
+    if candidates := getattr(model, "models", None):
+        return any(map(has_own_retries, candidates))
+    return isinstance(model, Model) and "max_retries" not in model.unsupported_settings
+
+
+def _is_transient(error: BaseException) -> bool:
+    if isinstance(error, FallbackExceptionGroup):
+        return any(map(_is_transient, error.exceptions))
+    if isinstance(error, ModelHTTPError) and not isinstance(error, _PERMANENT + _TRANSIENT):
+        return frameworks.is_transient_status(error.status_code)
+    return isinstance(error, _TRANSIENT)
+
+
+def fail_attempt(error: Exception) -> NoReturn:
+    """Raise what tells the step's policy whether and when to repeat the request."""
+    if not _is_transient(error):
+        raise fusee.NonRetryable(f"{type(error).__name__}: {error}") from error
+    delay = model_error_retry_after(error, maximum=frameworks.RETRY_AFTER_SECONDS_MAX)
+    if delay is not None:
+        raise frameworks.retry_after(delay, error) from error
+    raise error
+
+
+def model_error(error: BaseException) -> BaseException:
+    """Return the model's own error, given the one that its step has ended with."""
+    error = frameworks.own_error(error)
+    if type(error) is fusee.NonRetryable and error.__cause__ is not None:
+        error = error.__cause__
+    return with_http_class(error)
+
+
+def with_http_class(error: BaseException) -> BaseException:
+    """Make a rebuilt error a `ModelHTTPError` again, if the original was one.
+
+    Pydantic AI gives a class such as "rate limit with an HTTP status" the name of its category, so
+    the journal names only the category.
+    """
+    if isinstance(error, FallbackExceptionGroup):
+        for member in error.exceptions:
+            with_http_class(member)
+    elif isinstance(error, ModelAPIError) and not isinstance(error, ModelHTTPError):
+        classes = {
+            cls.__qualname__: cls
+            for base in ModelHTTPError.__subclasses__()
+            for cls in base.__subclasses__()
+            if issubclass(cls, type(error))
+        }
+        if hasattr(error, "status_code") and type(error).__qualname__ in classes:
+            cast("Any", error).__class__ = classes[type(error).__qualname__]
+    return error

@@ -1,0 +1,109 @@
+"""Pydantic AI's values as JSON, written by its own serializers."""
+
+# pyright: reportPrivateUsage=false
+from __future__ import annotations
+
+import dataclasses
+from contextlib import suppress
+from functools import lru_cache, partial
+from typing import Any, Literal, Required, TypedDict
+
+from pydantic import TypeAdapter, ValidationError
+from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunUsage
+from pydantic_ai._event_registry import event_registry_version
+from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter, ModelRequest, ModelResponse
+from pydantic_ai.models import ModelRequestParameters
+
+import fusee
+
+Messages = list[ModelMessage]
+_UNUSED: tuple[object, ...] = (0, None, {})
+
+
+@lru_cache(maxsize=1024)
+def _adapter(annotation: Any, registry_version: int) -> TypeAdapter[Any]:
+    """Return an adapter. One that is older than an event class would not know that class."""
+    return ModelMessagesTypeAdapter if annotation == Messages else TypeAdapter(annotation)
+
+
+class JsonCodec:
+    """Converts a value to plain JSON data and back. Implements `DurabilityCodec`."""
+
+    def dump(self, tp: Any, value: Any) -> Any:
+        """Return the JSON data of a value of the type `tp`."""
+        return _adapter(tp, event_registry_version()).dump_python(value, mode="json")
+
+    def load(self, tp: Any, payload: Any) -> Any:
+        """Return the value of the type `tp` that JSON data stands for."""
+        return _adapter(tp, event_registry_version()).validate_python(payload)
+
+    def prepare(self, tp: Any) -> None:
+        """Build the schema of a type now, because in workflow code that would block the loop."""
+        with suppress(ValidationError):
+            self.load(tp, None)
+
+
+CODEC = JsonCodec()
+
+
+def _trim(value: object, fields: dict[str, Any]) -> None:
+    """Remove the fields that are None by default, and sort the sets: their order varies."""
+    for name, item in list(fields.items()):
+        if item is None and getattr(type(value), name, ...) is None:
+            del fields[name]
+        elif item and isinstance(getattr(value, name, None), (set, frozenset)):
+            fields[name] = sorted(item)
+
+
+def dump_parameters(parameters: ModelRequestParameters) -> dict[str, Any]:
+    """Return the JSON data of a request's tools and output, which is the same on every replay."""
+    data: dict[str, Any] = CODEC.dump(ModelRequestParameters, parameters)
+    _trim(parameters, data)
+    tools = [*parameters.function_tools, *parameters.output_tools]
+    for tool, fields in zip(tools, data["function_tools"] + data["output_tools"], strict=True):
+        _trim(tool, fields)
+        if (tool.capability_id or "").startswith("<"):  # Each run draws such an ID at random.
+            del fields["capability_id"]
+    return data
+
+
+def dump_message(message: ModelMessage) -> dict[str, Any]:
+    """Return the JSON data of a message, without its unused fields."""
+    data: dict[str, Any] = CODEC.dump(Messages, [message])[0]
+    for value, fields in [(message, data), *zip(message.parts, data["parts"], strict=True)]:
+        _trim(value, fields)
+    if "usage" in data:
+        data["usage"] = {
+            name: count for name, count in data["usage"].items() if count not in _UNUSED
+        }
+    return data
+
+
+def _load_message(data: Any) -> Any:
+    return CODEC.load(Messages, [data])[0]
+
+
+def register_types() -> None:
+    """Let workflows, signals and completions take the values that outlive a run of an agent."""
+    classes: tuple[type[ModelMessage], ...] = (ModelRequest, ModelResponse)
+    for message in classes:
+        stored = _stored_form(message, CODEC.dump(Messages, [message([])])[0])
+        fusee.register_type(message, encode=dump_message, decode=_load_message, stored_as=stored)
+    for cls in (DeferredToolRequests, DeferredToolResults, RunUsage):
+        fusee.register_type(
+            cls,
+            encode=partial(CODEC.dump, cls),
+            decode=partial(CODEC.load, cls),
+            stored_as=_stored_form(cls, CODEC.dump(cls, cls())),
+        )
+
+
+def _stored_form(cls: Any, example: dict[str, Any]) -> Any:
+    """Return a `TypedDict` of a class's fields. The `kind` of a message tells it apart."""
+    fields: dict[str, Any] = dict.fromkeys(
+        [*example, *(f.name for f in dataclasses.fields(cls))], Any
+    )
+    if "kind" in example:
+        fields["kind"] = Required[Literal[example["kind"]]]
+    make: Any = TypedDict
+    return make(cls.__name__, fields, total=False)

@@ -1,0 +1,267 @@
+"""What a tool changes is recorded or refused, and an approval waits outside of memory."""
+
+import sqlite3
+from contextlib import closing
+from dataclasses import dataclass, field
+from datetime import timedelta
+
+import pytest
+from pydantic import BaseModel, SecretStr
+from pydantic_ai import (
+    CustomEvent,
+    DeferredToolRequests,
+    DeferredToolResults,
+    RunContext,
+    Tool,
+    UserError,
+)
+from pydantic_ai.capabilities import HandleDeferredToolCalls, Hooks
+from pydantic_ai.external_events import wait_for_external_event
+
+import fusee
+from fusee.testing import Simulator
+from tests.agents.pydantic_ai_worlds import (
+    durable,
+    outcome_of,
+    result_after_every_crash,
+    scripted,
+    started,
+    workflow_of,
+)
+from tests.support.aio import in_loop
+
+pytestmark = pytest.mark.usefixtures("no_warning_is_logged")
+ACT = [("act", {})]
+
+
+class Cart(BaseModel):
+    items: dict[str, int] = {}
+    _total: int = 0
+
+
+@dataclass(slots=True)
+class Deps:
+    notes: list[str] = field(default_factory=list)
+    cart: Cart = field(default_factory=Cart)
+    other: object = None
+
+
+class PlainDeps:
+    def __init__(self):
+        self.notes = []
+
+
+@pytest.mark.parametrize(
+    ("make_deps", "change", "path"),
+    [
+        (Deps, lambda ctx: ctx.deps.notes.append("x"), "deps.notes"),
+        (Deps, lambda ctx: ctx.deps.cart.items.update(tea=1), "deps.cart.items.tea"),
+        (Deps, lambda ctx: setattr(ctx.deps.cart, "_total", 1), "deps.cart._total"),
+        (Deps, lambda ctx: setattr(ctx.deps, "other", 1), "deps.other"),
+        (Deps, lambda ctx: ctx.tool_manager.ctx.deps.notes.append("x"), "deps.notes"),
+        (PlainDeps, lambda ctx: ctx.deps.notes.append("x"), "deps.notes"),
+        (dict, lambda ctx: ctx.deps.update(seen=None), "deps.seen"),
+        (set, lambda ctx: ctx.deps.add(1), "deps"),
+        (Deps, lambda ctx: ctx.metadata.update(user="eve"), "metadata.user"),
+        (Deps, lambda ctx: ctx.messages.pop(), "messages"),
+        (Deps, lambda ctx: setattr(ctx.messages[0].parts[0], "content", "x"), "messages"),
+    ],
+)
+@in_loop
+async def test_a_change_that_a_replay_would_lose_is_refused(make_deps, change, path):
+    def act(ctx: RunContext) -> None:
+        change(ctx)
+
+    agent = durable(scripted(ACT), tools=[act], options={"tool_retry": fusee.Retry(3)})
+
+    async def converse(ctx):
+        deps, metadata = make_deps(), {"user": "ada"}
+        with pytest.raises(UserError) as refusal:
+            await agent.run("go", deps=deps, metadata=metadata)
+        assert getattr(deps, "__dict__", deps) == getattr(make_deps(), "__dict__", make_deps())
+        assert metadata == {"user": "ada"}
+        return str(refusal.value)
+
+    message, steps = await outcome_of(converse)
+
+    assert f"'helper.tool.act' changed ctx.{path}. " in message
+    assert steps[-1].attempts == 1
+
+
+@in_loop
+async def test_a_tool_in_workflow_code_changes_deps_durably():
+    async def fetch() -> str:
+        return "tea"
+
+    async def act(ctx: RunContext[Deps]) -> None:
+        ctx.deps.notes.append(await fusee.current_context().step(fetch))
+
+    agent = durable(scripted(ACT, ACT), tools=[Tool(act, durable=False)])
+
+    async def converse(ctx):
+        await agent.run("go", deps=(deps := Deps()))
+        return deps.notes
+
+    assert await result_after_every_crash(converse) == ["tea", "tea"]
+
+
+@in_loop
+async def test_a_client_in_deps_is_refused_before_any_step_unless_it_is_shared():
+    async def act(ctx: RunContext[Deps]) -> str:
+        (number,) = ctx.deps.other["database"].execute("select 7").fetchone()
+        return f"{number} {len(ctx.deps.other['key'].get_secret_value())} {ctx.prompt}"
+
+    def converse_with(shared):
+        agent = durable(scripted(ACT), tools=[act], options={"shared": shared})
+
+        async def converse(ctx):
+            deps = Deps(other={"database": database, "key": SecretStr("hunter2")})
+            settings = {"extra_headers": {"X-Account": "hunter2"}}
+            return (await agent.run("go", deps=deps, model_settings=settings)).output
+
+        return converse
+
+    with closing(sqlite3.connect(":memory:")) as database:
+        refusal, no_steps = await outcome_of(converse_with([]))
+        result, steps = await outcome_of(converse_with([sqlite3.Connection]))
+
+    assert "ctx.deps.other.database" in str(refusal)
+    assert "shared=[Connection]" in str(refusal)
+    assert no_steps == []
+    assert result == "got ['7 7 go']"
+    assert not any("hunter2" in step.input for step in steps)
+
+
+@in_loop
+async def test_emitted_events_and_enqueued_messages_come_once_after_every_crash():
+    async def act(ctx: RunContext) -> None:
+        await ctx.emit(Progress(percent=50))
+        ctx.enqueue("also this")
+
+    agent = durable(scripted(ACT), tools=[act])
+
+    @dataclass(kw_only=True)
+    class Progress(CustomEvent, name="defined_after_the_agent"):
+        percent: int
+
+    async def converse(ctx):
+        seen = []
+
+        async def handle(_, events):
+            seen.extend([e.percent async for e in events if isinstance(e, Progress)])
+
+        result = await agent.run("go", event_stream_handler=handle)
+        return seen, result.all_messages_json().count(b"also this")
+
+    assert await result_after_every_crash(converse) == ([50], 1)
+
+
+@in_loop
+async def test_the_event_handler_of_the_capability_runs_in_steps():
+    kinds = []
+
+    async def handle(ctx, events):
+        kinds.extend([(event.event_kind, fusee.current_step().key) async for event in events])
+
+    agent = durable(scripted(ACT), tools=[act], options={"event_stream_handler": handle})
+
+    _, steps = await outcome_of(agent)
+
+    assert {"part_delta", "function_tool_call", "function_tool_result"} <= dict(kinds).keys()
+    assert {step.name for step in steps} == {"helper.model", "helper.event", "helper.tool.act"}
+
+
+async def act() -> str:
+    return "done"
+
+
+def approving(handler, **options):
+    tools = [Tool(act, requires_approval=True)]
+    return durable(scripted(ACT), HandleDeferredToolCalls(handler, **options), tools=tools)
+
+
+@pytest.mark.parametrize(
+    ("decision", "result"),
+    [
+        (DeferredToolResults(approvals={"call-0-0": True}), "got ['done']"),
+        ({"approvals": {"call-0-0": False}}, "got ['The tool call was denied.']"),
+    ],
+)
+def test_an_approval_waits_for_days_outside_of_memory_and_across_a_crash(decision, result):
+    tokens, in_memory = [], []
+
+    async def ask(ctx, requests, token):
+        tokens.append(token)
+
+    agent = approving(ask)
+
+    async def converse(ctx):
+        in_memory.append(True)
+        try:
+            return (await agent.run("go")).output
+        finally:
+            in_memory.pop()
+
+    async def scenario(sim):
+        run = await sim.engine.start(chat, "chat")
+        await sim.advance("3d")
+        assert in_memory == []
+        await sim.crash()
+        (token,) = tokens
+        for wrong in (True, {"approvals": {"call-0-0": "yes"}}, {"approved": True}, {}):
+            with pytest.raises(fusee.DecodeError):
+                await sim.engine.complete(token, wrong)
+        with pytest.raises(fusee.DecodeError, match=r"waits for the approvals \['call-0-0'\]"):
+            await sim.engine.complete(token, {"approvals": {"act": True}})
+        await sim.engine.complete(token, decision)
+        return await run.result()
+
+    chat = workflow_of(converse)
+
+    assert Simulator([chat]).run(scenario) == result
+    assert len(tokens) == 1
+
+
+@in_loop
+async def test_an_approval_may_be_given_at_once_or_time_out():
+    def at_once(ctx, requests, token):
+        return requests.build_results(approve_all=True)
+
+    unanswered = approving(lambda ctx, requests, token: None, timeout=timedelta(days=2))
+
+    assert await result_after_every_crash(approving(at_once)) == "got ['done']"
+    assert "No decision" in await result_after_every_crash(unanswered)
+
+
+@in_loop
+async def test_a_hook_waits_for_another_external_event():
+    async def review(ctx):
+        answers.add(await wait_for_external_event("review", ask=lambda token: "fine"))
+
+    answers = set()
+
+    assert await result_after_every_crash(durable(scripted(), Hooks(before_run=review))) == "got []"
+    assert answers == {"fine"}
+
+
+@in_loop
+async def test_deferred_requests_and_their_results_are_values_of_queries_and_signals():
+    decided = fusee.Signal[DeferredToolResults]("decided")
+    pending = fusee.Query[None, DeferredToolRequests]("pending")
+    tools = [Tool(act, requires_approval=True)]
+    agent = durable(scripted(ACT), tools=tools, output_type=[str, DeferredToolRequests])
+
+    async def converse(ctx):
+        first = await agent.run("go")
+        ctx.on_query(pending)(lambda: first.output)
+        results = await ctx.wait_for(decided)
+        history = first.all_messages()
+        return (await agent.run(message_history=history, deferred_tool_results=results)).output
+
+    async with started(converse) as (world, run):
+        while not (await run.journal())[-1:] or (await run.journal())[-1].name != "decided":
+            await world.settle()
+        requests = await run.query(pending)
+        await run.signal(decided, requests.build_results(approve_all=True))
+
+        assert await world.finish(run.result()) == "got ['done']"
