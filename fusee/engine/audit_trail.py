@@ -101,7 +101,15 @@ def find_entries(
         for entry in page.entries:
             if entry.subject in found:  # Of a repeated request, the first attempt counts.
                 found[entry.subject].setdefault(entry.request, entry)
-    return {subject: [*entries.values()][-EVENTS_MAX:] for subject, entries in found.items()}
+    return {subject: _shown([*entries.values()]) for subject, entries in found.items()}
+
+
+def _shown(entries: Sequence[AuditEntry]) -> list[AuditEntry]:
+    """Keep the newest entries. An application puts its schedules at each start, so earlier puts
+    without a reason are dropped first."""
+    puts = [one.request for one in entries if one.action == "put" and not one.reason]
+    dropped = set(puts[:-1][: max(0, len(entries) - EVENTS_MAX)])
+    return [one for one in entries if one.request not in dropped][-EVENTS_MAX:]
 
 
 def events_of(entries: Sequence[AuditEntry], cipher: Cipher | None) -> list[ControlEvent]:

@@ -268,3 +268,17 @@ async def test_a_damaged_trail_blocks_no_operator(tmp_path, caplog):
 
         assert (await engine.limits.list())[0].size == 2
     assert "could not be added to the audit trail" in caplog.text
+
+
+@in_loop
+async def test_the_puts_of_many_restarts_do_not_displace_an_operator():
+    async with Engine.open(":memory:", workflows=[plain]) as engine:
+        await engine.schedules.put("n", NEVER, plain)
+        with acting_as("anna", WHY):
+            await engine.schedules.put("n", NEVER, plain)
+        for _ in range(25):
+            await engine.schedules.put("n", NEVER, plain)
+
+        events = told(await engine.schedules.describe("n"))
+
+    assert (events[0], len(events)) == (("put", "anna", WHY), 20)
