@@ -29,6 +29,9 @@ if TYPE_CHECKING:
 
 RECHECK_S = 0.05
 """How often writers look for room while the run store lags, or after their reign has ended."""
+CROWD = 20
+PAUSE_S_PER_WRITER, PAUSE_S_MAX = 80e-6, 0.01
+"""A round with `CROWD` writers or more is followed by a pause of about three times its cost."""
 _CREATION = threading.Lock()
 
 
@@ -129,9 +132,15 @@ class ItemAppender:
     def _append_waiting(self) -> None:
         self._is_scheduled = False
         core, waiting = self._core, self._waiting
+        writers = len(waiting)
         with self._host.stopping_on_error():
-            for _ in range(len(waiting)):
+            for _ in range(writers):
                 self._append(waiting.popleft())
+        if writers >= CROWD:
+            # A group costs several times what a further item does, so let the items gather.
+            self._is_scheduled = True
+            pause_s = min(writers * PAUSE_S_PER_WRITER, PAUSE_S_MAX)
+            self._loop.call_later(pause_s, self._append_waiting)
         if self._appended:
             core.gate.when(core.log.appended, self._make_room, None)
             if self._timer is None:

@@ -7,23 +7,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.limits import KIB, WEIGHED_BYTES_MIN
-from fusee.engine.turn_split import split_turn
+from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.record.group import ENCODED_MARKS, ITEMS, encode_records
 from fusee.record.items import StreamTotals, pack
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Iterable
 
     from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.run_state import RunState
-    from fusee.engine.turn_split import Messages
     from fusee.record.items import Write
     from fusee.record.kinds import AnyRecord
 
-TURN_ITEMS_BYTES_MAX = 1536 * KIB
-"""The stored size of the items that fit into one batch with the largest group of a turn."""
 _MARK = ENCODED_MARKS[ITEMS]
 
 
@@ -50,28 +46,16 @@ def append_items(core: Core, run: RunState, writes: Iterable[Write]) -> Ticket:
     return run.last_ticket
 
 
-def append_turn(
-    core: Core,
-    run: RunState,
-    writes: Iterable[Write],
-    records: Sequence[AnyRecord],
-    marks: int,
-    sent: Messages,
-) -> Ticket:
-    """Like `Core.append_split`, but a crash keeps the items exactly if it keeps the first record.
-
-    The items may take `TURN_ITEMS_BYTES_MAX`.
-    """
-    assert records, "items without a turn go to `append_items`"
+def append_with_record(
+    core: Core, run: RunState, writes: Iterable[Write], record: AnyRecord
+) -> None:
+    """Append a journal's record, and items that fit into a batch. A crash keeps all or none."""
+    assert run.closed_status is None, "nothing follows the end of a run"
     encoded = _encoded(core, run, writes)
     groups = [(run.shard, run.head + _MARK + data) for data in encoded]
-    first, *later = split_turn(run, records, marks, sent)
-    ticket = core.append_together(first, preceding=groups)
+    ticket = core.append_together([(run, [record], 0)], preceding=groups)
     for data in encoded:
         _publish(core, run, data, ticket)
-    for parts in later:
-        core.append_together(parts)
-    return run.last_ticket
 
 
 def _encoded(core: Core, run: RunState, writes: Iterable[Write]) -> list[bytes]:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 from zlib import crc32
 
-from fusee.engine.streams.append import append_turn
+from fusee.engine.streams.append import append_with_record
 from fusee.engine.streams.writes import BATCH_BYTES, ITEM_OVERHEAD_BYTES, check_room, writes_of
 from fusee.record.kinds import TurnWritten
 
@@ -54,7 +54,7 @@ class TurnItems:
         """Append the new items. The turn's records must have been appended."""
         self._end_batch()
         for items, record in self._batches:
-            append_turn(self._core, self._run, writes_of(items, 0, 0, 0), [record], 0, {})
+            append_with_record(self._core, self._run, writes_of(items, 0, 0, 0), record)
 
     def _end_batch(self) -> None:
         if self._items:

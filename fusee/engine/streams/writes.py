@@ -13,7 +13,7 @@ from fusee.base.errors import StreamLimitExceeded, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import KIB
 from fusee.engine.run_state import AttemptState, records_of
-from fusee.engine.streams.append import append_items, append_turn, totals_of
+from fusee.engine.streams.append import append_items, append_with_record, totals_of
 from fusee.journal.history import add_writer
 from fusee.record.items import Write
 from fusee.record.kinds import StepWriter
@@ -119,7 +119,7 @@ def _append_with_writer(
     core: Core, task: AttemptState, writes: list[Write], new: tuple[str, ...]
 ) -> None:
     run, record = task.run, StepWriter(task.position, core.log.now_us(), task.writer, new)
-    append_turn(core, run, writes, [record], 0, {})
+    append_with_record(core, run, writes, record)
     core.wake()
     if run.writers is None:
         run.writers = {}
