@@ -892,7 +892,7 @@ class ItemsWritten(Record, frozen=True, tag=68):
     attempt: int
     count: Annotated[int, msgspec.Meta(ge=0, le=1 << 16)]
     values: bytes = b""
-    first: int = 0
+    first: Annotated[int, msgspec.Meta(ge=0, le=1 << 32)] = 0
     """How many items the same call of the step's function has written before these."""
 
 

@@ -55,6 +55,7 @@ BAD_GROUPS = {
     "the empty outbox of an open run": group("open", 1, OUTBOX),
     "items of a run that has ended": group("done", 1, ITEMS, ItemsWritten("s", 1, 1, 0)),
     "items with a turn's record": group("open", 1, ITEMS, ItemsWritten("s", 1, 1, 0), Parked(1)),
+    "a count that overflows": group("open", 1, ITEMS, ItemsWritten("s", 1, 1, 1, b"", 2**64 - 1)),
     "a negative number of items": group("open", 1, ITEMS, ItemsWritten("s", 1, 1, -1)),
     "the server's own ID": start(LEASES_ID, 2),
     "more than a batch holds": start("new", payload=bytes(8 << 20)),
