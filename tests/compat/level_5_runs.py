@@ -139,6 +139,25 @@ async def headed(ctx: Context) -> str:
     return ctx.headers["tenant"]
 
 
+@fusee.step(retry=fusee.Retry(2, initial="3650d", max="3650d"))
+async def narrate() -> None:
+    await fusee.Stream[str]("story").write("once")
+    if fusee.current_step().key == "narrator/1/1":
+        raise ConnectionError("503")
+
+
+@workflow
+async def narrator(ctx: Context) -> str:
+    """Has items of a step that waits for its retry, and of the last turn of its code."""
+    story = fusee.Stream[str]("story")
+    first = ctx.step(narrate)
+    await story.write(str(await ctx.wait_for(add)))
+    word = await ctx.wait_for(app.go)
+    first.cancel()
+    await ctx.step(narrate)
+    return word
+
+
 WORKFLOWS = [
     headed,
     obeys,
@@ -152,7 +171,7 @@ WORKFLOWS = [
     rationed,
     report,
 ]
-WORKFLOWS += [impatient]
+WORKFLOWS += [narrator, impatient]
 LINE = fusee.Queue("line", concurrency=1, concurrency_per_key=1)
 CALENDAR = Cron("0 * 29 2 *", "Europe/Berlin", fold="first")
 FIRST, SECOND = (datetime(2024, 2, 29, hour, tzinfo=UTC) for hour in (9, 10))
@@ -190,6 +209,7 @@ async def record_runs(engine):
     cancelled = await engine.start(background, "background")
     await engine.start(obeys, "hung")
     await engine.start(undecided, "undecided")
+    narrating = await engine.start(narrator, "narrator")
     dropping = await engine.start(impatient, "dropped")
     await asyncio.sleep(1)
 
@@ -199,6 +219,7 @@ async def record_runs(engine):
         engine.runtime.scheduler.parking.park(waiting)
     await filled.signal(add, 2)
     await dropping.signal(add, 1)
+    await narrating.signal(add, 1)
     await cancelled.cancel()
     child = engine.get(obeys, "reopened")
     await child.signal(app.go, "fail")
@@ -229,6 +250,7 @@ async def record_runs(engine):
         "conditions": ["undecided"],
         "acted": ["acted"],
         "forked": ["forked"],
+        "streams": ["narrator"],
         "headers": ["new", "next"],
     }
 
@@ -327,6 +349,11 @@ async def check_runs_finish(engine, said):
     for name in said.get("forked", ()):
         assert (await engine.get(tolerant, name).describe()).forked_from == "tolerant"
         assert await finish(tolerant, name) == await engine.get(tolerant, "tolerant").result()
+
+    for name in said.get("streams", ()):
+        assert await finish(narrator, name) == "go"
+        story = [(one.offset, one.value) async for one in engine.get(narrator, name).read("story")]
+        assert story == [(1, "once"), (2, "1"), (3, "once")]
 
     if "namespace" in said:
         assert await engine.runtime.client.call(NamespaceRequest()) == said["namespace"]

@@ -28,6 +28,7 @@ STORED = {
     "schedule-note", "reset-reason", "signal-reason", "debounced-input", "next-start",
     "next-memo", "remote-input", "remote-details", "remote-error", "remote-traceback",
     "remote-result", "header", "debounced-header", "next-header", "remote-header",
+    "step-item", "code-item",
 }  # fmt: skip
 """The canaries that a directory without encryption holds."""
 SENT = {"query-input", "query-answer", "rejection"}
@@ -39,6 +40,7 @@ go = Signal[str]("go")
 note = Signal[str]("note")
 change = Update[str, str]("change")
 peek = Query[str, str]("peek")
+items = fusee.Stream[str]("items")
 tokens: dict[str, str] = {}
 
 
@@ -62,6 +64,7 @@ async def work(text: str) -> str:
     if step.attempt == 1:
         step.heartbeat(canary("heartbeat"))
         raise ConnectionError(canary("retried-error"))
+    await items.write(canary("step-item"))
     return canary("step-result")
 
 
@@ -108,6 +111,7 @@ async def everything(ctx: Context, text: str) -> str:
     if text == canary("next-input"):
         return canary("result")
     ctx.set_status_text(canary("status"))
+    await items.write(canary("code-item"))
     retry = Retry(attempts=2, initial=0.001)
     await ctx.options(retry=retry).step(work, canary("step-input"))
     with suppress(ValueError):
@@ -219,6 +223,9 @@ async def exercise(engine) -> None:
     await run.signal(note, canary("unread-signal"))
     await run.signal(go, canary("signal"))
     assert await run.result() == canary("result")
+    written = [item.value async for item in run.read(items)]
+    assert written == [canary("code-item"), await run.latest(items)]
+    assert written[1] == canary("step-item")
 
     with pytest.raises(fusee.UpdateRejected, match="first-refusal"):
         await engine.update_with_start(waiter, "ended", change, "refuse first-refusal")
