@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from msgspec.structs import replace
 from starlette.datastructures import Headers
@@ -17,6 +17,7 @@ from fusee.web.events import OpenResponses
 from fusee.web.stream_events import StreamEvents
 
 if TYPE_CHECKING:
+    from starlette.background import BackgroundTask
     from starlette.types import Receive, Scope, Send
 
     from fusee.sdk.streams import StreamSource
@@ -47,11 +48,11 @@ class EventSourceResponse(Response):
         after: int | None = None,
         max_open: int | None = None,
     ) -> None:
-        if not isinstance(run, Run):
+        if not isinstance(cast("object", run), Run):
             raise TypeError(f"{run!r} is no fusee.Run: pass engine.get(workflow, workflow_id)")
         self.status_code = 200
-        self.background = None
-        self.raw_headers = []
+        self.background: BackgroundTask | None = None
+        self.raw_headers: list[tuple[bytes, bytes]] = []
         self._run, self._name = run, stream_of(stream).name
         self._after, self._max_open = after, max_open
 

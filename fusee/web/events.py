@@ -12,7 +12,7 @@ import asyncio
 import resource
 import signal
 import threading
-from contextlib import aclosing, suppress
+from contextlib import aclosing
 from typing import TYPE_CHECKING, Any
 
 from starlette.responses import Response
@@ -94,35 +94,35 @@ class EventResponse(Response):
                 )
             sender.cancel()
             await asyncio.wait((sender,))
-            if watcher.done():
+            if (not sender.cancelled() and sender.result()) or watcher.done():
                 return
-            is_cut_short = sender.cancelled() or not sender.result()
-            if is_cut_short and _abort_if_stalled(server, scope):
+            if _abort_if_stalled(server, scope):
                 await watcher  # Otherwise uvicorn logs an error about an incomplete response.
-                return
-            with suppress(OSError):  # Also a timeout.
-                async with asyncio.timeout(self._send_s_max):
-                    await send({"type": "http.response.body", "body": b""})
+            else:
+                await _send_part(send, b"", _POLL_S)
         finally:
             sender.cancel()
             watcher.cancel()
 
     async def _send_all(self, scope: Scope, send: Send) -> bool:
-        """Return whether the client has taken every chunk."""
+        """Return whether the client has taken the whole response."""
         async with aclosing(self._chunks) as chunks:
-            if scope["method"] == "HEAD":
-                return True
-            async for chunk in chunks:
+            while scope["method"] != "HEAD" and (chunk := await anext(chunks, b"")):
                 for start in range(0, len(chunk), _PART_BYTES):
                     part = chunk[start : start + _PART_BYTES]
-                    try:
-                        async with asyncio.timeout(self._send_s_max):
-                            await send(
-                                {"type": "http.response.body", "body": part, "more_body": True}
-                            )
-                    except OSError:  # A timeout, or how ASGI 2.4 reports a disconnect.
+                    if not await _send_part(send, part, self._send_s_max):
                         return False
-        return True
+        return await _send_part(send, b"", self._send_s_max)
+
+
+async def _send_part(send: Send, part: bytes, timeout_s: float) -> bool:
+    """Return whether a part of the body was sent. An empty one ends the response."""
+    try:
+        async with asyncio.timeout(timeout_s):
+            await send({"type": "http.response.body", "body": part, "more_body": bool(part)})
+    except OSError:  # A timeout, or how ASGI 2.4 reports a disconnect.
+        return False
+    return True
 
 
 async def _until_disconnect(receive: Receive) -> None:

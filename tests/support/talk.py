@@ -82,9 +82,11 @@ def summary(events):
 
 
 @contextmanager
-def listening(port, path, **headers):
+def listening(port, path, tls=None, **headers):
     """Yield an iterator over the events of a response that is still being sent."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=300)
+    if tls is not None:
+        connection = http.client.HTTPSConnection("127.0.0.1", port, timeout=300, context=tls)
     try:
         connection.request(
             "GET", path, headers={k.replace("_", "-"): v for k, v in headers.items()}

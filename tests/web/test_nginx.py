@@ -17,6 +17,7 @@ import pytest
 from cluster.local.ports import free_ports
 from fusee import Engine, WebConfig
 from fusee.io.net.dev_certificates import Authority
+from tests.support import talk
 from tests.support.children import ROOT
 from tests.support.web import TEA, WORKFLOWS, Client, completion_urls, run_path
 
@@ -52,7 +53,7 @@ def proxy(tmp_path_factory):
     tls = ssl.create_default_context(cafile=directory / "ca.pem")
     tls.check_hostname = False
     with (
-        Engine.open(":memory:", workflows=WORKFLOWS, **settings),
+        Engine.open(":memory:", workflows=[*WORKFLOWS, talk.talk], **settings),
         subprocess.Popen(command) as nginx,
     ):
         try:
@@ -60,6 +61,7 @@ def proxy(tmp_path_factory):
                 assert nginx.poll() is None, "nginx has refused the configuration"
                 time.sleep(0.02)
             client = Client(outer, "/fusee/api/v1", tls)
+            client.tls = tls
             client.log = directory / "access.log"
             client.pages = Client(outer, "/fusee", tls)
             yield client
@@ -96,6 +98,18 @@ def test_a_large_completion_arrives_at_its_url_and_is_not_logged(proxy):
 
     assert proxy.get("/runs/ask/result?wait=300", **SIGNED_IN).json["status"] == "completed"
     assert "fct_" not in proxy.log.read_text()
+
+
+def test_an_event_arrives_while_its_response_is_open(proxy):
+    workflow_id = talk.new_id("a")
+    proxy.post("/runs", {"id": workflow_id, "workflow": "talk"}, **SIGNED_IN)
+    path = f"{proxy.prefix}/runs/{workflow_id}/streams/words"
+
+    with talk.listening(proxy.port, path, proxy.tls, **SIGNED_IN) as events:
+        first = next(events)
+        talk.say(workflow_id, talk.DONE)
+
+        assert talk.summary([first, *events]) == ["a", "<end>"]
 
 
 def test_an_action_of_the_ui_takes_effect(proxy):
