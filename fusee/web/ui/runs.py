@@ -19,6 +19,7 @@ from fusee.record.schedules import SCHEDULE, SCHEDULE_ID_PREFIX, SCHEDULE_WORKFL
 from fusee.web.ui.actions import ACTIONS, actions_for
 from fusee.web.ui.formats import equals
 from fusee.web.ui.page import Page
+from fusee.web.ui.streams import streams_of
 from fusee.web.ui.timeline import timeline_of
 
 if TYPE_CHECKING:
@@ -62,6 +63,7 @@ async def run_page(call: PageCall) -> Page:
     page = await _journal_page(call, single, limit)
     info = page.info
     done = ACTIONS.get(call.parameters.get("done", ""))
+    streams, other_streams = await streams_of(call, info)
     values = {
         "page": page,
         "info": info,
@@ -72,6 +74,8 @@ async def run_page(call: PageCall) -> Page:
         "focus": _focus_of(page),
         "schedule": _schedule_of(page),
         "is_schedule": info.workflow == SCHEDULE_WORKFLOW,
+        "streams": streams,
+        "other_streams": other_streams,
         "children": await _children(call, page),
         "actions": [action for action in actions_for(info) if call.may(action.role)],
         "signal_warning": await _signal_warning(call, info),

@@ -2,6 +2,7 @@
 "use strict";
 
 const POLL_MS = 2000;
+const STREAM_POLL_MS = 500;
 const POLL_MS_MAX = 30000;
 // A page that is slow to produce is requested less often, so that it takes little of the engine.
 const WAIT_PER_RESPONSE_TIME = 40;
@@ -72,6 +73,7 @@ function isInUse() {
 
 function followUpdates(main, button, notice) {
   let isPaused = false;
+  const shortestWait = () => (main.querySelector(".stream") ? STREAM_POLL_MS : POLL_MS);
 
   function showProblem(text) {
     notice.hidden = !text;
@@ -98,7 +100,7 @@ function followUpdates(main, button, notice) {
       await refresh().catch(() => showProblem("The server does not answer."));
     }
     button.hidden = !("live" in main.dataset);
-    const wait = Math.max(POLL_MS, (performance.now() - began) * WAIT_PER_RESPONSE_TIME);
+    const wait = Math.max(shortestWait(), (performance.now() - began) * WAIT_PER_RESPONSE_TIME);
     if (!button.hidden) setTimeout(poll, Math.min(wait, POLL_MS_MAX));
   }
 
@@ -108,7 +110,7 @@ function followUpdates(main, button, notice) {
     button.textContent = isPaused ? "Paused" : "Live";
     button.classList.toggle("paused", isPaused);
   });
-  setTimeout(poll, POLL_MS);
+  setTimeout(poll, shortestWait());
 }
 
 applyTheme(storedTheme()); // This runs before the first paint, so the page does not flash.
