@@ -1,0 +1,166 @@
+"""`fusee runs read`: print a run's stream."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING
+
+import click
+import msgspec
+
+from fusee.admin.error_mapping import refusal_of
+from fusee.api.requests import OFFSET_MAX, ReadItemsRequest
+from fusee.base.escapes import escape_json, escape_message
+from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
+from fusee.cli.options import NAME, Seconds, output_option, run_argument, run_option
+from fusee.cli.output import JSON, TSV, PayloadCell, print_json, print_note, print_tsv
+from fusee.cli.runs.list import print_files_notes
+from fusee.cli.runs.run_ref import resolve_and_ask
+from fusee.cli.target.caller import Target, target_options
+from fusee.engine.reports.describe import status_word, text_of
+from fusee.record.kinds import Status
+
+if TYPE_CHECKING:
+    from fusee.engine.reports.page_types import ItemEntry, ItemPage
+
+_HEADER = ("EVENT", "OFFSET", "POSITION", "ATTEMPT", "ORDINAL", "VALUE")
+_NAMES_SHOWN_MAX = 20
+
+
+@click.command("read")
+@run_argument
+@click.argument("stream", type=NAME)
+@run_option
+@click.option("-f", "--follow", is_flag=True, help="Wait for further items, until the run ends.")
+@click.option(
+    "--after",
+    type=click.IntRange(0, OFFSET_MAX),
+    default=0,
+    metavar="OFFSET",
+    help="Begin after the item with this offset.",
+)
+@click.option(
+    "--every",
+    "period_s",
+    type=Seconds(0.01),
+    default=0.2,
+    show_default=True,
+    metavar="SECONDS",
+    help="The polling interval of --follow.",
+)
+@target_options
+@output_option
+def read(
+    workflow_id: str,
+    stream: str,
+    ordinal: int | None,
+    follow: bool,
+    after: int,
+    period_s: float,
+    target: Target,
+    output: str,
+) -> None:
+    """Print the items that a run (ID or ID/N) has written to STREAM.
+
+    Texts are joined, and any other value gets a line. JSON and TSV have a line for each item.
+    """
+
+    def ask(name: str, number: int | None) -> tuple[ReadItemsRequest, ItemPage]:
+        request = ReadItemsRequest(name, number, stream, after)
+        try:
+            return request, target.call(request)
+        except ValueError as error:  # The files have no such offset.
+            raise failure_of_refusal(refusal_of(error), changes=False) from error
+
+    request, page = resolve_and_ask(target, workflow_id, ordinal, ask)
+    if not (page.entries or page.has_more or after):
+        _note_missing(target, request)
+    printer = _Printer(output)
+    try:
+        while True:
+            printer.print_page(page)
+            if page.status or not (page.has_more or follow):
+                break
+            if not page.has_more:
+                _check_owner(target)
+                time.sleep(period_s)  # A request that waited would occupy the admin socket.
+            request = request.after_page(page)
+            page = target.call(request)
+    finally:
+        printer.end_line()
+    print_files_notes(target)
+
+
+def _note_missing(target: Target, request: ReadItemsRequest) -> None:
+    """Name the streams that the run has, because the name may be misspelt."""
+    names = target.call(
+        ReadItemsRequest(request.workflow_id, request.ordinal, None, last=1)
+    ).streams
+    if request.stream not in names:
+        known = ", ".join(sorted(names)[:_NAMES_SHOWN_MAX]) or "none"
+        print_note(f"the run has not written to {request.stream!r}; its streams: {known}")
+
+
+def _check_owner(target: Target) -> None:
+    if target.source == "files":
+        raise CommandFailed(
+            ExitCode.UNAVAILABLE,
+            f"no process has {target.directory} open, so no further item comes: start your"
+            " application, or leave out --follow",
+        )
+
+
+class _Printer:
+    """Prints pages in one output format."""
+
+    def __init__(self, output: str) -> None:
+        self._output = output
+        self._is_line_open = False
+        if output == TSV:
+            print_tsv(_HEADER, ())
+
+    def print_page(self, page: ItemPage) -> None:
+        """Print the entries of a page, and how the run has ended if it is the last."""
+        if page.is_damaged:
+            text = "the encrypted items fail authentication; restore the directory from a backup"
+            raise CommandFailed(ExitCode.REFUSED, text)
+        if page.unreadable:
+            text = f"the items are encrypted with key {page.unreadable}; give it with --key-file"
+            raise CommandFailed(ExitCode.NOT_AUTHORISED, text)
+        for entry in page.entries:
+            self._print_entry(entry)
+        if page.status and self._output == JSON:
+            print_json({"event": "end", "status": status_word(Status(page.status))}, one_line=True)
+        elif page.status not in (0, Status.COMPLETED):
+            self.end_line()
+            print_note(f"the run's status is {status_word(Status(page.status))}")
+
+    def end_line(self) -> None:
+        """End the line of a text, if it has begun one."""
+        if self._is_line_open:
+            self._is_line_open = False
+            click.echo()
+
+    def _print_entry(self, entry: ItemEntry) -> None:
+        kind, value = ("restart", "") if entry.value is None else ("item", text_of(entry.value))
+        fields: dict[str, object] = {
+            "event": kind,
+            "offset": entry.offset,
+            "position": entry.position or None,
+            "attempt": entry.attempt,
+            "ordinal": entry.ordinal,
+        }
+        if self._output == JSON:
+            print_json({**fields, "value": msgspec.Raw(value)} if value else fields, one_line=True)
+        elif self._output == TSV:
+            cells = ("" if cell is None else str(cell) for cell in fields.values())
+            print_tsv((*cells, PayloadCell(value)), ())
+        elif not value:
+            self.end_line()
+            print_note(f"the step at position {entry.position} has begun again")
+        elif not value.startswith('"'):
+            self.end_line()
+            click.echo(escape_json(value))
+        elif text := msgspec.json.decode(value, type=str):
+            self._is_line_open = not text.endswith("\n")
+            click.echo("\n".join(map(escape_message, text.split("\n"))), nl=False)
