@@ -123,14 +123,14 @@ def encode_headers(headers: object) -> bytes:
         kind = type(headers).__name__
         raise TypeError(f"headers is a dict, such as {{'tenant': 'acme'}}, not a {kind}")
     entries: dict[object, object] = dict(headers)  # pyright: ignore[reportUnknownArgumentType]
+    plain: dict[str, str] = {}
     for name, value in entries.items():
         if not isinstance(name, str):
             raise TypeError(f"the name of a header is a string, not a {type(name).__name__}")
         if not isinstance(value, str):
             raise TypeError(f"the header {name!r} must be a string, not a {type(value).__name__}")
+        plain[str.__str__(name)] = str.__str__(value)  # The text of a subclass, such as an enum.
     try:
-        # `str.__str__` gives the text of a subclass, such as a member of an enum.
-        plain = {str.__str__(name): str.__str__(value) for name, value in entries.items()}  # type: ignore[arg-type]
         data = msgspec.json.encode(plain) if plain else b""
     except UnicodeError:
         raise EncodeError("a header has a lone surrogate, which is not valid Unicode") from None

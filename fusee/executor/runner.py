@@ -66,6 +66,7 @@ if TYPE_CHECKING:
     from fusee.executor.process_pool import ProcessPool
     from fusee.io.host.environment import Environment, Threads
     from fusee.sdk.interceptors import InterceptorChain
+    from fusee.sdk.step import StepSpec
 
 _JSON_CLASSES = frozenset({type(None), bool, int, float, str, list, dict})
 """Results of these classes are spared the slow test for an awaitable."""
@@ -98,7 +99,7 @@ class StepRunner:
         self._core: Core
         self._log: CommitLog
         self._random = environment.random
-        self._function_of = environment.function_of
+        self._function_of: Callable[[StepSpec], Callable[..., Any]] = environment.function_of
         self._interceptors: InterceptorChain | None = None
         self._monotonic_ns = environment.clock.monotonic_ns
         self._waiting_async: deque[Attempt] = deque()

@@ -55,6 +55,20 @@ async def copied_before_any_run(app, directory):
 
 
 @in_loop
+async def test_a_transactional_start_function_answers(app):
+    @app.step
+    async def start(sql, completion: fusee.Completion[int]) -> fusee.Answer[int]:
+        return fusee.Answer(1)
+
+    @fusee.workflow
+    async def order(ctx: Context) -> int:
+        return await ctx.await_completion("number", int, start)
+
+    async with Engine.open(":memory:", workflows=[order]) as engine:
+        assert await engine.run(order, "a") == 1
+
+
+@in_loop
 async def test_a_repeated_call_returns_the_stored_result_with_its_type(app, tmp_path):
     calls = count(1)
 

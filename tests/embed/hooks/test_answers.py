@@ -11,7 +11,7 @@ import fusee
 from fusee import Answer, Completion, Context, Engine, Retry, current_step, workflow
 from fusee.testing import Faults, Simulator
 from tests.support.aio import in_loop
-from tests.support.memory_worlds import opened
+from tests.support.memory_worlds import opened, records_in
 from tests.support.step_workers import ScriptedWorker
 
 
@@ -85,8 +85,8 @@ async def test_an_empty_answer_is_an_answer_after_every_crash(value):
         assert await world.finish(world.engine.run(ask, "a")) == repr(value)
 
     for kept in range(1, len(world.log)):
-        async with opened(ask, log=world.log[:kept]) as again:
-            if again.core.table.last_ordinal("a"):
+        if "a/1" in dict(records_in(world.log[:kept])):
+            async with opened(ask, log=world.log[:kept]) as again:
                 assert await again.finish(again.engine.get(ask, "a").result()) == repr(value)
 
 
