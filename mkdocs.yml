@@ -85,6 +85,7 @@ nav:
       - docs/children.md
       - docs/step-functions.md
       - docs/heartbeats.md
+      - docs/streams.md
       - docs/limits.md
       - docs/queues.md
       - docs/remote-steps.md

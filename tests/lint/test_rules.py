@@ -60,6 +60,11 @@ BODIES = {
         await capture()  # ! repeated-patch
         has_tax()  # ! repeated-patch
     """,
+    "writes to streams": """
+        tokens = fusee.Stream[str]("tokens")
+        await tokens.write("a")
+        tokens.write_sync("b")
+    """,
     "branches on a replay": """
         if not ctx.is_replaying:  # ! replay-branch
             await ctx.step(fetch, "a")
