@@ -7,7 +7,7 @@ from decimal import Decimal
 from pathlib import Path
 
 import fusee
-from examples.node_step.workflow import Invoice, bill
+from examples.node_step.workflow import Invoice, bill, progress
 
 INVOICES = [
     Invoice("Ada", "en-US", Decimal("1234.50"), "USD"),
@@ -17,7 +17,7 @@ INVOICES = [
 
 
 def main(address: str = "127.0.0.1:7118") -> None:
-    """Print the result of each run."""
+    """Print the progress and the result of each run."""
     node = shutil.which("node") or sys.exit("this example needs Node 20 or later on the PATH")
     command = [node, str(Path(__file__).with_name("worker.mjs")), f"http://{address}"]
     engine = fusee.Engine.open(":memory:", workflows=[bill], api=address)
@@ -25,7 +25,7 @@ def main(address: str = "127.0.0.1:7118") -> None:
         try:
             runs = [engine.sync.start(bill, f"bill-{one.customer}", one) for one in INVOICES]
             for run in runs:
-                print(run.result())
+                print(f"{run.latest(progress)}: {run.result()}")
         finally:
             worker.terminate()
 

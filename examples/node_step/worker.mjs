@@ -6,8 +6,9 @@ const worker = `node-${crypto.randomUUID()}`;
 const SLOTS = 4;
 
 const steps = {
-  async render(invoice, { heartbeat }) {
+  async render(invoice, { heartbeat, write }) {
     await heartbeat("formatting");
+    await write("progress", `formatting for ${invoice.locale}`);
     const money = new Intl.NumberFormat(invoice.locale, {
       style: "currency",
       currency: invoice.currency,
@@ -43,13 +44,32 @@ async function post(route, fields) {
   }
 }
 
-async function outcomeOf(token, call, signal) {
+// Send a write or a finish until it is decided.
+async function decided(route, fields) {
+  let answer;
+  do answer = await post(route, fields);
+  while (answer.status === "pending");
+  return answer;
+}
+
+async function outcomeOf(token, call, stop) {
   const heartbeat = (details) => post("heartbeat", { token, details });
+  let written = 0;
+  let lastWrite = Promise.resolve(); // Each write waits for the one before it.
+  const write = (stream, value) =>
+    (lastWrite = lastWrite.then(async () => {
+      const answer = await decided("write", { token, first: written, items: [{ stream, value }] });
+      if (answer.status === "refused") stop.abort();
+      else written += 1;
+    }));
   try {
-    const context = { key: call.key, details: call.details, signal, heartbeat };
-    return { value: await steps[call.step](call.input, context) };
+    const context = { key: call.key, details: call.details, signal: stop.signal, heartbeat, write };
+    const value = await steps[call.step](call.input, context);
+    await lastWrite;
+    return { value, written };
   } catch (error) {
-    return { failure: failureOf(error, error instanceof RangeError) }; // Bad input stays bad.
+    await lastWrite.catch(() => {});
+    return { failure: failureOf(error, error instanceof RangeError), written }; // Bad input stays bad.
   }
 }
 
@@ -58,14 +78,9 @@ function failureOf(thrown, non_retryable) {
   return { type: name, message: message.toWellFormed(), traceback: stack?.toWellFormed(), non_retryable };
 }
 
-// Send an outcome until it is decided. One that cannot be sent fails the step.
+// An outcome that cannot be sent fails the step.
 async function finish(token, outcome) {
-  const send = async (outcome) => {
-    let answer;
-    do answer = await post("finish", { token, outcome, ...wants });
-    while (answer.status === "pending");
-    return answer;
-  };
+  const send = (outcome) => decided("finish", { token, outcome, ...wants });
   return send(outcome).catch((error) => {
     if (![400, 413, undefined].includes(error.status)) throw error; // undefined: it has no JSON form.
     return send({ failure: failureOf(error, true), partial: outcome.partial });
@@ -80,7 +95,7 @@ async function fillSlot() {
     const { token, call } = next;
     const stop = new AbortController();
     running.set(token, stop);
-    const outcome = { ...(await outcomeOf(token, call, stop.signal)), partial: stop.signal.aborted };
+    const outcome = { ...(await outcomeOf(token, call, stop)), partial: stop.signal.aborted };
     const answer = await finish(token, outcome);
     running.delete(token);
     next = answer.attempts[0];

@@ -16,6 +16,7 @@ class Invoice:
     currency: str
 
 
+progress = fusee.Stream[str]("progress")
 render = fusee.remote_step[Invoice, str](
     "render", pool="node", retry=fusee.Retry(3, initial="10ms"), heartbeat="1m"
 )

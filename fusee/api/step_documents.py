@@ -11,11 +11,14 @@ from msgspec import Meta, Raw
 
 from fusee.base.durations import LATEST_US
 from fusee.base.errors import DecodeError, StepFailed
+from fusee.base.limits import ITEM_BYTES_MAX
+from fusee.base.names import check_name
+from fusee.record.codec.payload import too_large
 from fusee.record.encryption.cipher import VERSION, BadCiphertext, Cipher, decrypt
 from fusee.record.failure.encode import decode_failure
 from fusee.record.failure.recorded import TRACEBACK_MARK
 
-Kind = Literal["call", "details", "outcome"]
+Kind = Literal["call", "details", "items", "outcome"]
 NULL = Raw(b"null")
 ABSENT = Raw()
 GIVEN_BACK = b'{"partial":true}'
@@ -75,10 +78,39 @@ class StepResult(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True)
     details: Raw = ABSENT
     partial: bool | None = None
     """The function may have stopped early, because it was asked to or its process is closing."""
+    written: Annotated[int, Meta(ge=0)] | None = None
+    """How many items the function has written. The outcome counts only if the run has them."""
 
     def __post_init__(self) -> None:
         if self.failure is not None and payload_in(self.value):
             raise ValueError("an outcome has a value or a failure, not both")
+
+
+class StepItem(msgspec.Struct, forbid_unknown_fields=True):
+    """One item of a stream."""
+
+    stream: str
+    value: Raw
+
+
+class StepWrite(msgspec.Struct, forbid_unknown_fields=True):
+    """Items that a function has written, after `first` others in the same call."""
+
+    first: Annotated[int, Meta(ge=0)]
+    items: list[StepItem]
+
+
+def read_write(document: bytes) -> tuple[int, list[tuple[str, bytes]]]:
+    """Return `first` and the items of a `StepWrite`. Raises `DecodeError` or `PayloadTooLarge`."""
+    try:
+        write = msgspec.json.decode(document, type=StepWrite)
+        items = [(check_name(i.stream, "stream name"), payload_in(i.value)) for i in write.items]
+    except (ValueError, RecursionError) as error:
+        raise DecodeError(f"the step worker has sent invalid items: {error}") from None
+    for name, payload in items:
+        if len(payload) > ITEM_BYTES_MAX:
+            raise too_large(len(payload), ITEM_BYTES_MAX, f"item of stream '{name}'")
+    return write.first, items
 
 
 def payload_in(field: Raw) -> bytes:

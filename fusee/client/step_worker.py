@@ -5,6 +5,7 @@
     one              polls that name the running attempts, and so renew their leases
     one              heartbeats
     one for a slot   calls a function, and sends a finish, whose answer may bring the next attempt
+    one for a call   writes, on the connection of its slot, if the function writes to a stream
 
 Async functions share one event loop, in a further thread. docs/step-protocol.md has the messages.
 """
@@ -25,6 +26,7 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 from msgspec import Raw
+from msgspec.structs import replace
 
 from fusee.api.step_documents import (
     ABSENT,
@@ -36,12 +38,20 @@ from fusee.api.step_documents import (
     decrypted,
     encrypted,
 )
-from fusee.base.errors import EncodeError, FuseeError, KeyMissing, PayloadError, StepCancelled
+from fusee.base.errors import (
+    ConfigError,
+    EncodeError,
+    FuseeError,
+    KeyMissing,
+    PayloadError,
+    StepCancelled,
+)
 from fusee.base.exceptions import add_note
 from fusee.base.limits import MIB
 from fusee.base.logging import logger
 from fusee.client.step_connection import PAUSE_S_MIN, Connection
-from fusee.executor.attempt import ObservedStep
+from fusee.client.step_items import ItemSender
+from fusee.executor.attempt import ObservedStep, refused_write
 from fusee.executor.heartbeats import CHECKS_PER_TIMEOUT
 from fusee.record.codec.payload import too_large
 from fusee.record.encryption.cipher import key_id_of
@@ -54,6 +64,7 @@ if TYPE_CHECKING:
 
     from fusee.api.step_documents import Kind
     from fusee.client.step_connection import Answer, GivenAttempt, StepApi
+    from fusee.executor.item_buffer import ItemBuffer
     from fusee.record.encryption.cipher import Cipher
     from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.step import StepSpec
@@ -66,6 +77,7 @@ UNWIND_S = 1.0
 """How long a closing step worker waits for functions that it has cut off, and then for the API."""
 ENCRYPTED_RESULT_BYTES_MAX = 3 * MIB
 """The base64 of a larger result does not fit into a request."""
+_read_fields = msgspec.json.Decoder(dict[str, Raw]).decode
 _read_call = msgspec.json.Decoder(StepCall).decode
 
 
@@ -87,6 +99,8 @@ class _Job(ObservedStep):
         """From when the next heartbeat may be sent."""
         self.interrupt: Callable[[], object] | None = None
         """Cancels the task of an async function, from any thread."""
+        self.items: ItemSender
+        """Set before the function is called."""
         self._on_beat = on_beat
 
     @property
@@ -116,6 +130,13 @@ class _Job(ObservedStep):
             self.has_beaten = True
             self._on_beat()
 
+    def write_item(self, name: str, payload: bytes) -> ItemBuffer | None:
+        """See `RunningStep.write_item`."""
+        buffer = self.items.buffer
+        if not buffer.add(name, payload):
+            raise refused_write(self, name)
+        return buffer if buffer.is_full else None
+
     def request_stop(self) -> None:
         """Ask the function to stop, once: a second cancellation would interrupt its cleanup."""
         if not self.is_stop_requested:
@@ -126,7 +147,9 @@ class _Job(ObservedStep):
     def field(self, kind: Kind, document: bytes) -> dict[str, Any]:
         """Return the part of a request that has a document."""
         if self.encrypt is None:
-            return {"token": self.token, kind: Raw(document or b"null")}
+            is_spread = kind == "items"  # Its fields are those of the request.
+            fields = _read_fields(document) if is_spread else {kind: Raw(document or b"null")}
+            return {"token": self.token, **fields}
         return {"token": self.token, "encrypted": self.encrypt(kind, self.token, document)}
 
 
@@ -301,7 +324,9 @@ class StepWorker:
     def _fill_slot(self, connection: Connection) -> None:
         while (job := self._queue.get()) is not None:
             while job is not None:
-                job = self._finish(connection, job, Context().run(self._run, job))
+                job.items = ItemSender(partial(self._write, connection, job))
+                outcome = _with_items(job, Context().run(self._run, job))
+                job = self._finish(connection, job, outcome)
             with self._lock:
                 self._free += 1
                 self._has_room.notify_all()
@@ -394,6 +419,22 @@ class StepWorker:
         except BaseException as error:
             return None, error
 
+    def _write(self, connection: Connection, job: _Job, document: bytes) -> bool:
+        """Send a write until it is decided, and return whether it is recorded."""
+        body = {"worker": self._name, **job.field("items", document)}
+        try:
+            while (answer := connection.post("write", body)) is not None:
+                self._take(answer)
+                if answer.status == "recorded":
+                    return True
+                if answer.status != "pending":
+                    break
+        except ConfigError as error:
+            self._on_failure(error)
+        with self._lock:
+            job.request_stop()
+        return False
+
     def _finish(self, connection: Connection, job: _Job, outcome: bytes) -> _Job | None:
         """Send an outcome until it is decided, and return the next attempt for this slot."""
         job.has_ended = True
@@ -430,6 +471,19 @@ def _outcome_of(job: _Job, payload: bytes = b"", *, error: BaseException | None 
     details = Raw(job.sent_details) if job.sent_details else ABSENT
     value = Raw(payload) if payload else NULL
     return msgspec.json.encode(StepResult(value, failure, details, job.saw_stop))
+
+
+def _with_items(job: _Job, outcome: bytes) -> bytes:
+    """Wait until the items of a function that has ended are decided, and complete its outcome."""
+    items = job.items
+    if not items.close():
+        return outcome
+    if items.error is not None:
+        job.saw_stop = False
+        outcome = _outcome_of(job, error=items.error)
+    result = msgspec.json.decode(outcome, type=StepResult)
+    is_partial = result.partial or items.is_refused
+    return msgspec.json.encode(replace(result, partial=is_partial, written=items.written))
 
 
 def _unrecorded(job: _Job, error: Exception) -> bytes:

@@ -3,6 +3,8 @@
     owner ── offer ──────────> broker <── poll ──────── step worker
           <── claim ──────────
           ── begun, the call ─>       ── the call ────>
+          <── items ──────────        <── write ───────
+          ── committed ──────>        ── recorded ────>
           <── outcome ────────        <── finish ──────
           ── closed ─────────>        ── recorded ────>
 
@@ -129,6 +131,8 @@ class _Attempt:
     """By token. There are two if a step worker comes back after its lease has lapsed."""
     outcomes: dict[str, bytes] = field(default_factory=dict[str, bytes])
     """By token, the outcomes about which no owner has decided."""
+    writes: dict[Poll, str] = field(default_factory=dict[Poll, str])
+    """The writes that wait for an owner's answer, each with its digest."""
     losses: int = 0
     orphan_ticks: int = 0
     limits: tuple[LimitUse, ...] = ()
@@ -234,6 +238,10 @@ class Broker:
 
     def _take_offer(self, session: _Session, offer: Offer) -> None:
         offered = session.offers.get(offer.number)
+        if offer.write is not None:
+            if offered is not None:
+                self._answer_writes(offered.attempt, *offer.write)
+            return
         if offered is None:
             attempt = self._attempt_of(offer.attempt_id)
             offered = _Offered(session, attempt, offer, next(self._ranks))
@@ -247,6 +255,8 @@ class Broker:
                 self._ended.pop(attempt.id, None)  # A restore may have undone its end.
                 for token, outcome in attempt.outcomes.items():
                     self._tell(offered, "outcome", token, outcome)
+                for write in attempt.writes:
+                    self._tell_report(offered, write)
         attempt, poll = offered.attempt, self._end_claim(offered)
         offered.offer, offered.told = replace(offer, call=b"") if offer.call else offer, None
         if offer.call:
@@ -285,6 +295,20 @@ class Broker:
         )
         session.wake()
 
+    def _tell_report(self, offered: _Offered, poll: Poll) -> None:
+        """Pass on a heartbeat or a write. Both are sent again if the owner is too far behind."""
+        report = poll.asked.report
+        assert report is not None
+        if len(offered.session.events) < EVENTS_MAX:
+            kind: OfferEventKind = "items" if report.is_write else "heartbeat"
+            self._tell(offered, kind, report.token, report.data)
+
+    def _answer_writes(self, attempt: _Attempt, digest: str | None, status: FinishStatus) -> None:
+        """Answer the waiting writes with this digest, or with None, all of them."""
+        for poll, own in attempt.writes.items():
+            if digest in (None, own) and poll.status == "pending":
+                poll.status, self._woken[poll] = status, None
+
     # ------------------------------------------------------------ step workers
 
     def poll(self, asked: StepPoll, on_end: Callable[[], object]) -> Poll:
@@ -305,8 +329,12 @@ class Broker:
             self._finish(poll, report.token, report.data)
         elif report is not None and (attempt := self._renew(poll, report.token)) is not None:
             for offered in attempt.wanted_by():
-                if len(offered.session.events) < EVENTS_MAX:
-                    self._tell(offered, "heartbeat", report.token, report.data)
+                self._tell_report(offered, poll)
+            if report.is_write:
+                attempt.writes[poll] = report.digest()
+                self._update(attempt)
+        elif report is not None and report.is_write:
+            poll.status = "refused"  # Its token has finished.
         self._advance()
         return poll
 
@@ -320,6 +348,8 @@ class Broker:
             waiting.remove(poll)
             if not waiting:
                 del self._finishers[report.token]
+        if report and report.is_write and (attempt := self._attempts.get(_id_of(report.token))):
+            attempt.writes.pop(poll, None)
         poll.on_end()
 
     def _renew(self, poll: Poll, token: str) -> _Attempt | None:
@@ -406,6 +436,8 @@ class Broker:
         is_over = attempt.id in self._ended or attempt.orphan_ticks > ORPHAN_TICKS
         for token in list(attempt.outcomes) if is_over else ():
             self._decide(attempt, token, "refused")
+        if is_over and attempt.writes:
+            self._answer_writes(attempt, None, "refused")
         if is_over or is_cancelled:
             self._stop(attempt)
         for offered in list(attempt.offers):
@@ -483,7 +515,7 @@ class Broker:
 
     def _serve(self, poll: Poll) -> None:
         report = poll.asked.report
-        is_undecided = report is not None and report.is_outcome and poll.status == "pending"
+        is_undecided = report is not None and report.has_status and poll.status == "pending"
         if poll not in self._polls or poll.claims or is_undecided:
             return
         if not (poll.calls or poll.has_news):

@@ -26,7 +26,7 @@ WINDOW_BYTES = 64 * KIB
 class ItemBuffer:
     """A bounded queue of items. `on_first` is called in the writer's thread when it gets one."""
 
-    def __init__(self, on_first: Callable[[], None]) -> None:
+    def __init__(self, on_first: Callable[[], object]) -> None:
         self._on_first = on_first
         self._lock = threading.Lock()
         self._items: list[Item] = []

@@ -34,6 +34,7 @@ from fusee.api.step_documents import (
     decrypted,
     encrypted,
     payload_in,
+    read_write,
 )
 from fusee.base.checksum import hash128
 from fusee.base.errors import (
@@ -51,14 +52,16 @@ from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, PAYLOAD_BYTES_MAX
 from fusee.base.logging import logger
 from fusee.engine.commands.limits import permits_of
+from fusee.engine.commit_log import Pressure
 from fusee.engine.inbox import record_now
 from fusee.engine.permits import key_digest
 from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.run_state import AttemptState
+from fusee.engine.streams.writes import REFUSALS, count_of, take_items
 from fusee.record.codec.exact import plain_payload
 from fusee.record.codec.plan import JsonSource
 from fusee.sdk.step import spec_of
-from fusee.wire.calls import Offer
+from fusee.wire.calls import Offer, StepReport
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Coroutine, Iterator
@@ -69,7 +72,7 @@ if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
     from fusee.record.kinds import LimitRule
-    from fusee.wire.calls import OfferEvent, OfferState
+    from fusee.wire.calls import FinishStatus, OfferEvent, OfferState
 
 T = TypeVar("T")
 
@@ -98,6 +101,10 @@ class RemoteHost(Protocol):
 
     def begin_remote(self, attempt: Attempt, *, is_attached: bool) -> dict[str, str]:
         """See `StepRunner.begin_remote`."""
+        ...
+
+    def restart(self, attempt: Attempt, writer: str = "") -> bool:
+        """See `StepRunner.restart`."""
         ...
 
     def end_remote(self, attempt: Attempt, *, keeps_permits: bool = False) -> None:
@@ -133,6 +140,8 @@ class _Remote:
     """Whether a step worker has it, as far as the owner knows."""
     is_early: bool = False
     """It has limits, and its offer may be ahead of those of inherited attempts (RP-9)."""
+    incomplete: tuple[str, ...] = ()
+    """The tokens of the calls of which the run lacks items. Their outcomes do not count (SW-4)."""
 
 
 class RemoteAttempts:
@@ -361,6 +370,8 @@ class RemoteAttempts:
                 self._on_outcome(remote, event.token, event.data)
             elif event.kind == "heartbeat":
                 self._on_heartbeat(remote, event.token, event.data)
+            elif event.kind == "items":
+                self._on_items(remote, StepReport(event.token, False, event.data, True))
             elif is_current and event.kind == "claim":
                 self._on_claim(remote)
             elif is_current and event.kind == "idle":
@@ -377,6 +388,11 @@ class RemoteAttempts:
             self._change(remote, "waiting")  # The broker answers "idle".
             return
         task, spec = attempt.task, attempt.spec
+        assert isinstance(task, AttemptState)
+        token = f"{offer.attempt_id}.{self._entropy(8).hex()}"
+        if task.run.writers and not self._host.restart(attempt, token):
+            self._close(remote)
+            return
         remote.is_running, task.awaits_pool = True, False
         call = StepCall(
             offer.pool,
@@ -391,7 +407,6 @@ class RemoteAttempts:
             self._host.begin_remote(attempt, is_attached=False),
             attempt.headers,
         )
-        token = f"{offer.attempt_id}.{self._entropy(8).hex()}"
         cipher = self._core.table.codec.cipher if self._core.encryption.encrypts else None
         self._change(
             remote, "waiting", token, encrypted(cipher, "call", token, msgspec.json.encode(call))
@@ -440,6 +455,59 @@ class RemoteAttempts:
         else:
             _take_details(remote.attempt, details)
 
+    def _on_items(self, remote: _Remote, report: StepReport) -> None:
+        """Append the items that the run lacks, and answer the write when they are committed."""
+        core, task, token = self._core, remote.attempt.task, report.token
+        try:
+            document = decrypted(core.table.codec.cipher, "items", token, report.data)
+        except PayloadError as error:  # The step worker repeats it, perhaps to another owner.
+            LOGGER.warning("the items of step %s cannot be read here: %s", task.key, error)
+            return
+        status: FinishStatus = "refused"
+        if not (remote.attempt.is_lost or token in remote.incomplete):
+            try:
+                is_taken = take_items(core, task, token, *read_write(document))
+            except (PayloadError, *REFUSALS) as error:
+                self._fail(remote, error, is_final=True)
+                return
+            if is_taken:
+                status = "recorded"
+            elif self._fails_for_items(remote, token):
+                return
+        core.gate.when(core.log.appended, self._answer_write, (remote, report.digest(), status))
+
+    def _answer_write(self, answer: tuple[_Remote, str, FinishStatus]) -> None:
+        remote, digest, status = answer
+        if remote.offer.number not in self._by_number:
+            return
+        if self._core.log.pressure is Pressure.NONE:
+            self._link.send(replace(remote.offer, write=(digest, status)))
+        else:
+            self._loop.call_later(RETRY_S, self._answer_write, answer)
+
+    def _lacks_items(self, remote: _Remote, token: str, written: int | None) -> bool:
+        """Return whether the step's items since its last restart are not those of a call."""
+        task = remote.attempt.task
+        assert isinstance(task, AttemptState)
+        if not (written or task.run.writers or remote.incomplete) or remote.attempt.is_lost:
+            return False
+        count = count_of(self._core, task.run, task.position, token)
+        return count is None or written not in (None, count) or token in remote.incomplete
+
+    def _fails_for_items(self, remote: _Remote, token: str) -> bool:
+        """Note that the run lacks items of a call. Fail the attempt if that keeps happening."""
+        if token not in remote.incomplete:
+            remote.incomplete += (token,)
+        if len(remote.incomplete) < LOSSES_MAX:
+            return False
+        task = remote.attempt.task
+        text = (
+            f"{LOSSES_MAX} calls of step '{task.name}' in pool '{task.pool}' have written items"
+            ' that leave a gap; check how the step worker counts "first" and "written"'
+        )
+        self._fail(remote, StepWorkerLost(text), is_final=False)
+        return True
+
     def _on_outcome(self, remote: _Remote, token: str, data: bytes) -> None:
         attempt, task = remote.attempt, remote.attempt.task
         assert isinstance(task, AttemptState)
@@ -456,7 +524,12 @@ class RemoteAttempts:
         try:
             result = _result_in(document)
             _take_details(attempt, payload_in(result.details))
-            if document == GIVEN_BACK or (result.partial and not task.cancel_requested):  # RP-8
+            is_void = document == GIVEN_BACK or (result.partial and not task.cancel_requested)
+            if not is_void and self._lacks_items(remote, token, result.written):
+                if self._fails_for_items(remote, token):
+                    return
+                is_void = True
+            if is_void:  # RP-8
                 remote.attempt = self._host.renew(attempt)
                 self._change(remote, "waiting", token)
                 return

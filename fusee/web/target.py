@@ -138,7 +138,9 @@ class EngineTarget:
         if report and has_data and is_confidential and not is_encrypted(report.data):
             if owner.cipher is None:
                 raise KeyMissing(_STEP_KEY_NEEDED)
-            kind: Kind = "outcome" if report.is_outcome else "details"
+            kind: Kind = (
+                "outcome" if report.is_outcome else "items" if report.is_write else "details"
+            )
             data = encrypted(owner.cipher, kind, report.token, report.data)
             poll = replace(poll, report=replace(report, data=data))
         if request.has_key or not poll.slots:

@@ -9,7 +9,7 @@ from typing import Annotated, Literal, Protocol
 import msgspec
 from msgspec import Meta
 
-from fusee.base.checksum import HASH_SIZE
+from fusee.base.checksum import HASH_SIZE, hash128
 from fusee.base.durations import LATEST_US
 from fusee.base.limits import (
     ID_BYTES_MAX,
@@ -85,7 +85,7 @@ class StepOutcome(CallStruct, frozen=True):
 
 
 OfferState = Literal["waiting", "ready", "cancelled", "left", "closed"]
-OfferEventKind = Literal["claim", "running", "idle", "heartbeat", "outcome"]
+OfferEventKind = Literal["claim", "running", "idle", "heartbeat", "items", "outcome"]
 FinishStatus = Literal["recorded", "refused", "pending"]
 
 
@@ -114,6 +114,8 @@ class Offer(CallStruct, frozen=True):
     """In the answer to a claim: the `StepCall`, which may be encrypted."""
     limits: list[tuple[LimitRule, str | None]] = []
     """Its concurrency limits, each with its key as the broker's table of permits knows it."""
+    write: tuple[Name, FinishStatus] | None = None
+    """If set, the offer only answers a write: its `StepReport.digest`, and its status."""
 
 
 class OfferEvent(CallStruct, frozen=True):
@@ -128,15 +130,25 @@ class OfferEvent(CallStruct, frozen=True):
     """How many leases of the attempt have lapsed."""
     token: Name = ""
     data: bytes = b""
-    """The details of a heartbeat, or a `StepResult`. Either may be encrypted."""
+    """The details of a heartbeat, a `StepWrite` or a `StepResult`. Each may be encrypted."""
 
 
 class StepReport(CallStruct, frozen=True):
-    """A step worker's heartbeat or outcome."""
+    """A step worker's heartbeat, write or outcome."""
 
     token: Name
     is_outcome: bool
     data: bytes
+    is_write: bool = False
+
+    @property
+    def has_status(self) -> bool:
+        """Whether the answer waits for the owner's decision."""
+        return self.is_outcome or self.is_write
+
+    def digest(self) -> str:
+        """Return what identifies this report to every broker."""
+        return hash128(self.token.encode(), self.data).hex()
 
 
 class StepPoll(CallStruct, frozen=True):

@@ -28,7 +28,11 @@ def path_with_node():
 def test_node_runs_the_step_and_its_error_reaches_the_workflow():
     done = run("examples.node_step", f"127.0.0.1:{free_ports(1)[0]}", PATH=path_with_node())
 
-    ada, emmy, alan = done.stdout.splitlines()
+    progress, results = zip(
+        *(line.split(": ", 1) for line in done.stdout.splitlines()), strict=True
+    )
+    ada, emmy, alan = results
+    assert progress == tuple(f"formatting for {invoice.locale}" for invoice in INVOICES)
     assert (ada, emmy.split(), done.stderr) == (
         "Ada owes $1,234.50",
         ["Emmy", "owes", "99,90", "€"],

@@ -30,6 +30,15 @@ class ScriptedWorker:
         data = b"" if details is None else json.dumps(details).encode()
         return await self.ask(report=StepReport(token, False, data))
 
+    async def write(self, token, first, *values, stream="out"):
+        """Send items until they are decided, and return their status."""
+        items = [{"stream": stream, "value": value} for value in values]
+        data = json.dumps({"first": first, "items": items}).encode()
+        report = StepReport(token, False, data, is_write=True)
+        while (status := (await self.ask(report=report)).status) == "pending":
+            pass
+        return status
+
     async def send(self, token, slots=0, **outcome):
         return await self.ask(
             slots=slots, report=StepReport(token, True, json.dumps(outcome).encode())

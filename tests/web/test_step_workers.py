@@ -108,6 +108,23 @@ def fill(size: int) -> str:
     return "x" * size
 
 
+out = fusee.Stream[object]("out")
+
+
+@fusee.step(pool="shop", retry=Retry(2, initial=0))
+async def talk(count: int) -> None:
+    if fusee.current_step().attempt == 1:
+        await asyncio.to_thread(out.write_sync, Decimal("9.90"))
+        raise ConnectionError
+    for number in range(count):
+        await out.write(f"{SECRET} {number}")
+
+
+@fusee.step(pool="shop")
+def write_nested(depth: int) -> None:
+    out.write_sync(nest(depth))
+
+
 double = fusee.remote_step[int, int]("double", pool="shop")
 
 
@@ -161,7 +178,12 @@ async def filling(ctx: Context, size: int, options: dict) -> str:
     return await ctx.step(newer_fill, size, **options)
 
 
-WORKFLOWS = [filling, tracing, beating, taxing, stopping, resuming, nesting, doubling]
+@workflow
+async def talking(ctx: Context, count: int) -> None:
+    await (ctx.step(talk, count) if count else ctx.step(write_nested, 80))
+
+
+WORKFLOWS = [talking, filling, tracing, beating, taxing, stopping, resuming, nesting, doubling]
 PATIENT = {"step_lease": "10m"}
 
 
@@ -249,6 +271,26 @@ def test_heartbeats_reach_the_owner_while_the_function_runs(keys):
             run.result()
 
 
+@pytest.mark.parametrize(("key", "keys"), [(None, ()), (KEY, ()), (KEY, [KEY])])
+def test_a_step_writes_more_than_its_buffer_holds_and_its_retry_is_marked(key, keys):
+    with (
+        served({"decrypt": not keys}, key=key) as (engine, client),
+        working(client.port, keys=keys),
+    ):
+        first, restart, *items = engine.start(talking, "a", 3_000).read(out)
+
+    assert (first.value, type(restart)) == (Decimal("9.90"), fusee.StreamRestart)
+    assert [item.value for item in items] == [f"{SECRET} {number}" for number in range(3_000)]
+
+
+def test_a_writer_that_passes_the_bound_is_stopped_and_an_item_that_is_refused_fails_its_step():
+    with served(stream_bytes=200_000) as (engine, client), working(client.port):
+        with pytest.raises(fusee.WorkflowFailed, match="StreamLimitExceeded"):
+            engine.run(talking, "a", 10**9)
+        with pytest.raises(fusee.WorkflowFailed, match="EncodeError: the HTTP API has refused"):
+            engine.run(talking, "b", 0)
+
+
 def test_a_value_that_the_api_refuses_fails_the_step():
     refusal = pytest.raises(fusee.WorkflowFailed, match="nested more than")
     with served() as (engine, client), working(client.port), refusal:
@@ -294,6 +336,10 @@ def test_only_the_role_work_may_poll_and_it_may_do_nothing_else(tmp_path):
         ("finish", {"outcome": {"failure": {"message": "x", "retry_after": -1}}}, "retry_after"),
         ("finish", {"encrypted": "e30="}, "ciphertext"),
         ("heartbeat", {"details": "x" * 20_000}, "over the limit"),
+        ("write", {"items": [{"stream": "out", "value": 1}]}, '"first"'),
+        ("write", {"first": 0, "items": [{"stream": "out"}]}, "value"),
+        ("write", {"first": 0, "items": [{"stream": " ", "value": 1}]}, "stream name is blank"),
+        ("write", {"first": 0, "items": [{"stream": "a", "value": "x" * 2**20}]}, "over the limit"),
     ],
 )
 def test_a_bad_request_is_refused_and_the_attempt_stays_open(route, body, text):
@@ -387,6 +433,7 @@ async def test_a_server_sees_only_ciphertext_and_serves_only_step_workers_with_t
             working_thread = asyncio.ensure_future(asyncio.to_thread(work))
             try:
                 assert (await run.result()).label == f"a/1/1 {SECRET}"
+                assert await (await engine.start(talking, "b", 1)).result() is None
             finally:
                 done.set()
                 await working_thread

@@ -6,7 +6,8 @@ import msgspec
 from msgspec import Meta, Raw
 
 from fusee.api.requests import PollStepsRequest
-from fusee.api.step_documents import StepResult, is_encrypted
+from fusee.api.step_documents import StepResult, is_encrypted, read_write
+from fusee.base.errors import DecodeError
 from fusee.base.limits import HEARTBEAT_DETAILS_BYTES_MAX, KIB, NAME_BYTES_MAX, STEP_SLOTS_MAX
 from fusee.record.codec.payload import too_large
 from fusee.web.api.route import ApiCall, ApiRoute
@@ -53,6 +54,23 @@ class StepHeartbeatBody(msgspec.Struct, forbid_unknown_fields=True):
     encrypted: Annotated[bytes, Meta(max_length=HEARTBEAT_DETAILS_BYTES_MAX + KIB)] = b""
 
 
+class WrittenItem(msgspec.Struct, forbid_unknown_fields=True):
+    """One item, and the name of its stream."""
+
+    stream: _Name
+    value: Any
+
+
+class StepWriteBody(msgspec.Struct, forbid_unknown_fields=True):
+    """An attempt's next items, as `first` and `items`, or as `encrypted`."""
+
+    worker: _Name
+    token: _Token
+    first: Annotated[int, Meta(ge=0, le=2**53)] | None = None
+    items: list[WrittenItem] = []
+    encrypted: bytes = b""
+
+
 class NewAttempt(msgspec.Struct, omit_defaults=True):
     """An attempt for the step worker to run, as `call` or `encrypted`."""
 
@@ -85,6 +103,24 @@ async def send_step_heartbeat(call: ApiCall[NoParameters, StepHeartbeatBody]) ->
     return await _ask(call, PollBody(body.worker), report)
 
 
+async def write_step_items(call: ApiCall[NoParameters, StepWriteBody]) -> StepsResponse:
+    """Write items of a remote step to its run's streams. Repeat it while it is "pending"."""
+    body = call.body
+    is_plain = body.first is not None and body.items and not body.encrypted
+    if not (is_plain or (body.encrypted and body.first is None and not body.items)):
+        raise ValueError(
+            'give "items", as [{"stream": ..., "value": ...}], and "first", the number of items'
+            " that this token has written before"
+        )
+    data = _ciphertext(body.encrypted)
+    if is_plain:
+        try:
+            read_write(data := msgspec.json.encode({"first": body.first, "items": body.items}))
+        except DecodeError as error:
+            raise ValueError(str(error)) from None
+    return await _ask(call, PollBody(body.worker), StepReport(body.token, False, data, True))
+
+
 async def finish_step(call: ApiCall[NoParameters, FinishBody]) -> StepsResponse:
     """Send the outcome of a remote step's attempt. Repeat it while the status is "pending"."""
     body = call.body
@@ -114,7 +150,7 @@ async def _ask(call: ApiCall[Any, Any], body: PollBody, report: StepReport | Non
         NewAttempt(token, encrypted=data) if is_encrypted(data) else NewAttempt(token, Raw(data))
         for token, data in reply.calls
     ]
-    status = reply.status if report is not None and report.is_outcome else None
+    status = reply.status if report is not None and report.has_status else None
     return StepsResponse(attempts, reply.stop, reply.lease_s, status)
 
 
@@ -124,5 +160,6 @@ ROUTES = tuple(
         ("/steps/finish", finish_step, FinishBody, False),
         ("/steps/poll", poll_steps, PollBody, True),
         ("/steps/heartbeat", send_step_heartbeat, StepHeartbeatBody, False),
+        ("/steps/write", write_step_items, StepWriteBody, False),
     )
 )
