@@ -185,7 +185,8 @@ class RunBlock:
 
     def close(self) -> None:
         """Leave the blocks. A replay that only serves a query reports no end and no error."""
-        error, self.error = self.error or self._machine.mismatch, None
+        error = self._machine.mismatch if self.error is None else self.error
+        self.error = None  # Its traceback refers to the run's code, which refers to this object.
         self._intercepted.has_ended = not self._is_view and self._run.closed_status is not None
         with RunningLoop():
             self._variables.run(self._block.end, None if self._is_view else error)
