@@ -20,6 +20,7 @@ from __future__ import annotations
 
 import asyncio
 import inspect
+import sys
 from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, cast
 
@@ -160,7 +161,9 @@ def _free_frames(error: BaseException) -> None:
     Frames refer to tasks, and a task's error refers to the frames. These cycles would keep an
     evicted run in memory until the next garbage collection.
     """
-    todo, seen = [error], {id(error)}
+    # The application may be handling an error of its own, as when one leaves `async with engine`.
+    # That is the context of every error here, and keeps its traceback.
+    todo, seen = [error], {id(error), id(sys.exception())}
     while todo:
         current = todo.pop()
         clear_frames(current.__traceback__)
