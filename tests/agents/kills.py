@@ -13,6 +13,7 @@ A framework takes seconds to import, so one process imports the application and 
 
 import asyncio
 import fcntl
+import gc
 import importlib
 import json
 import os
@@ -202,6 +203,7 @@ def _serve(application):
     from tests.support.clusters import found
 
     import_late_modules()
+    gc.freeze()  # Or each engine would scan, and so copy, the objects of the framework.
     for mode in map(str.strip, sys.stdin):
         with TemporaryDirectory() as name:
             place = Path(name)

@@ -13,7 +13,7 @@ import dataclasses
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from contextlib import aclosing
 from importlib import import_module
-from typing import Any, cast, get_args
+from typing import Any, cast
 
 import openai
 from agents import (
@@ -32,6 +32,7 @@ from agents import (
 )
 from agents import usage as sdk_usage
 from agents.models._openai_retry import get_openai_retry_advice
+from openai._models import construct_type
 from openai.types.responses import Response, ResponseStreamEvent
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
@@ -42,10 +43,6 @@ from fusee.integrations.openai_agents.scope import DurabilityError, Scope
 from fusee.integrations.openai_agents.tools import prepare_tools
 from fusee.integrations.openai_agents.values import adapter_for
 
-_EVENT_CLASSES: dict[str, Any] = {
-    get_args(cls.model_fields["type"].annotation)[0]: cls
-    for cls in get_args(get_args(ResponseStreamEvent)[0])
-}
 _LAST_EVENTS = ("response.completed", "response.incomplete", "response.failed", "error")
 _DETAILS = ("request_id", "raw_usage", "checkpoint_reason", "end_turn")
 """The optional fields of a `ModelResponse`."""
@@ -305,7 +302,7 @@ def _dump_events(events: list[Any]) -> dict[str, Any]:
 
 def _load_events(record: dict[str, Any]) -> Iterable[Any]:
     for data in record["events"]:
-        event = _EVENT_CLASSES.get(data["type"], openai.BaseModel).construct(**data)
+        event: Any = construct_type(type_=ResponseStreamEvent, value=data)  # As the client does.
         if data["type"] in _LAST_EVENTS and "response" in data:
             for name, value in record["hidden"].items():
                 object.__setattr__(event.response, name, value)
@@ -319,7 +316,8 @@ def _load_events(record: dict[str, Any]) -> Iterable[Any]:
 
 def build_schemas() -> None:
     """Do now what the client would do during its first request, which blocks the loop."""
-    import_module("openai.resources")
+    for api in ("chat", "responses"):
+        import_module(f"openai.resources.{api}")
     text: Any = {"type": "output_text", "text": "", "annotations": []}
     message = {"type": "message", "id": "", "role": "assistant", "status": "completed"}
     call = {"type": "function_call", "call_id": "", "name": "", "arguments": ""}
@@ -332,8 +330,10 @@ def build_schemas() -> None:
     }
     events = [
         {"type": "response.created", "response": response},
+        {"type": "response.in_progress", "response": response},
         {"type": "response.content_part.added", "part": text},
         {"type": "response.output_item.added", "item": call},
         {"type": "response.output_item.done", "item": call},
+        {"type": "response.completed", "response": response},
     ]
-    _dump_events(list(_load_events({"events": events})))
+    _dump_events(list(_load_events({"events": events, "hidden": {}, "decision": {}})))

@@ -266,7 +266,8 @@ def test_a_rate_limit_holds_back_requests_but_not_tools():
         async with started(lambda: answer(agent, is_streamed=False), limits=[limit]) as run:
 
             async def waits():
-                return any(step.waits_for_limits for step in (await run.describe()).pending)
+                pending = (await run.describe()).pending
+                return any(step.position == 3 and step.waits_for_limits for step in pending)
 
             await until(waits)
             return [entry.status for entry in await run.journal()]
