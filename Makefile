@@ -2,7 +2,7 @@
 # Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster demo-server soak test test-all lint types unit test-slow test-evict test-pythons \
+.PHONY: help demo demo-cluster demo-server demo-agent soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible \
 	tools ansible-tools
@@ -19,6 +19,7 @@ PROJECT := .venv/.project-$(KEY)
 DEV := .venv/.dev-$(KEY)
 TLC := .venv/.tlc-$(KEY)
 CLUSTER := .venv/.cluster-$(KEY)
+AGENT := .venv/.agent-$(KEY)
 BENCH := .venv/.bench-$(KEY)
 ANSIBLE := .venv-ansible/.tools-$(KEY)
 DOCS := .venv-docs/.tools-$(KEY)
@@ -43,6 +44,9 @@ demo-cluster: $(CLUSTER) ## kill the primary of a group five times while it proc
 
 demo-server: $(CLUSTER) ## kill and pause workers and their server while they process orders, and check the result
 	@$(BIN)/python -m cluster.local.server_demo
+
+demo-agent: $(AGENT) ## serve a chat with an agent, and kill its server in the middle of an answer; needs no API key
+	@$(BIN)/python -m examples.agent $(ARGS)
 
 soak: $(PROJECT) ## check for 25 minutes that a group's memory and disk level off under steady load
 	@$(BIN)/python -m cluster.local.soak $(ARGS)
@@ -243,7 +247,7 @@ bench: $(BENCH) ## compare the working tree's speed and memory with a commit's: 
 bench-costs: $(BENCH) ## measure the cost of a step by payload, and the gains from uvloop and other settings
 	@$(BIN)/python -m bench.costs $(ARGS)
 
-bench-features: $(DEV) ## measure what children, schedules, encryption, the web UI and backups cost
+bench-features: $(DEV) ## measure what children, schedules, encryption, the web UI, backups, streams and agents cost
 	@$(BIN)/python -m bench.features $(ARGS)
 
 bench-server: $(CLUSTER) $(BENCH) ## measure server mode: latency, scaling, recovery, and many workers and clients
@@ -274,6 +278,11 @@ $(DEV): $(PROJECT)
 $(CLUSTER): $(PROJECT)
 	@$(BIN)/python -m pip install -qq --group cluster
 	@rm -f .venv/.cluster-* && touch $@
+
+$(AGENT): $(PROJECT)
+	@echo "environment: FastAPI and the OpenAI Agents SDK"
+	@$(BIN)/python -m pip install -qq --group agent-demo
+	@rm -f .venv/.agent-* && touch $@
 
 $(BENCH): $(PROJECT)
 	@$(BIN)/python -m pip install -qq --group bench

@@ -1,1 +1,1 @@
-"""A tool-calling agent loop that survives a kill. See README.md."""
+"""A chat with an agent that survives a kill in the middle of an answer. See README.md."""

@@ -1,56 +1,40 @@
-"""The agent's tools: one reads a generated server log, and one opens a ticket."""
+"""The agent's tools. Each call is a step, so a call that has finished never runs again."""
 
-from __future__ import annotations
-
-import logging
 import sqlite3
 from contextlib import closing
-from random import Random
+
+from agents import function_tool
 
 import fusee
-from examples.agent.messages import Message, ToolCall
 
-log = logging.getLogger(__name__)
-
-PAGES = 200
-LINES_PER_PAGE = 16
-PAGES_PER_ERROR = 20
-
-
-@fusee.step(retry=fusee.Retry(3))
-def run_tool(call: ToolCall, tickets_file: str) -> Message:
-    """Carry out one tool call of the model."""
-    match call.tool, call.arguments:
-        case "read_log", {"page": page}:
-            return Message("tool", read_log(int(page)))
-        case "open_ticket", {"title": title}:
-            return Message("tool", open_ticket(title, tickets_file))
-        case _:
-            return Message("tool", f"there is no tool {call.tool!r} with these arguments")
+REFUNDS_FILE = "refunds.db"
+ORDERS = {
+    1042: "a glass teapot for $48, delivered 3 days ago",
+    1043: "two mugs for $26, delivered yesterday",
+}
 
 
-def read_log(page: int) -> str:
-    """Return about 1 KB of the log."""
-    if page > PAGES:
-        return "end of log"
-    random = Random(page)
-    lines = [
-        f"page {page} INFO request {random.randbytes(12).hex()} took {random.randint(2, 90)} ms"
-        for _ in range(LINES_PER_PAGE)
-    ]
-    if page % PAGES_PER_ERROR == 0:
-        lines[-1] = f"page {page} ERROR disk {random.randint(1, 9)} timed out"
-    return "\n".join(lines)
+@function_tool
+async def look_up_order(order: int) -> str:
+    """Return what an order contains, and when it arrived."""
+    return ORDERS.get(order, "no such order")
 
 
-def open_ticket(title: str, tickets_file: str) -> str:
-    """Open a ticket. After a kill this may run again with the same key, and finds its ticket."""
+@function_tool
+async def read_refund_policy() -> str:
+    """Return the shop's rules for refunds."""
+    return "damaged goods are refunded in full within 30 days"
+
+
+@function_tool(needs_approval=True)
+def refund_order(order: int) -> str:
+    """Refund an order in full."""
+    if order not in ORDERS:
+        return "no such order"
+    # A call that was interrupted runs again with the same key, and finds its own refund.
     key = fusee.current_step().key
-    with closing(sqlite3.connect(tickets_file)) as tickets, tickets:
-        tickets.execute("CREATE TABLE IF NOT EXISTS tickets (key TEXT UNIQUE, title TEXT)")
-        is_new = tickets.execute(
-            "INSERT OR IGNORE INTO tickets VALUES (?, ?)", (key, title)
-        ).rowcount
-        (number,) = tickets.execute("SELECT rowid FROM tickets WHERE key = ?", (key,)).fetchone()
-    log.info("ticket %d %s: %s", number, "opened" if is_new else "was open already", title)
-    return f"ticket {number}"
+    with closing(sqlite3.connect(REFUNDS_FILE)) as db, db:
+        db.execute("CREATE TABLE IF NOT EXISTS refunds (order_id INTEGER PRIMARY KEY, key TEXT)")
+        db.execute("INSERT OR IGNORE INTO refunds VALUES (?, ?)", (order, key))
+        (paid_by,) = db.execute("SELECT key FROM refunds WHERE order_id = ?", (order,)).fetchone()
+    return "refunded" if paid_by == key else "this order was refunded before"

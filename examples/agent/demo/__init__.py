@@ -1,0 +1,1 @@
+"""What only the demo needs: a stand-in for a model, the kills, and the checks."""
