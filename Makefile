@@ -75,7 +75,7 @@ test-slow: $(DEV) ## run the tests that are marked slow
 	@$(PYTEST) -m slow
 
 # A subset of `make evict` that covers most workflow features.
-EVICTED := $(addprefix runs/test_,continue_as_new ends search_attributes starts) \
+EVICTED := hooks/test_headers $(addprefix runs/test_,continue_as_new ends search_attributes starts) \
 	$(addprefix messages/test_,queries signals undelivered_outcomes) \
 	$(addprefix replay/test_,asyncio evicted_runs) \
 	$(addprefix steps/test_,retries slots steps timeouts)
@@ -84,7 +84,7 @@ test-evict: $(DEV)
 	@$(PYTEST) --evict $(EVICTED:%=tests/embed/%.py)
 
 # The tests of the public API that `make test-server` runs on workers.
-SERVED := $(addprefix runs/test_,delete ends lists reset starts) \
+SERVED := hooks/test_interceptors $(addprefix runs/test_,delete ends lists reset starts) \
 	$(addprefix messages/test_,completions queries updates) \
 	$(addprefix steps/test_,heartbeats retries steps timeouts) \
 	children/test_children control/test_cancel replay/test_nondeterminism
@@ -97,7 +97,7 @@ AT_LEVEL_1 := $(addprefix messages/test_,completions message_targets signal_hand
 	$(addprefix control/test_,cancel cleanup memo_and_status) children/test_children \
 	$(addprefix runs/test_,reset search_attributes) $(addprefix steps/test_,heartbeats limits) \
 	replay/test_patches
-AT_LEVEL_3 := children/test_control messages/test_updates_and_continuing runs/test_retry
+AT_LEVEL_3 := hooks/test_answers children/test_control messages/test_updates_and_continuing runs/test_retry
 AT_LEVEL_4 := control/test_cleanup messages/test_finishing_runs
 at_level = $(PYTEST) --run-level $(1) -m 'not real and not slow' tests/test_run_level_option.py \
 	$(AT_LEVEL_$(1):%=tests/embed/%.py)
@@ -143,7 +143,7 @@ test-postgresql: $(DEV) ## test the database integrations on a real PostgreSQL, 
 evict: $(DEV) ## run the in-process tests on engines that evict and replay each run after every operation
 	@$(PYTEST) --evict -m 'not real and not slow and not style'
 
-PUBLIC_API := $(addprefix tests/embed/,children control group messages misuse replay runs schedules steps) \
+PUBLIC_API := $(addprefix tests/embed/,children control group hooks messages misuse replay runs schedules steps) \
 	tests/encryption tests/worker tests/test_run_level_option.py
 
 levels: $(DEV) ## run the tests of the public API on runs of each earlier format level, and on workers at the first
