@@ -9,6 +9,8 @@ from itertools import islice
 import pytest
 
 from fusee.base.errors import RunStoreDamaged
+from fusee.base.limits import SHARD_COUNT
+from fusee.engine.projection.recovery import Recovery
 from fusee.record.items import GROUP_BYTES, Write, decode_values, pack
 from fusee.store.checkpoint.export import CHUNK_BYTES, content_id, read_chunks
 from fusee.store.location import FILE, FileLocation
@@ -133,6 +135,16 @@ def test_a_read_ends_early_and_reports_no_damage_if_its_run_is_deleted_meanwhile
 
     assert len(first + list(groups)) < 10
     assert not damage
+
+
+def test_a_backup_that_takes_another_replicas_store_drops_its_own_tail():
+    log, recovery = written(3), Recovery(SHARD_COUNT)
+    recovery.apply(log.batches[0])
+    taken = stored(log).connect()
+
+    recovery.table.switch_store(Reader(taken, read_state(taken)))
+
+    assert recovery.table.stream_totals("b", 1).count == 3
 
 
 def test_a_store_without_items_has_the_chunks_of_a_release_without_streams():

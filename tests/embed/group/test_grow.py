@@ -8,13 +8,14 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from fusee import Cluster, Context, Engine, current_step, workflow
+from fusee import Cluster, Context, Engine, Stream, current_step, workflow
 from tests.embed.group.test_bootstrap import found
 from tests.support.aio import in_loop, until
 from tests.support.clusters import free_addresses
 from tests.support.trimmed_directories import trim
 
 pytestmark = pytest.mark.real
+numbers = Stream[int]("numbers")
 
 
 @pytest.mark.parametrize("is_trimmed", [False, True])
@@ -24,6 +25,7 @@ async def test_one_becomes_three_while_its_runs_go_on_and_may_then_be_lost(tmp_p
 
     async def work(number: int) -> int:
         calls.append((current_step().key, number))
+        await numbers.write(number)
         return number
 
     @workflow
@@ -56,6 +58,9 @@ async def test_one_becomes_three_while_its_runs_go_on_and_may_then_be_lost(tmp_p
             assert [await run.result() for run in runs[:3]] == [1770] * 3
         rest = [second.get(worker, run.id).result() for run in runs]
         assert await asyncio.gather(*rest) == [1770] * 6
-        if is_trimmed:
-            assert await second.get(worker, "early").result() == 0
+        written = second.get(worker, "w5").read(numbers)
+        assert [item.value async for item in written] == list(range(60))
+        if is_trimmed:  # Only the checkpoint that the new replicas have copied has this run.
+            early = second.get(worker, "early")
+            assert await early.result() == await early.latest(numbers) == 0
     assert len({key for key, _ in calls}) == len(set(calls)) == 360

@@ -267,6 +267,7 @@ async def test_the_handle_of_a_debounced_start_reads_the_run_that_the_start_caus
         assert values(items) == [newest] == ["second"]
 
 
+@pytest.mark.stays("which runs are parked")
 @in_loop
 async def test_a_reader_neither_loads_a_parked_run_nor_reads_its_journal():
     async with in_memory(park_after_s=0.0) as engine:
