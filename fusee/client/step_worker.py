@@ -147,9 +147,9 @@ class _Job(ObservedStep):
     def field(self, kind: Kind, document: bytes) -> dict[str, Any]:
         """Return the part of a request that has a document."""
         if self.encrypt is None:
-            is_spread = kind == "items"  # Its fields are those of the request.
-            fields = _read_fields(document) if is_spread else {kind: Raw(document or b"null")}
-            return {"token": self.token, **fields}
+            if kind == "items":  # Its fields are those of the request.
+                return {"token": self.token, **_read_fields(document)}
+            return {"token": self.token, kind: Raw(document or b"null")}
         return {"token": self.token, "encrypted": self.encrypt(kind, self.token, document)}
 
 

@@ -94,6 +94,8 @@ class StepTask(msgspec.Struct, eq=False):
     """The token of the call that writes this attempt's items, once there is one."""
     written: int = 0
     """How many items that call has written."""
+    on_overtaken: Callable[[], None] | None = None
+    """Appends the items that the executor still has, before an outcome from outside (CP-3)."""
 
     @property
     def run_key(self) -> str:

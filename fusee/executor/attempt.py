@@ -81,12 +81,13 @@ class ObservedStep(RunningStep):
         return waiters
 
 
-def refused_write(step: ObservedStep, stream: str) -> StepCancelled:
+def refused_write(step: ObservedStep, stream: str = "") -> StepCancelled:
     """Return the error for a write of an attempt that has ended. Its result then never counts."""
     step.saw_stop = True
+    what = f"stream '{stream}'" if stream else "a stream"
     return StepCancelled(
-        f"attempt {step.attempt} of step {step.key} has ended, so it cannot write to stream"
-        f" '{stream}': it has returned, failed or timed out, or its run no longer waits for it"
+        f"attempt {step.attempt} of step {step.key} has ended, so it cannot write to {what}: it has"
+        " returned, failed or timed out, or its run no longer waits for it"
     )
 
 
@@ -95,6 +96,10 @@ class Items(Protocol):
 
     def add(self, name: str, payload: bytes) -> FullBuffer | None:
         """See `RunningStep.write_item`."""
+        ...
+
+    async def commit(self, *, is_async: bool) -> None:
+        """Wait, or else block, until all items are committed. Raises `StepCancelled`."""
         ...
 
     def close(self) -> None:

@@ -78,21 +78,23 @@ class ItemBuffer:
         """Whether a writer must wait."""
         return self.size_bytes >= WINDOW_BYTES and not self.is_closed
 
-    async def wait(self) -> None:
-        """Wait until the buffer has room or is closed, on any event loop."""
+    async def wait(self, below_bytes: int = WINDOW_BYTES) -> None:
+        """Wait for a release if the buffer is open and has this much, on any event loop."""
         woken = asyncio.Event()
-        if self._enlist(partial(asyncio.get_running_loop().call_soon_threadsafe, woken.set)):
+        if self._enlist(
+            partial(asyncio.get_running_loop().call_soon_threadsafe, woken.set), below_bytes
+        ):
             await woken.wait()
 
-    def wait_sync(self) -> None:
-        """Block until the buffer has room or is closed."""
+    def wait_sync(self, below_bytes: int = WINDOW_BYTES) -> None:
+        """Like `wait`, but block."""
         woken = threading.Event()
-        if self._enlist(woken.set):
+        if self._enlist(woken.set, below_bytes):
             woken.wait()
 
-    def _enlist(self, wake: Callable[[], object]) -> bool:
+    def _enlist(self, wake: Callable[[], object], below_bytes: int) -> bool:
         with self._lock:
-            if is_full := self.is_full:
+            if is_full := self.size_bytes >= below_bytes and not self.is_closed:
                 self._waiters.append(wake)
         return is_full
 

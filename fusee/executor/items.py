@@ -57,6 +57,7 @@ class AttemptItems:
         self.buffer = ItemBuffer(partial(appender.append_soon, self))
         self.wait = self.buffer.wait
         self._appender = appender
+        self.task.on_overtaken = partial(appender.append_now, self, may_fail=False)
 
     def add(self, name: str, payload: bytes) -> AttemptItems | None:
         """See `RunningStep.write_item`."""
@@ -74,6 +75,17 @@ class AttemptItems:
             self.buffer.wait_sync()
         elif self.buffer.size_bytes > appender.bytes_max:
             raise too_much(self.task.run_key, appender.bytes_max)
+
+    async def commit(self, *, is_async: bool) -> None:
+        """See `Items.commit`. A simulated thread cannot wait."""
+        buffer, may_block = self.buffer, threading.get_ident() != self._appender.thread_id
+        while buffer.size_bytes and not buffer.is_closed and (is_async or may_block):
+            if is_async:
+                await buffer.wait(1)
+            else:
+                buffer.wait_sync(1)
+        if buffer.is_closed:
+            raise refused_write(self.attempt)
 
     def close(self) -> None:
         """See `Items.close`."""
@@ -124,10 +136,10 @@ class ItemAppender:
         else:
             self._wake(self._append_waiting)
 
-    def append_now(self, items: AttemptItems) -> None:
-        """Append the items of one attempt."""
+    def append_now(self, items: AttemptItems, *, may_fail: bool = True) -> None:
+        """Append the items of one attempt. Without `may_fail`, a bound only drops them."""
         with self._host.stopping_on_error():
-            self._append(items)
+            self._append(items, may_fail=may_fail)
 
     def _append_waiting(self) -> None:
         self._is_scheduled = False
@@ -146,7 +158,7 @@ class ItemAppender:
             if self._timer is None:
                 self._timer = self._loop.call_later(RECHECK_S, self._recheck)
 
-    def _append(self, items: AttemptItems) -> None:
+    def _append(self, items: AttemptItems, *, may_fail: bool = True) -> None:
         core, task, buffer = self._core, items.task, items.buffer
         while True:
             batch, size_bytes = buffer.take()
@@ -167,7 +179,8 @@ class ItemAppender:
                 write_items(core, task, batch, size_bytes)
             except REFUSALS as error:
                 buffer.discard()
-                self._host.stop_writer(items.attempt, error.with_traceback(None))
+                if may_fail:
+                    self._host.stop_writer(items.attempt, error.with_traceback(None))
             else:
                 self._appended.append((core.log.reign, task.run.last_ticket, buffer, size_bytes))
 
@@ -179,6 +192,8 @@ class ItemAppender:
             if not (is_decided or gate.shut or reign != log.reign):
                 return
             appended.popleft()
+            if not is_decided:
+                buffer.close()  # The items may be lost, so no later ones may follow them.
             buffer.release(size_bytes)
 
     def _recheck(self) -> None:

@@ -188,8 +188,8 @@ class StepRunner:
         attempt = Attempt(task, self)
         if attempt.spec.pool and self._has_pools:
             self._start_remote(attempt)
-        elif task.is_restart and not self.restart(attempt):
-            pass
+        elif task.is_restart and not (attempt.spec.is_transactional or self.restart(attempt)):
+            pass  # It has failed. A transactional step marks its streams itself (SW-7).
         elif attempt.spec.is_transactional and not self._give_namespace(attempt):
             self._without_namespace.append(attempt)
         elif task.call.limits:

@@ -20,6 +20,7 @@ from fusee.base.checksum import hash128
 from fusee.base.errors import CodeError, ConfigError, NonRetryable, StepCancelled
 from fusee.base.format_levels import call_at_level
 from fusee.base.logging import logger
+from fusee.engine.streams.writes import RESTART
 from fusee.executor.attempt import Attempt
 from fusee.integrations.connection import from_stored, is_transient, summary_of, to_stored
 from fusee.loop.illegal import refuse
@@ -116,6 +117,8 @@ class TransactionalCall:
                 raise self._error_of_commit
             self._calls, self._is_calling = self._calls + 1, True
             args, kwargs = attempt.spec.signature.copy_call(args, kwargs)
+            if attempt.task.is_restart or attempt.items is not None:
+                attempt.write_item(*RESTART)
             value = await connection.call(self._function, *args, **kwargs)
             level, codec = attempt.task.started.format_level, attempt.spec.result
             payload, value = call_at_level(level, codec.roundtrip, value)
@@ -125,6 +128,8 @@ class TransactionalCall:
                     f"step {attempt.key} has rolled back its transaction by itself, so its later"
                     " writes were rolled back too; raise an exception instead, or use a savepoint"
                 )
+            if attempt.items is not None:  # A stored result does not write them again (SW-7).
+                await attempt.items.commit(is_async=self._driver.is_async)
             attempt.raise_if_cancelled()  # Its workflow may already have been told of a timeout.
             self._is_calling, self._is_committing, self._is_in_doubt = False, True, True
         return value

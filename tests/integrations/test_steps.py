@@ -10,6 +10,7 @@ import pytest
 
 import fusee
 from fusee import Context, Engine, Retry, WorkflowFailed
+from tests.embed.streams.writing import RESTART, entries, out
 from tests.encryption.canaries import KEY, OTHER_KEY, canaries_in, canary
 from tests.integrations.apps import (
     DRIVERS,
@@ -471,3 +472,58 @@ async def test_a_step_without_retries_waits_while_the_database_is_down(app, post
         one.close()
 
     assert app.entries() == sorted(DRIVERS * 2)
+
+
+# ---------------------------------------------------------------- streams
+
+
+@in_loop
+async def test_a_call_that_a_conflict_repeats_first_marks_its_streams(app):
+    class Conflict(Exception):
+        sqlstate = "40001"
+
+    calls = count(1)
+
+    @app.step
+    async def enter(sql, name: str) -> None:
+        out.write_sync(call := next(calls))
+        if call == 1:
+            raise Conflict
+
+    async with Engine.open(":memory:", workflows=[workflow := calling(enter)]) as engine:
+        assert await entries(await engine.start(workflow, "a", "a")) == [1, RESTART, 2]
+
+
+@with_one_driver
+@in_loop
+async def test_the_items_of_a_call_that_has_committed_stay_valid_when_its_result_is_found(app):
+    @app.step
+    async def enter(sql, name: str) -> None:
+        await sql.enter(name)
+        out.write_sync(name)
+
+    async def lost_once(name: str) -> None:
+        await (enter(name) if app.is_async else asyncio.to_thread(enter, name))
+        if fusee.current_step().attempt == 1:
+            raise ConnectionError
+
+    lost_once.__dict__.update(enter.__dict__)
+    workflow = calling(lost_once, retry=Retry(2, initial=0))
+    async with Engine.open(":memory:", workflows=[workflow]) as engine:
+        assert await entries(await engine.start(workflow, "a", "a")) == ["a"]
+    assert app.entries() == ["a"]
+
+
+@in_loop
+async def test_a_transaction_commits_only_after_its_items(app):
+    @app.step
+    async def enter(sql, name: str) -> None:
+        await sql.enter(name)
+        out.write_sync("too much for this engine")
+
+    workflow = calling(enter)
+    async with Engine.open(":memory:", workflows=[workflow], stream_bytes=10) as engine:
+        error = await failure_of(engine.run(workflow, "a", "a"))
+        await engine.runtime.runner.idle(600)
+
+    assert (type(error), app.entries()) == (fusee.StreamLimitExceeded, [])

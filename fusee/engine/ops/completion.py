@@ -89,7 +89,10 @@ def record_outcome(core: Core, run: RunState, outcome: OpResult) -> None:
 
     A start function that is still running may finish, but its result is dropped (CP-3).
     """
-    run.in_flight.pop(outcome.position, None)
+    if (task := run.in_flight.get(outcome.position)) is not None:
+        if task.on_overtaken is not None:
+            task.on_overtaken()
+        del run.in_flight[outcome.position]
     if run.program is not None and (op := run.program.pending.get(outcome.position)) is not None:
         op.cancel_requested = True  # An attempt that still waits at the gate must not start.
     core.disarm_timer(run, outcome.position)

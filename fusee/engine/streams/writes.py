@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 Item = tuple[str, bytes]
 """The name of a stream, and a payload."""
+RESTART: Item = ("", b"")
+"""Among a writer's items, it says that the function is called again in the same attempt (SW-7)."""
 REFUSALS = (StreamLimitExceeded, UpgradeRequired)
 STREAM_NAMES_MAX = 1_000
 ITEM_OVERHEAD_BYTES = 32
@@ -36,9 +38,11 @@ BATCH_BYTES = 256 * KIB
 
 
 def batch_length(items: Iterable[Item]) -> tuple[int, int]:
-    """Return how many of the first items make one batch, and their size."""
+    """Return how many of the first items make one batch, and their size. `RESTART` is alone."""
     length = size_bytes = 0
     for name, payload in items:
+        if not name:
+            return (length, size_bytes) if length else (1, ITEM_OVERHEAD_BYTES)
         more_bytes = len(name) + len(payload) + ITEM_OVERHEAD_BYTES
         if length and size_bytes + more_bytes > BATCH_BYTES:
             break
@@ -89,19 +93,27 @@ def restart_step(core: Core, task: StepTask, writer: str = "") -> None:
     From now on only `writer` may write for the step, or with "", the first call that does.
     """
     assert type(task) is AttemptState
-    run, position = task.run, task.position
-    earlier = run.writers.get(position) if run.writers else None
-    if earlier is not None:
-        check_room(core, run, set(), 0)
+    if task.run.writers and task.position in task.run.writers:
         task.writer, task.written = writer, 0
-        markers = [Write(name, position, task.attempt, ()) for name in earlier.streams]
-        _append_with_writer(core, task, markers, ())
+        _append_markers(core, task)
+
+
+def _append_markers(core: Core, task: AttemptState) -> None:
+    check_room(core, task.run, set(), 0)
+    earlier = task.run.writers.get(task.position) if task.run.writers else None
+    names = () if earlier is None else earlier.streams
+    markers = [Write(name, task.position, task.attempt, (), task.written) for name in names]
+    _append_with_writer(core, task, markers, ())
 
 
 def write_items(core: Core, task: StepTask, items: Sequence[Item], size_bytes: int) -> None:
     """Append one batch of `task.writer`, whose attempt is in flight. Raises `REFUSALS`."""
     assert type(task) is AttemptState
     run, position = task.run, task.position
+    if not items[0][0]:
+        task.written += 1
+        _append_markers(core, task)
+        return
     writes = writes_of(items, position, task.attempt, task.written)
     names = {write.stream for write in writes}
     check_room(core, run, names, size_bytes)

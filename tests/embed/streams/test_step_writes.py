@@ -19,7 +19,7 @@ from fusee.testing import Simulator
 from sim.harness.engine_group import Group
 from tests.embed.streams.writing import AT_ONCE, RESTART, calling, entries, other, out
 from tests.support.aio import in_loop, in_loop_ahead, let_pass, spin, until
-from tests.support.memory_worlds import HeldLog, opened, records_in
+from tests.support.memory_worlds import HeldLog, MemoryLog, opened, records_in
 from tests.support.steps import Held
 
 
@@ -91,6 +91,20 @@ async def test_read_only_steps_and_start_functions_write_under_their_positions()
 
         assert [(one.position, one.attempt) for one in (first, second)] == [(1, 1), (2, 1)]
         assert await run.result() == 7
+
+
+@in_loop
+async def test_the_items_of_a_start_function_precede_an_outcome_that_overtakes_it():
+    async def begin(completion: fusee.Completion[int]) -> None:
+        await out.write("asking")
+        await engine.complete(completion.token, 7)
+
+    @fusee.workflow
+    async def flow(ctx: Context) -> None:
+        await out.write(await ctx.await_completion("job", int, begin))
+
+    async with Engine.open(":memory:", workflows=[flow]) as engine:
+        assert await entries(await engine.start(flow, "a")) == ["asking", 7]
 
 
 @in_loop
@@ -437,7 +451,7 @@ async def test_a_writer_that_never_pauses_waits_for_the_disk_and_ends_with_its_e
 
 @in_loop
 async def test_a_writer_waits_while_the_run_store_lags():
-    async with opened(flow := calling(count_async, 4_000)) as world:
+    async with opened(flow := calling(count_async, 4_000), storage=MemoryLog()) as world:
         run = await world.engine.start(flow, "a")
         world.node.slow(True)
         await spin(200)
