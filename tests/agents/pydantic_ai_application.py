@@ -14,6 +14,7 @@ from tests.agents.kills import model_url, note_call
 
 tokens = fusee.Stream[str]("tokens")
 model = OpenAIChatModel("test", provider=OpenAIProvider(base_url=model_url(), api_key="dummy"))
+_ = model.client.chat.completions  # The client imports these late, and each fork would do so.
 
 
 @dataclass

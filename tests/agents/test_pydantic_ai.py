@@ -13,13 +13,16 @@ import pytest
 from pydantic import AfterValidator, BaseModel, Field
 from pydantic_ai import Agent, BinaryContent, ModelRetry, RunContext, Tool, UsageLimits, UserError
 from pydantic_ai.capabilities import Hooks, Toolset
+from pydantic_ai.exceptions import RunTimedOut
 from pydantic_ai.messages import ModelMessage
 from pydantic_ai.models.test import TestModel
+from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_ai.toolsets import AbstractToolset, DynamicToolset, FunctionToolset
+from pydantic_ai.usage import RequestUsage
 
 import fusee
 from fusee.integrations.pydantic_ai import FuseeDurability
-from fusee.record.kinds import Scheduled
+from fusee.record.kinds import Completed, Scheduled
 from fusee.testing import Faults, Simulator
 from tests.agents.pydantic_ai_worlds import (
     durable,
@@ -171,12 +174,13 @@ async def test_an_interrupted_step_gets_its_recorded_input_after_the_code_has_ch
         await world.finish(run.result())
     for kept in range(1, len(world.log)):
         async with opened(workflow_of(version("new")), log=world.log[:kept]) as later:
-            recorded = [record.name for record in later.records(Scheduled)]
+            done = {record.position for record in later.records(Completed)}
+            pending = [one.name for one in later.records(Scheduled) if one.position not in done]
             counts = len(seen), len(calls)
             await later.finish(later.engine.get("chat", "chat").result())
-        if recorded[-1:] == ["helper.model"] and len(seen) > counts[0]:
+        if pending == ["helper.model"]:
             assert seen[counts[0]][0].parts[0].content == "old"
-        if recorded[-1:] == ["helper.tool.pay"]:
+        if pending == ["helper.tool.pay"]:
             assert calls[counts[1] :] == [calls[0]]
     assert calls.count(calls[0]) == 2
     assert "gets the arguments that were recorded" in caplog.text
@@ -271,6 +275,7 @@ async def test_an_output_function_hands_off_to_an_agent_with_its_own_steps():
     ]
 
 
+@pytest.mark.since_level(3, "a registered type is stored")
 @in_loop
 async def test_the_history_passes_through_continue_as_new_and_a_result():
     agent = durable(scripted(ADD), tools=[add])
@@ -385,6 +390,49 @@ async def test_a_dynamic_toolset_is_listed_and_called_in_steps():
     agent = durable(scripted(ADD), toolsets=[DynamicToolset(build, id="sums", per_run_step=False)])
 
     assert await result_after_every_crash(agent) == "got [3]"
+
+
+@in_loop
+async def test_a_validator_and_a_count_of_tokens_are_steps():
+    class Counting(WrapperModel):
+        async def count_tokens(self, *request):
+            return RequestUsage(input_tokens=fusee.current_step().attempt)
+
+    tools = [Tool(add, args_validator=lambda ctx, a, b: fusee.current_step())]
+    agent = durable(Counting(scripted(ADD)), tools=tools)
+
+    async def converse(ctx):
+        limits = UsageLimits(count_tokens_before_request=True)
+        return (await agent.run("go", usage_limits=limits)).output
+
+    result, steps = await outcome_of(converse)
+
+    assert result == "got [3]"
+    names = [step.name.removeprefix("helper.") for step in steps[:4]]
+    assert names == ["model.count_tokens", "model", "validate.add", "tool.add"]
+
+
+def test_the_time_limit_of_an_agents_run_is_durable():
+    async def slow() -> None:
+        await asyncio.sleep(3600)
+
+    agent = durable(scripted([("slow", {})]), tools=[slow])
+
+    async def converse(ctx):
+        began = ctx.now()
+        with pytest.raises(RunTimedOut):
+            await agent.run("go", timeout=600)
+        return round((ctx.now() - began).total_seconds())
+
+    async def scenario(sim):
+        run = await sim.engine.start(chat, "chat")
+        await sim.advance("5m")
+        await sim.crash()
+        return await run.result()
+
+    chat = workflow_of(converse)
+
+    assert Simulator([chat]).run(scenario) == 600
 
 
 class Custom(AbstractToolset):

@@ -183,7 +183,7 @@ async def test_each_call_of_an_mcp_server_is_a_step_that_a_replay_does_not_repea
     agent = durable(scripted(turn), toolsets=[stock])
 
     try:
-        async with started(agent) as (world, run):
+        async with agent, started(agent) as (world, run):
             assert await world.finish(run.result()) == "got [3, 4]"
             steps = await steps_of(run)
             again = await run.reset(to=steps[-1].position, repeat_effects=True)

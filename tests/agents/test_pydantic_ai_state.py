@@ -1,6 +1,7 @@
 """What a tool changes is recorded or refused, and an approval waits outside of memory."""
 
 import sqlite3
+import threading
 from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import timedelta
@@ -13,10 +14,17 @@ from pydantic_ai import (
     DeferredToolResults,
     RunContext,
     Tool,
+    ToolCallPart,
     UserError,
 )
-from pydantic_ai.capabilities import HandleDeferredToolCalls, Hooks
+from pydantic_ai.capabilities import (
+    AbstractCapability,
+    CapabilityState,
+    HandleDeferredToolCalls,
+    Hooks,
+)
 from pydantic_ai.external_events import wait_for_external_event
+from pydantic_ai.toolsets import FunctionToolset
 
 import fusee
 from fusee.testing import Simulator
@@ -130,6 +138,78 @@ async def test_a_client_in_deps_is_refused_before_any_step_unless_it_is_shared()
     assert no_steps == []
     assert result == "got ['7 7 go']"
     assert not any("hunter2" in step.input for step in steps)
+
+
+class Client:
+    def __init__(self):
+        self.lock = threading.Lock()
+
+
+def cyclic():
+    deps = Deps()
+    deps.other = deps
+    return deps
+
+
+@pytest.mark.parametrize(
+    ("given", "refusal"),
+    [
+        (lambda: {"deps": Client()}, "shared=[Client]"),
+        (lambda: {"deps": cyclic()}, "contains itself"),
+        (lambda: {"metadata": {"client": Client()}}, "ctx.metadata.client"),
+    ],
+)
+@in_loop
+async def test_a_context_that_has_no_copy_is_refused_without_retries(given, refusal):
+    agent = durable(scripted())
+
+    async def converse(ctx):
+        await agent.run("go", **given())
+
+    error, steps = await outcome_of(converse)
+
+    assert refusal in str(error)
+    assert sum(step.attempts for step in steps) <= 1
+
+
+@dataclass
+class Count:
+    calls: int = 0
+
+
+@dataclass
+class Counter(AbstractCapability):
+    count = CapabilityState(Count, tool_access="copy")
+    id: str = "counter"
+
+    def get_toolset(self):
+        async def act(ctx: RunContext) -> int:
+            self.count(ctx).calls += 1
+            return self.count(ctx).calls
+
+        return FunctionToolset([act], id="counter")
+
+
+@in_loop
+async def test_the_state_of_a_capability_is_recorded():
+    assert await result_after_every_crash(durable(scripted(ACT, ACT), Counter())) == "got [1, 2]"
+
+
+@in_loop
+async def test_a_hook_that_a_tool_sets_off_cannot_change_unrecorded_state():
+    class Budget(AbstractCapability):
+        count = CapabilityState(Count)
+
+        async def after_tool_execute(self, ctx, *, result, **call):
+            self.count(ctx).calls += 1
+            return result
+
+    async def outer(ctx: RunContext) -> str:
+        return await ctx.tool_manager.handle_call(ToolCallPart("act", {}))
+
+    error, _ = await outcome_of(durable(scripted([("outer", {})]), Budget(), tools=[outer, act]))
+
+    assert "not available inside a durable step" in str(error)
 
 
 @in_loop

@@ -10,11 +10,12 @@ from __future__ import annotations
 import copy
 import dataclasses
 import enum
+import functools
 import ipaddress
+import logging
 import re
 import types
 from collections import deque
-from collections.abc import Mapping
 from contextlib import suppress
 from datetime import date, time, timedelta, tzinfo
 from numbers import Number
@@ -26,6 +27,7 @@ import msgspec
 import pydantic
 from pydantic_ai import RunContext, RunUsage, UserError
 from pydantic_ai.agent import AbstractAgent
+from pydantic_ai.durable_exec._toolset import guard_run_context
 from pydantic_ai.models import Model
 
 import fusee
@@ -38,23 +40,26 @@ Classes = tuple[type, ...]
 
 ALWAYS_SHARED: Classes = (
     pydantic.Secret, pydantic.SecretStr, pydantic.SecretBytes, AbstractAgent, Model, fusee.Stream,
-    type, types.FunctionType, types.BuiltinFunctionType, types.ModuleType,
+    type, types.FunctionType, types.BuiltinFunctionType, types.MethodType, functools.partial,
+    types.ModuleType, logging.Logger,
 )  # fmt: skip
 _TEXT_LIKE: Classes = (
     str, bytes, bytearray, Number, date, time, timedelta, tzinfo, UUID, PurePath, range, re.Pattern,
     pydantic.AnyUrl, ipaddress.IPv4Address, ipaddress.IPv6Address,
 )  # fmt: skip
+_GUARDED = ("_run_state", "_cancellation", "_compaction_requests")
+_PATH_CHARS_MAX = 400
 _PLAIN = frozenset({type(None), bool, int, str})
 
 
-class StateChanged(UserError, fusee.NonRetryable):
-    """A step has changed something that a replay would not change."""
+class Unrecordable(UserError, fusee.NonRetryable):
+    """Fusee cannot record what a step got, changed or returned. Another attempt would not help."""
 
 
-def _members(value: object, *, is_root: bool = False) -> Mapping[Any, Any] | None:
-    """Return the items of a mapping or the fields of a data class, and None for other values."""
-    if isinstance(value, Mapping):
-        return cast("Mapping[Any, Any]", value)
+def _members(value: object) -> dict[Any, Any] | None:
+    """Return the items of a dict or the fields of a data class, and None for other values."""
+    if isinstance(value, dict):
+        return cast("dict[Any, Any]", value)
     if isinstance(value, pydantic.BaseModel):
         return {**dict(value), **(value.__pydantic_private__ or {})}
     if isinstance(value, msgspec.Struct):
@@ -63,9 +68,7 @@ def _members(value: object, *, is_root: bool = False) -> Mapping[Any, Any] | Non
         slots = [n for cls in type(value).__mro__ for n in getattr(cls, "__slots__", ())]
         fields = {name: getattr(value, name, None) for name in slots if not name.startswith("__")}
         return fields | getattr(value, "__dict__", {})
-    if is_root or isinstance(value, types.SimpleNamespace):
-        return cast("dict[str, Any] | None", getattr(value, "__dict__", None))
-    return None
+    return vars(value) if isinstance(value, types.SimpleNamespace) else None
 
 
 def describe(value: Any, path: str, shared: Classes, found: dict[int, Any]) -> Any:
@@ -75,6 +78,8 @@ def describe(value: Any, path: str, shared: Classes, found: dict[int, Any]) -> A
     if isinstance(value, shared):
         found[id(value)] = value
         return {"shared": type(value).__name__}
+    if len(path) > _PATH_CHARS_MAX:
+        raise Unrecordable(f"Fusee cannot record ctx.{path[:80]}..., because it contains itself.")
     if isinstance(value, enum.Enum):
         return describe(value.value, path, shared, found)
     if isinstance(value, _TEXT_LIKE):
@@ -82,25 +87,31 @@ def describe(value: Any, path: str, shared: Classes, found: dict[int, Any]) -> A
     if isinstance(value, (list, tuple, deque, set, frozenset)):
         items = [describe(item, f"{path}[]", shared, found) for item in cast("Any", value)]
         return sorted(items, key=repr) if isinstance(value, (set, frozenset)) else items
-    if (members := _members(value, is_root=path == "deps")) is not None:
-        return {str(k): describe(v, f"{path}.{k}", shared, found) for k, v in members.items()}
+    if (members := _members(value)) is not None:
+        return {str(k): describe(v, f"{path}.{k!s:.40}", shared, found) for k, v in members.items()}
     name = type(value).__name__
-    raise UserError(
+    refusal = Unrecordable(
         f"Fusee cannot copy ctx.{path} for a step, because {name} is not a data class. If it is a "
         f"client or a connection, pass FuseeDurability(shared=[{name}]). If it holds data, make it "
         "a dataclass or a model."
     )
+    if path != "deps" or not hasattr(value, "__dict__"):
+        raise refusal
+    try:  # `deps` itself may be any object whose attributes are data.
+        return describe(vars(value), path, shared, found)
+    except Unrecordable as inner:
+        raise refusal from inner
 
 
 def check_unchanged(step: str, path: str, before: Any, after: Any) -> None:
-    """Raise `StateChanged`, with the path of the first difference, if two descriptions differ."""
+    """Raise `Unrecordable`, with the path of the first difference, if two descriptions differ."""
     if before == after:
         return
     if isinstance(before, dict) and isinstance(after, dict):
         old, new = cast("dict[str, Any]", before), cast("dict[str, Any]", after)
         for key in old | new:
             check_unchanged(step, f"{path}.{key}", old.get(key, ...), new.get(key, ...))
-    raise StateChanged(
+    raise Unrecordable(
         f"The step {step!r} changed ctx.{path}. A replay does not call the step again, so the "
         "change would be lost after a restart. Return the value instead, or make the change in "
         "workflow code: in an async tool with durable=False, or in a capability's hook."
@@ -118,6 +129,7 @@ class ContextCopy:
         self._messages = [message.twin() for message in messages]
         found: dict[int, Any] = {}
         described = describe(live.deps, "deps", shared, found)
+        describe(live.metadata, "metadata", shared, found)
         deps = copy.deepcopy(live.deps, found)
         if described != recorded_deps:
             deps = self._as_recorded(deps, recorded_deps)
@@ -131,9 +143,15 @@ class ContextCopy:
             "loaded_capability_ids": set(live.loaded_capability_ids),
             "discovered_tool_names": set(live.discovered_tool_names),
         }
+        self.context = dataclasses.replace(live, tool_manager=None, **copies)
         if (manager := live.tool_manager) is not None and manager.ctx is not None:
-            manager = dataclasses.replace(manager, ctx=dataclasses.replace(manager.ctx, **copies))
-        self.context = dataclasses.replace(live, tool_manager=manager, **copies)
+            # The hooks of a call that a tool makes through the manager get the manager's context.
+            self.context = guard_run_context(
+                self.context, unit_noun="step", container_noun="workflow"
+            )
+            copies |= {name: getattr(self.context, name) for name in _GUARDED}
+            managed = dataclasses.replace(manager.ctx, **copies)
+            self.context.tool_manager = dataclasses.replace(manager, ctx=managed)
         self._given_messages = self.context.messages
         self._before = self._describe()
 
@@ -146,7 +164,10 @@ class ContextCopy:
     def _as_recorded(self, deps: Any, recorded: Any) -> Any:
         """Give `deps` the values of the step's first call, as far as they fit its types."""
         cls = type(cast("object", deps))
-        if (members := _members(deps, is_root=True)) is None or not isinstance(recorded, dict):
+        members = _members(deps) or getattr(deps, "__dict__", None)
+        if isinstance(deps, self._shared):
+            return deps
+        if members is None or not isinstance(recorded, dict):
             with suppress(ValueError, TypeError):
                 return CODEC.load(cls, recorded)
             return deps
@@ -168,7 +189,7 @@ class ContextCopy:
         return cast("Any", deps)
 
     def finish(self, step: str) -> RunUsage | None:
-        """Return the usage that the attempt has added, if any. Raises `StateChanged`."""
+        """Return the usage that the attempt has added, if any. Raises `Unrecordable`."""
         for path, after in self._describe().items():
             check_unchanged(step, path, self._before[path], after)
         intact = [one.message for one in self._messages if one.is_unchanged()]

@@ -25,7 +25,7 @@ from fusee.integrations.frameworks import own_error
 from fusee.integrations.pydantic_ai import model_errors
 from fusee.integrations.pydantic_ai.history import History
 from fusee.integrations.pydantic_ai.inputs import Input
-from fusee.integrations.pydantic_ai.state import Classes, ContextCopy, describe
+from fusee.integrations.pydantic_ai.state import Classes, ContextCopy, Unrecordable, describe
 from fusee.integrations.pydantic_ai.values import CODEC
 
 if TYPE_CHECKING:
@@ -36,16 +36,12 @@ if TYPE_CHECKING:
 Operation = DurableOperation[Any, Any, Any]
 
 
-class _ResultRefused(UserError, fusee.NonRetryable):
-    """A step's result has no JSON, so another attempt would only repeat its effect."""
-
-
 SPEC = DurabilityEngineSpec(
     engine_name="Fusee",
     durable_unit_noun="step",
     durable_container_noun="workflow",
     codec=CODEC,
-    serialization_failure=lambda error: _ResultRefused(f"Fusee cannot record the result: {error}"),
+    serialization_failure=lambda error: Unrecordable(f"Fusee cannot record the result: {error}"),
     # A connection belongs to the application's loop, so only a step may open or close one.
     toolset_lifecycles={
         "function": "enter-always",
