@@ -101,6 +101,7 @@ nav:
       - docs/sync.md
       - docs/database.md
       - docs/agents.md
+      - docs/pydantic-ai.md
   - Test:
       - docs/testing.md
       - docs/debugging.md
@@ -129,6 +130,7 @@ nav:
           - docs/api/errors.md
           - docs/api/testing.md
           - docs/api/database.md
+          - docs/api/pydantic-ai.md
       - docs/cli.md
       - docs/configuration.md
       - docs/metrics.md
