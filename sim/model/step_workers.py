@@ -26,6 +26,7 @@ if TYPE_CHECKING:
     from fusee.api.step_documents import Kind
     from fusee.embed.engine import Engine
     from fusee.record.encryption.cipher import Cipher
+    from sim.checkers.ledger import Ledger
     from sim.model.caller import Caller
 
 FAMILY: Final = "remote"
@@ -37,25 +38,23 @@ def has_pool(seed: int, without: frozenset[str]) -> bool:
     return seed % 7 == 3 and FAMILY not in without
 
 
-class StepWorkers:
+class StepPoller:
     """Polls from `start` until `stop`, and runs any number of attempts side by side."""
 
     def __init__(
-        self, caller: Caller, random: Random, cipher: Cipher | None, pause_s_max: float
+        self,
+        gateway: Any,
+        ledger: Ledger,
+        random: Random,
+        cipher: Cipher | None,
+        pause_s_max: float,
     ) -> None:
-        self.loss_chance = LOSS_CHANCE
-        self.recorded: dict[str, str] = {}
-        """By attempt, the token whose outcome was acknowledged."""
-        self.checks_limit = False
-        """Whether to check the limit "one". That needs a story in which no lease lapses."""
-        self._limited: dict[str, str] = {}
-        """By token, the key of each function that runs under that limit."""
-        self._caller = caller
-        self._ledger = caller.ledger
+        """`gateway` is a `World`, or the `Callers` of a group."""
+        self._gateway = gateway
+        self._ledger = ledger
         self._random = random
         self._cipher = cipher
         self._pause_s_max = pause_s_max
-        self._inputs: dict[str, Any] = {}
         self._stops: dict[str, asyncio.Event] = {}
         self._tasks: list[asyncio.Future[None]] = []
 
@@ -76,7 +75,7 @@ class StepWorkers:
 
     async def _ask(self, **fields: Any) -> StepPollReply:
         """Repeat a request until it is answered, and begin and stop what the answer says."""
-        request, gateway = PollStepsRequest(StepPoll("w", [POOL], **fields)), self._caller.gateway
+        request, gateway = PollStepsRequest(StepPoll("w", [POOL], **fields)), self._gateway
 
         def make(engine: Engine) -> Awaitable[StepPollReply]:
             return engine.runtime.client.call(request)
@@ -105,13 +104,33 @@ class StepWorkers:
         while True:
             reply = await self._ask(slots=self._random.randint(1, 3))
             pause_s = 0.0 if reply.calls else min(pause_s * 1.5 + 0.01, self._pause_s_max)
-            await self._caller.gateway.sleep(pause_s)
+            await self._gateway.sleep(pause_s)
 
     async def _renew(self, token: str) -> None:
         while True:
             await self._ask(running=[token])
 
-    # ------------------------------------------------------------ one attempt
+    async def _run(self, token: str, document: bytes) -> None:
+        """Run one attempt, and report its outcome."""
+        raise NotImplementedError
+
+
+class StepWorkers(StepPoller):
+    """Runs the remote steps of generated programs."""
+
+    def __init__(
+        self, caller: Caller, random: Random, cipher: Cipher | None, pause_s_max: float
+    ) -> None:
+        super().__init__(caller.gateway, caller.ledger, random, cipher, pause_s_max)
+        self.loss_chance = LOSS_CHANCE
+        self.recorded: dict[str, str] = {}
+        """By attempt, the token whose outcome was acknowledged."""
+        self.checks_limit = False
+        """Whether to check the limit "one". That needs a story in which no lease lapses."""
+        self._limited: dict[str, str] = {}
+        """By token, the key of each function that runs under that limit."""
+        self._caller = caller
+        self._inputs: dict[str, Any] = {}
 
     async def _run(self, token: str, document: bytes) -> None:
         cipher = self._cipher if is_encrypted(document) else None
