@@ -187,6 +187,9 @@ sim-fixed: $(DEV)
 	@$(SWARM) --level database --seeds 4:24
 	@$(SWARM) --level database_cluster --seeds 4:12
 	@$(SWARM) --level database_server --seeds 4:12
+	@$(SWARM) --level streams --seeds 0:6
+	@$(SWARM) --level streams_cluster --seeds 0:3
+	@$(SWARM) --level streams_server --seeds 0:4
 
 # CI does not run this: about one new seed in a few thousand finds a bug unrelated to the change under test.
 sim-groups: $(DEV) ## simulate groups and servers with new seeds for thirty minutes

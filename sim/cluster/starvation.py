@@ -32,6 +32,8 @@ class Starvation:
         self, blame: Callable[[str], None], time_us: int, steps: int, *, holds_lock: bool = False
     ) -> None:
         """A first call takes `time_us`. One that `holds_lock` stops the application's loop too."""
+        self.may_repeat = False
+        """Whether a step may be called more often. It then starves its node no longer."""
         self._is_peace = True
         self.calls: Counter[tuple[str, int]] = Counter()
         """By key and attempt, since the last of the other faults."""
@@ -61,7 +63,8 @@ class Starvation:
             self.calls.clear()
         self.calls[step] += 1
         if self.calls[step] > CALLS_MAX:
-            self._blame(f"step {key} deposes its primary and runs again without bound (LD-6)")
+            if not self.may_repeat:
+                self._blame(f"step {key} deposes its primary and runs again without bound (LD-6)")
             return  # The seed can end now.
         world.marks.hit("fault:starve")
         if self._holds_lock:
