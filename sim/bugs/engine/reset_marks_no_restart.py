@@ -1,0 +1,6 @@
+DESCRIPTION = "A reader passes into a reset without a restart marker (IT-9)."
+MODULE = "fusee.engine.streams.read"
+FRAGMENT = "if info.position_max >= position"
+INSTEAD = "if info.position_max < position"
+LEVEL = "streams"
+SCENARIO = "readers_resume_from_offsets"
