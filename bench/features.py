@@ -1,4 +1,4 @@
-"""Measure what children, queues, schedules, encryption, the web UI, backups and histories cost.
+"""Measure what features cost: children, queues, schedules, streams, encryption, backups and more.
 
 Each feature is measured in a process of its own. The exit code is 1 if a row misses its bound.
 """
@@ -28,6 +28,7 @@ FEATURES = (
     "backup",
     "history",
     "remote_steps",
+    "streams",
 )
 """Modules with `measure(place, quick=...) -> list[Row]`."""
 

@@ -134,6 +134,7 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "queue_rates": ("queue_rates", _of_rows(tables.plain_table)),
         "queues": ("features", _of_features("queue")),
         "remote_and_bulk": ("features", _of_features("remote", "bulk")),
+        "streams": ("features", _of_features("stream")),
     },
     "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {

@@ -44,6 +44,7 @@ ROWS = {
         Row("queue_open", "opening", "1.10"),
         Row("remote_chain", "a remote step", "4.0"),
         Row("bulk_pause_growth", "a bulk pause", "9.0"),
+        Row("stream_cpu", "an item", "0.30"),
     ],
     "queue_rates": [Row("queue_rate", "over DBOS", "20.0")],
     "costs": [
@@ -112,10 +113,11 @@ def test_the_page_gets_costs_advice_and_capacity(tmp_path: Path) -> None:
     assert "| reopen | - (the measurement failed) |" in page
 
 
-def test_both_pages_get_queues_remote_steps_and_bulk_calls(tmp_path: Path) -> None:
+def test_both_pages_get_the_published_features(tmp_path: Path) -> None:
     pages = generate(tmp_path)
+    rows = ("opening | 1.10", "a remote step | 4.0", "a bulk pause | 9.0", "an item | 0.30")
 
-    for row in ("opening | 1.10", "a remote step | 4.0", "a bulk pause | 9.0", "over DBOS | 20.0"):
+    for row in (*rows, "over DBOS | 20.0"):
         assert [page for page, text in pages.items() if row in text] == [PAGE, "bench/BOUNDS.md"]
     assert "| backup |" not in pages[PAGE]
 
