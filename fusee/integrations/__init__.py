@@ -1,4 +1,4 @@
-"""Fusee with other libraries. Each public module needs the extra of its name.
+"""Fusee with other libraries. Each public module needs the library of its name.
 
 `sqlalchemy` and `django` give steps that take effect exactly once, and a transactional outbox. They
 only supply transactions; the modules beside them hold the logic, and import neither library. The
@@ -6,4 +6,6 @@ rules are in docs/internals/database.md.
 
 `pydantic_ai` and `openai_agents` make agents durable. They use only the public names of Fusee, and
 share `frameworks`.
+
+`starlette` returns a stream from a route of Starlette or FastAPI.
 """

@@ -10,6 +10,7 @@ import pytest
 
 from cluster.local.ports import free_ports
 from fusee import Engine
+from tests.support import talk
 from tests.support import ui_shop as shop
 from tests.support.clusters import replicas
 from tests.support.trimmed_directories import trim
@@ -42,11 +43,13 @@ def start_ui(start_fusee, *options):
 
 
 def test_it_follows_a_directory_that_is_closed_opened_and_closed(start_fusee, tmp_path):
-    with Engine.open(tmp_path, workflows=shop.WORKFLOWS) as engine:
+    with Engine.open(tmp_path, workflows=[*shop.WORKFLOWS, talk.recite]) as engine:
         shop.start_waiting(engine, "a")
+        engine.sync.start(talk.recite, "talk", {"words": ["Hel", "lo"]}).latest("words")
     process, browser = start_ui(start_fusee, "--dir", tmp_path, "--actions")
 
-    assert browser.ids() == ["a"]
+    assert browser.ids() == ["talk", "a"]
+    assert ">Hello</dd>" in browser.text("run", id="talk")
     assert "Pending work" in browser.text("run", id="a")
     assert "needs a running engine" in browser.text("limits", expect=503)
     refused = browser.form(id="a", do="signal")(name="approved", value="true")
@@ -55,6 +58,7 @@ def test_it_follows_a_directory_that_is_closed_opened_and_closed(start_fusee, tm
         assert browser.form(id="a", do="signal")(name="approved", value="true").status == 303
         engine.sync.get(shop.checkout, "a").result()
         assert "payment-gateway" in browser.text("limits")
+        assert ">Hello</dd>" in browser.text("run", id="talk")
         browser.text("run", expect=404, id="b")
         browser.text(expect=400, q="status =")
     assert "parcel-7731" in browser.text("run", id="a")

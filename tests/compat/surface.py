@@ -108,7 +108,7 @@ def python_facts(module):
 
 def integration_facts():
     """Yield the facts of the integrations. Those of a library that is missing stay as recorded."""
-    for library in ("sqlalchemy", "django"):
+    for library in ("sqlalchemy", "django", "starlette"):
         name = f"fusee.integrations.{library}"
         if find_spec(library) is None:
             yield from (fact for fact in recorded_facts() if fact.startswith(name))

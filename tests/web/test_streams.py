@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import re
 import socket
 import subprocess
 import sys
+import tempfile
 from contextlib import ExitStack, contextmanager
 from itertools import islice
+from pathlib import Path
+from types import SimpleNamespace
 
 import httpx
 import pytest
@@ -16,10 +20,12 @@ from starlette.applications import Starlette
 from starlette.background import BackgroundTask
 from starlette.routing import Route
 
+import fusee
 from cluster.local.ports import free_ports
 from fusee import Engine, WebConfig
 from fusee.api.requests import ReadItemsRequest
 from fusee.integrations.starlette import EventSourceResponse
+from fusee.server import Server
 from fusee.web.access import AccessPolicy
 from fusee.web.events import EventResponse, OpenResponses
 from fusee.web.server import WebServer
@@ -223,6 +229,37 @@ async def test_a_client_resumes_on_another_replica_after_a_failover(tmp_path):
 
 
 @in_loop
+async def test_a_server_a_worker_and_a_client_send_the_same_events(tmp_path):
+    with tempfile.TemporaryDirectory() as sockets:
+        async with (
+            Server.open(tmp_path, socket=Path(sockets, "s"), lease=600) as server,
+            Engine.open(server.url, workflows=talk.WORKFLOWS) as worker,
+            Engine.open(server.url) as client,
+        ):
+            run = await client.start(talk.talk, new_id("a", FAIL, "b", DONE))
+
+            for engine in (client, worker, server.engine):
+                http = httpx.AsyncClient(transport=httpx.ASGITransport(engine.api))
+                url = f"http://localhost/api/v1{path_of(run.id)}"
+                events, latest = await http.get(url), await http.get(f"{url}/latest")
+
+                assert summary(events_in(events.content)) == ["a", "<restart>", "b", "<end>"]
+                assert latest.json()["item"]["value"] == "b"
+
+
+def test_a_client_follows_a_reset_and_resumes_after_its_marker(served):
+    engine, api = served
+    workflow_id = said(engine, "old")
+    say(workflow_id, "new", DONE)
+    engine.get(talk.talk, workflow_id).reset(to=1, repeat_effects=True)
+
+    events = events_in(api.get(path_of(workflow_id) + "?run=1").data)
+
+    assert summary(events) == ["old", "<restart>", "new", "<end>"]
+    assert events_in(api.get(path_of(workflow_id), Last_Event_ID=events[1][1]).data) == events[2:]
+
+
+@in_loop
 async def test_an_idle_stream_gets_comments():
     async with Engine.open(":memory:", workflows=talk.WORKFLOWS) as engine:
         run = await engine.start(talk.recite, "idle", {})
@@ -329,6 +366,21 @@ async def test_the_handle_of_a_debounced_start_gets_the_items_of_its_own_run():
         reply = await httpx.AsyncClient(transport=transport).get("http://localhost/x")
 
     assert summary(events_in(reply.content)) == ["new", "<end>"]
+
+
+def test_the_manuals_view_for_flask_sends_the_same_events(served):
+    flask = pytest.importorskip("flask")
+    engine, api = served
+    section = (ROOT / "docs/streams.md").read_text().partition("### Flask and Django")[2]
+    app, workflow_id = flask.Flask(__name__), said(engine, "a", FAIL, "b\n\n")
+    names = {"app": app, "engine": SimpleNamespace(sync=engine), "chat": talk.talk}
+    code = re.search(r"```python\n(.*?)```", section, re.DOTALL)[1]
+    exec(code, {**names, "fusee": fusee, "tokens": talk.words})
+
+    reply = app.test_client().get(f"/chats/{workflow_id}/events", headers={"Last-Event-ID": "1"})
+
+    *events, end = events_in(api.get(path_of(workflow_id) + "?after=1").data)
+    assert events_in(reply.data) == [*events, (*end[:2], {})]
 
 
 APPLICATION = """
