@@ -1,4 +1,4 @@
-"""Measure what features cost: children, queues, schedules, streams, encryption, backups and more.
+"""Measure what features cost: children, queues, schedules, streams, agents, backups and more.
 
 Each feature is measured in a process of its own. The exit code is 1 if a row misses its bound.
 """
@@ -29,6 +29,7 @@ FEATURES = (
     "history",
     "remote_steps",
     "streams",
+    "agents",
 )
 """Modules with `measure(place, quick=...) -> list[Row]`."""
 

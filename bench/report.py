@@ -29,6 +29,7 @@ SECTION = re.compile(r"(<!-- begin (\w+) -->\n).*?(<!-- end \2 -->)", re.DOTALL)
 COMMANDS = {
     "engines": 'make bench-engines ARGS="{}"',
     "queue_rates": "python -m bench.engines.queues {}",
+    "agent_times": "python -m bench.engines.agents {}",
     "costs": 'make bench-costs ARGS="{}"',
     "server": 'make bench-server ARGS="{}"',
     "scale": 'make bench ARGS="--only scale {}"',
@@ -135,11 +136,13 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "queues": ("features", _of_features("queue")),
         "remote_and_bulk": ("features", _of_features("remote", "bulk")),
         "streams": ("features", _of_features("stream")),
+        "agents": ("features", _of_features("agent")),
+        "agent_times": ("agent_times", _of_rows(tables.plain_table)),
     },
     "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {
         name: (name, _of_rows(tables.bounds_table))
-        for name in ("ratios", "scale", "server", "features", "queue_rates")
+        for name in ("ratios", "scale", "server", "features", "queue_rates", "agent_times")
     },
 }
 """By page and section: the results that the section shows, and the function that writes it."""

@@ -44,9 +44,11 @@ ROWS = {
         Row("queue_open", "opening", "1.10"),
         Row("remote_chain", "a remote step", "4.0"),
         Row("bulk_pause_growth", "a bulk pause", "9.0"),
+        Row("agent_cpu_pydantic_ai", "an agent", "1.40"),
         Row("stream_cpu", "an item", "0.30"),
     ],
     "queue_rates": [Row("queue_rate", "over DBOS", "20.0")],
+    "agent_times": [Row("pydantic_ai_added", "added to a turn", "0.25")],
     "costs": [
         Row("step_dict_10kb", "", "", {"cpu_us": 1500, "empty_steps": 30}),
         Row("advice_gc_pydantic", "", "", {"gain": 1.07}),
@@ -117,7 +119,7 @@ def test_both_pages_get_the_published_features(tmp_path: Path) -> None:
     pages = generate(tmp_path)
     rows = ("opening | 1.10", "a remote step | 4.0", "a bulk pause | 9.0", "an item | 0.30")
 
-    for row in (*rows, "over DBOS | 20.0"):
+    for row in (*rows, "over DBOS | 20.0", "an agent | 1.40", "added to a turn | 0.25"):
         assert [page for page, text in pages.items() if row in text] == [PAGE, "bench/BOUNDS.md"]
     assert "| backup |" not in pages[PAGE]
 
