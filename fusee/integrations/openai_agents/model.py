@@ -33,7 +33,7 @@ from agents import (
 from agents import usage as sdk_usage
 from agents.models._openai_retry import get_openai_retry_advice
 from openai._models import construct_type
-from openai.types.responses import Response, ResponseStreamEvent
+from openai.types.responses import ResponseOutputItem, ResponseStreamEvent
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
 
@@ -284,8 +284,8 @@ def _dump_response(response: ModelResponse) -> dict[str, Any]:
 
 
 def _load_response(record: dict[str, Any]) -> ModelResponse:
-    # Like the client, `construct` accepts the fields and kinds that it does not know.
-    output = Response.construct(output=record["output"]).output
+    # This is the client's own reader, which accepts fields and kinds that it does not know.
+    output = [construct_type(type_=ResponseOutputItem, value=item) for item in record["output"]]
     usage = _USAGE.validate_python(record["usage"])
     return _new_response(**record | {"output": output, "usage": usage})
 
@@ -302,7 +302,7 @@ def _dump_events(events: list[Any]) -> dict[str, Any]:
 
 def _load_events(record: dict[str, Any]) -> Iterable[Any]:
     for data in record["events"]:
-        event: Any = construct_type(type_=ResponseStreamEvent, value=data)  # As the client does.
+        event: Any = construct_type(type_=ResponseStreamEvent, value=data)
         if data["type"] in _LAST_EVENTS and "response" in data:
             for name, value in record["hidden"].items():
                 object.__setattr__(event.response, name, value)

@@ -18,15 +18,13 @@ import json
 from collections.abc import Awaitable, Callable, Generator, Iterable
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import agents
 from agents import FunctionTool, RunContextWrapper, Usage
 from agents.function_schema import function_schema
-from agents.mcp import MCPServer
 from agents.mcp._logging import get_mcp_server_log_name
 from agents.tool_context import ToolContext
-from mcp.types import Tool as MCPTool
 
 import fusee
 from fusee.integrations.frameworks import own_error
@@ -38,6 +36,10 @@ from fusee.integrations.openai_agents.values import (
     dump_output,
     load_output,
 )
+
+if TYPE_CHECKING:
+    from agents.mcp import MCPServer
+    from mcp.types import Tool as MCPTool
 
 Invoke = Callable[[Any, str], Awaitable[Any]]
 
@@ -126,6 +128,7 @@ def prepare_server(server: MCPServer) -> None:
     list_tools = server.list_tools
     if hasattr(list_tools, _ORIGINAL):
         return
+    from mcp.types import Tool  # The SDK too imports this package only when it is used.
 
     async def call(run_context: Any = None, agent: Any = None) -> list[MCPTool]:
         scope = current_scope()
@@ -135,7 +138,7 @@ def prepare_server(server: MCPServer) -> None:
         listing = _Listing(list_tools, run_context, agent)
         if changed := await _workflow().step(step, listing.run, name, digest):
             _, tools = scope.listings[id(server)] = changed
-        return [MCPTool.model_validate(tool) for tool in tools]
+        return [Tool.model_validate(tool) for tool in tools]
 
     _replace(server, "list_tools", list_tools, call)
 
