@@ -102,6 +102,7 @@ nav:
       - docs/database.md
       - docs/agents.md
       - docs/pydantic-ai.md
+      - docs/openai-agents.md
   - Test:
       - docs/testing.md
       - docs/debugging.md
@@ -131,6 +132,7 @@ nav:
           - docs/api/testing.md
           - docs/api/database.md
           - docs/api/pydantic-ai.md
+          - docs/api/openai-agents.md
       - docs/cli.md
       - docs/configuration.md
       - docs/metrics.md

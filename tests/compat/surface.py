@@ -117,6 +117,11 @@ def integration_facts():
         for public in module.__all__:
             value, path = getattr(module, public), f"{name}.{public}"
             yield from class_facts(path, value) if inspect.isclass(value) else [path]
+    name = "fusee.integrations.openai_agents"
+    if find_spec("agents") is None:
+        yield from (fact for fact in recorded_facts() if fact.startswith(name))
+    else:  # A private base class is the framework's to change.
+        yield from (fact for fact in python_facts(import_module(name)) if " is a _" not in fact)
 
 
 def command_facts(name, command):

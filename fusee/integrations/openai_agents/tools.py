@@ -275,6 +275,9 @@ class _ToolStep:
         """Call the tool in the step, on a copy of its context."""
         context: Any = copy.copy(call.context)
         context._function_tool_arguments = None
+        if not self._takes_context and not self._cells:
+            output = await self._invoke(context, arguments)
+            return dump_output(self._adapter, output, as_json=self._as_json)
         context.run_config = current_scope().config
         context.turn_input = list(context.turn_input)
         context.approve_tool = context.reject_tool = self._refuse_decision
