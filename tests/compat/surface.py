@@ -200,8 +200,11 @@ def api_facts(document):
                 yield from facts_of(f"{name} takes body", schema, is_input=True)
             for code, response in operation["responses"].items():
                 label = f"{name} returns body" if code == "200" else "api returns error"
-                schema = response["content"]["application/json"]["schema"]
-                yield from facts_of(label, schema, is_input=False)
+                for media_type, content in response["content"].items():
+                    if media_type == "application/json":
+                        yield from facts_of(label, content["schema"], is_input=False)
+                    else:
+                        yield f"{name} returns {media_type}"
 
 
 def setting_facts(settings):
