@@ -60,9 +60,10 @@ async def test_each_request_and_call_is_a_step_with_its_real_input():
     assert result == "got [3]"
     assert [step.name for step in steps] == ["agent.model", "agent.tool.add", "agent.model"]
     first, call, last = (json.loads(step.input)["input"] for step in steps)
-    assert first["messages"][0]["parts"][0]["content"] == "go"
+    assert first["messages"]["newest"][0]["parts"][0]["content"] == "go"
     assert call == {"tool_args": {"a": 1, "b": 2}}
-    assert [part["content"] for part in last["messages"][2]["parts"]] == [3]
+    assert [json.loads(text) for text in last["messages"]["earlier"]] == first["messages"]["newest"]
+    assert [part["content"] for part in last["messages"]["newest"][1]["parts"]] == [3]
 
 
 class Verdict(BaseModel):

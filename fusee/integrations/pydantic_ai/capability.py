@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from pydantic_ai import UserError, _utils, durable_exec
-from pydantic_ai.capabilities import RetryOnModelErrors
+from pydantic_ai.capabilities import AbstractCapability, RetryOnModelErrors
 from pydantic_ai.messages import PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
 from pydantic_ai.models import infer_model
 
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
     from pydantic_ai import AbstractToolset, AgentRunResult, RunContext
     from pydantic_ai.agent import AbstractAgent, EventStreamHandler
-    from pydantic_ai.capabilities import AbstractCapability, WrapRunHandler
+    from pydantic_ai.capabilities import WrapRunHandler
     from pydantic_ai.messages import AgentStreamEvent
     from pydantic_ai.models import Model
 
@@ -67,6 +67,10 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
 
     engine_spec = SPEC
     _records_wrapper_toolset_leaves = True
+    # The base's hooks serve engines that cannot replay parallel calls, and cost time in each turn.
+    before_node_run = AbstractCapability[Any].before_node_run
+    prepare_tools = AbstractCapability[Any].prepare_tools
+    prepare_output_tools = AbstractCapability[Any].prepare_output_tools
 
     def __init__(
         self,

@@ -10,6 +10,8 @@ import copy
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
+from pydantic_core import to_json
+
 from fusee.integrations.pydantic_ai.values import dump_message
 
 if TYPE_CHECKING:
@@ -69,6 +71,11 @@ class Watched:
     def data(self) -> dict[str, Any]:
         """The message as JSON data."""
         return dump_message(self.message)
+
+    @cached_property
+    def text(self) -> str:
+        """The message as JSON text."""
+        return to_json(self.data).decode()
 
 
 class History:

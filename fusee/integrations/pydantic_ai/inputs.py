@@ -23,7 +23,7 @@ from pydantic_ai.durable_exec import (
 from pydantic_ai.messages import AgentStreamEvent, ModelResponse
 from pydantic_ai.models import ModelRequestParameters
 from pydantic_ai.toolsets import FunctionToolset
-from pydantic_core import to_jsonable_python
+from pydantic_core import from_json, to_jsonable_python
 
 from fusee.integrations.pydantic_ai.history import History
 from fusee.integrations.pydantic_ai.values import CODEC, Messages, dump_parameters
@@ -39,6 +39,9 @@ FIELD_TYPES: dict[str, Any] = {
 }
 """The fields of the operations' parameters that are recorded whole, and their types."""
 _FIELDS = (*FIELD_TYPES, "model_settings", "tool_args")
+
+_NEWEST_MESSAGES = 2
+"""The messages before these are recorded as JSON texts, which each step can pass without a copy."""
 
 _UNRECORDED_SETTINGS = ("extra_headers", "timeout")
 """Headers may hold credentials, and a timeout may be an object of the HTTP client."""
@@ -70,7 +73,10 @@ class Input:
 
     def _dump(self, name: str, value: Any) -> Any:
         if name == "messages":
-            return [message.data for message in self._messages]
+            return {
+                "earlier": [message.text for message in self._messages[:-_NEWEST_MESSAGES]],
+                "newest": [message.data for message in self._messages[-_NEWEST_MESSAGES:]],
+            }
         if name == "model_request_parameters":
             return dump_parameters(value)
         if name == "model_settings":
@@ -82,17 +88,19 @@ class Input:
         """Return the parameters of one attempt, given the data that the journal has."""
         changes: dict[str, Any] = {}
         for name, given in self.data.items():
-            value, earlier = self._fields[name], recorded.get(name, given)
+            value, first = self._fields[name], recorded.get(name, given)
             if name == "tool_args":
-                read = {} if given == earlier else await _read_arguments(self.params, earlier, spec)
-                same = {k: value[k] for k, v in given.items() if earlier.get(k, ...) == v}
+                read = {} if given == first else await _read_arguments(self.params, first, spec)
+                same = {k: value[k] for k, v in given.items() if first.get(k, ...) == v}
                 value = copy.deepcopy(read | same)
             elif name == "model_settings":
                 settings: dict[str, Any] = value or {}
                 kept = {k: v for k, v in settings.items() if k in _UNRECORDED_SETTINGS}
-                value = copy.copy(value) if given == earlier else earlier | kept
-            elif given != earlier:
-                value = CODEC.load(FIELD_TYPES[name], earlier)
+                value = copy.copy(value) if given == first else first | kept
+            elif given != first:
+                if name == "messages":
+                    first = [*map(from_json, first["earlier"]), *first["newest"]]
+                value = CODEC.load(FIELD_TYPES[name], first)
             elif name == "messages":
                 value = [message.twin().message for message in self._messages]
             elif name != "model_request_parameters":  # A model makes its own copy of these.

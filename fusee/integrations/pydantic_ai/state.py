@@ -118,15 +118,29 @@ def check_unchanged(step: str, path: str, before: Any, after: Any) -> None:
     )
 
 
+def _replace(context: RunContext[Any], **changes: Any) -> RunContext[Any]:
+    """Do as `dataclasses.replace`, which is slow with so many fields."""
+    twin = copy.copy(context)
+    vars(twin).update(changes)
+    return twin
+
+
 class ContextCopy:
-    """A copy of the run's context for one attempt, with the `deps` that the journal has."""
+    """A copy of the run's context for one attempt, with the `deps` that the journal has.
+
+    `messages` is None for a step that needs neither the run's messages nor its tool manager.
+    """
 
     def __init__(
-        self, live: RunContext[Any], recorded_deps: Any, shared: Classes, messages: list[Watched]
+        self,
+        live: RunContext[Any],
+        recorded_deps: Any,
+        shared: Classes,
+        messages: list[Watched] | None,
     ) -> None:
         self._shared = shared
         self._usage = copy.copy(live.usage)
-        self._messages = [message.twin() for message in messages]
+        self._messages = [message.twin() for message in messages or ()]
         found: dict[int, Any] = {}
         described = describe(live.deps, "deps", shared, found)
         describe(live.metadata, "metadata", shared, found)
@@ -143,14 +157,14 @@ class ContextCopy:
             "loaded_capability_ids": set(live.loaded_capability_ids),
             "discovered_tool_names": set(live.discovered_tool_names),
         }
-        self.context = dataclasses.replace(live, tool_manager=None, **copies)
-        if (manager := live.tool_manager) is not None and manager.ctx is not None:
+        self.context = _replace(live, tool_manager=None, **copies)
+        if messages is not None and (manager := live.tool_manager) and manager.ctx is not None:
             # The hooks of a call that a tool makes through the manager get the manager's context.
             self.context = guard_run_context(
                 self.context, unit_noun="step", container_noun="workflow"
             )
             copies |= {name: getattr(self.context, name) for name in _GUARDED}
-            managed = dataclasses.replace(manager.ctx, **copies)
+            managed = _replace(manager.ctx, **copies)
             self.context.tool_manager = dataclasses.replace(manager, ctx=managed)
         self._given_messages = self.context.messages
         self._before = self._describe()

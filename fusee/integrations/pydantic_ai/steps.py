@@ -15,7 +15,7 @@ from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, get_type_hints
 
 from pydantic import PydanticSchemaGenerationError, ValidationError
-from pydantic_ai import RunContext, RunUsage, UserError, durable_exec
+from pydantic_ai import RunContext, RunUsage, Tool, UserError, durable_exec
 from pydantic_ai._enqueue import _UNIT_BODIES_RUN_HERE
 from pydantic_ai.durable_exec import DurabilityEngineSpec, DurableOperation
 from pydantic_ai.toolsets import FunctionToolset
@@ -23,7 +23,7 @@ from pydantic_ai.toolsets import FunctionToolset
 import fusee
 from fusee.integrations.frameworks import own_error
 from fusee.integrations.pydantic_ai import model_errors
-from fusee.integrations.pydantic_ai.history import History
+from fusee.integrations.pydantic_ai.history import History, Watched
 from fusee.integrations.pydantic_ai.inputs import Input
 from fusee.integrations.pydantic_ai.state import Classes, ContextCopy, Unrecordable, describe
 from fusee.integrations.pydantic_ai.values import CODEC
@@ -146,16 +146,11 @@ class Backend(durable_exec.RegisteredOperationBackend[Any]):
         """Return the number of the running attempt."""
         return fusee.current_step().attempt
 
-    def tool_step(self, params: Any) -> StepFunction:
-        """Return the step function of a tool's call, with the `@fusee.step` options of the tool."""
-        tool: Any = getattr(params, "tool", None)
-        if not isinstance(getattr(tool, "toolset", None), FunctionToolset):
-            return self.other_step
-        if (source := tool.toolset.tools.get(tool.original_name or params.name)) is None:
-            return self.other_step
-        function = source.function
+    def tool_step(self, tool: Tool[Any]) -> StepFunction:
+        """Return the step function of a tool, with the `@fusee.step` options of its function."""
+        function = tool.function
         if id(function) not in self._tool_steps:
-            _check_result_type(params.name, function)
+            _check_result_type(tool.name, function)
             step = step_function(**self._tool_options)
             if inspect.isroutine(function):
                 # As with `functools.wraps`, the options pass on; the signature must not.
@@ -164,6 +159,15 @@ class Backend(durable_exec.RegisteredOperationBackend[Any]):
                     vars(step).pop(name, None)
             self._tool_steps[id(function)] = (function, step)
         return self._tool_steps[id(function)][1]
+
+
+def _function_tool(params: Any) -> Tool[Any] | None:
+    """Return the tool of a call, if it is a function of a static toolset."""
+    tool: Any = getattr(params, "tool", None)
+    if not isinstance(getattr(tool, "toolset", None), FunctionToolset):
+        return None
+    found: Tool[Any] | None = tool.toolset.tools.get(tool.original_name or params.name)
+    return found
 
 
 def _check_result_type(tool: str, function: Callable[..., Any]) -> None:
@@ -203,21 +207,26 @@ class _Call:
         self._context: RunContext[Any] = getattr(params, self._context_field)
         sent, seen = HISTORIES.get((History(), History()))
         self._input = Input(params, sent)
+        tool = _function_tool(params)
+        is_call = isinstance(operation.operation_id, durable_exec.ToolsetCallToolId)
+        self._step = backend.model_step if self._is_model else backend.other_step
+        self._messages: list[Watched] | None = None
+        if is_call and tool is not None:
+            self._step = backend.tool_step(tool)
+            if not tool.takes_ctx:
+                return
         # A request has messages of its own, which serve its context too.
-        is_request = isinstance(params, durable_exec.ModelRequestParams)
-        self._messages = [] if is_request else seen.watch(self._context.messages)
+        if not isinstance(params, durable_exec.ModelRequestParams):
+            self._messages = seen.watch(self._context.messages)
 
     async def run(self) -> Any:
         backend, live = self._backend, self._context
-        function = backend.model_step if self._is_model else backend.other_step
-        if isinstance(self._operation.operation_id, durable_exec.ToolsetCallToolId):
-            function = backend.tool_step(self._input.params)
         context = {"deps": describe(live.deps, "deps", backend.shared, {})}
         if live.tool_call_id is not None:
             context["tool_call_id"] = live.tool_call_id
         token = _CALL.set(self)
         try:
-            step = workflow_context().step(self._name, function, self._input.data, context)
+            step = workflow_context().step(self._name, self._step, self._input.data, context)
         finally:
             _CALL.reset(token)
         try:
