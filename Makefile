@@ -77,7 +77,7 @@ test-slow: $(DEV) ## run the tests that are marked slow
 # A subset of `make evict` that covers most workflow features.
 EVICTED := hooks/test_headers $(addprefix runs/test_,continue_as_new ends search_attributes starts) \
 	$(addprefix messages/test_,queries signals undelivered_outcomes) \
-	$(addprefix replay/test_,asyncio evicted_runs) \
+	$(addprefix replay/test_,asyncio evicted_runs) streams/test_code_writes \
 	$(addprefix steps/test_,retries slots steps timeouts)
 
 test-evict: $(DEV)
@@ -143,7 +143,7 @@ test-postgresql: $(DEV) ## test the database integrations on a real PostgreSQL, 
 evict: $(DEV) ## run the in-process tests on engines that evict and replay each run after every operation
 	@$(PYTEST) --evict -m 'not real and not slow and not style'
 
-PUBLIC_API := $(addprefix tests/embed/,children control group hooks messages misuse replay runs schedules steps) \
+PUBLIC_API := $(addprefix tests/embed/,children control group hooks messages misuse replay runs schedules steps streams) \
 	tests/encryption tests/worker tests/test_run_level_option.py
 
 levels: $(DEV) ## run the tests of the public API on runs of each earlier format level, and on workers at the first

@@ -96,19 +96,21 @@ class Stream(Generic[T]):
 
 def _write_in_turn(activation: Activation, stream: Stream[T], value: T) -> None:
     """Add an item to the present turn, unless an earlier execution has written it (SW-6)."""
-    machine, run = activation.machine, activation.run_state
+    machine = activation.machine
+    history = machine.history
+    is_old = history and history.delivery_count - len(history.deliveries) < history.last_turn
+    if is_old and not activation.queries.answering:
+        return
     # A `finally` block that writes must run to its end when its run leaves memory.
     if activation.loop.evicting or not activation.check_may_record("a write to a stream"):
         return
+    run = activation.run_state
     if activation.items is None:
-        history, recorded = machine.history, None
-        if history is not None:
-            if history.delivery_count - len(history.deliveries) < history.last_turn:
-                return
-            if history.written is not None and history.written[0] >= history.last_turn:
-                recorded = history.written[1]
         if run.viewing:
             return
+        recorded = None
+        if history and history.written is not None and history.written[0] >= history.last_turn:
+            recorded = history.written[1]
         activation.items = activation.services.begin_items(run, recorded)
     try:
         activation.items.add(stream.name, call_at_level(NEWEST_LEVEL, stream.codec.encode, value))

@@ -15,7 +15,7 @@ from fusee import Context, Engine, current_step
 from fusee.engine.streams.writes import STREAM_NAMES_MAX
 from fusee.executor.item_buffer import WINDOW_BYTES
 from fusee.record.kinds import Completed, ItemsWritten
-from fusee.testing import Simulator
+from fusee.testing import Faults, Simulator
 from sim.harness.engine_group import Group
 from tests.embed.streams.writing import AT_ONCE, RESTART, calling, entries, other, out
 from tests.support.aio import in_loop, in_loop_ahead, let_pass, spin, until
@@ -479,3 +479,37 @@ def test_the_simulator_runs_writers_in_threads_and_as_stubs():
     simulator.stub(count_async, stub)
 
     assert simulator.run(scenario) == [*range(3_000), "stub"]
+
+
+async def count_slowly(count: int) -> None:
+    for number in range(count):
+        await out.write(number)
+        await asyncio.sleep(0.01)
+
+
+@fusee.workflow
+async def counting(ctx: Context) -> None:
+    for round_ in range(3):
+        await other.write(round_)
+        await ctx.step(count_slowly, 3)
+    await other.write("end")
+
+
+@pytest.mark.parametrize("key", [None, bytes(range(32))], ids=["plain", "encrypted"])
+def test_under_random_crashes_a_reader_that_heeds_restarts_has_each_item_once(key):
+    async def scenario(sim):
+        await (run := await sim.engine.start(counting, "a")).result()
+        return [entry async for entry in run.read(out)], await entries(run, other)
+
+    restarts = 0
+    for seed in range(4):
+        simulator = Simulator([counting], seed=seed, faults=Faults(crash=0.3), key=key)
+        of_steps, of_code = simulator.run(scenario)
+
+        kept: dict[int, list[int]] = {1: [], 2: [], 3: []}
+        for entry in of_steps:
+            is_restart = isinstance(entry, fusee.StreamRestart)
+            kept[entry.position] = [] if is_restart else [*kept[entry.position], entry.value]
+            restarts += is_restart
+        assert (list(kept.values()), of_code) == ([[0, 1, 2]] * 3, [0, 1, 2, "end"])
+    assert restarts
