@@ -10,6 +10,7 @@ from __future__ import annotations
 import argparse
 import os
 import signal
+import socket
 import sqlite3
 import sys
 import threading
@@ -109,8 +110,11 @@ def main() -> int:
         help="ask, approve and check without a user (default: only without a terminal)",
     )
     options = parser.parse_args()
-    if options.port is not None and not 0 < options.port < 65536:
-        parser.error("--port takes a number from 1 to 65535")
+    if options.port:
+        try:  # Otherwise the demo would send its requests to the program that has the port.
+            socket.create_server((HOST, options.port)).close()
+        except (OSError, OverflowError) as error:
+            parser.error(f"cannot listen on port {options.port}, so choose another: {error}")
     if url := os.environ.get("AGENT_MODEL_URL"):
         if urlsplit(url).scheme not in ("http", "https"):
             parser.error("AGENT_MODEL_URL must be a URL, such as http://127.0.0.1:11434/v1")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import signal
+import socket
 import subprocess
 from contextlib import contextmanager
 
@@ -139,6 +140,15 @@ def test_an_incomplete_setting_is_refused(url, advice):
 
     assert done.returncode == 2
     assert advice in done.stderr
+
+
+@pytest.mark.real
+def test_a_port_in_use_is_refused():
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        done = children.run("examples.agent", f"--port={other.getsockname()[1]}", **NO_MODEL)
+
+    assert done.returncode == 2
+    assert "choose another" in done.stderr
 
 
 def failed_checks(values, offsets=None):
