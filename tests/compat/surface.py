@@ -200,7 +200,7 @@ def api_facts(document):
                 yield from facts_of(f"{name} takes body", schema, is_input=True)
             for code, response in operation["responses"].items():
                 label = f"{name} returns body" if code == "200" else "api returns error"
-                for media_type, content in response["content"].items():
+                for media_type, content in response.get("content", {}).items():
                     if media_type == "application/json":
                         yield from facts_of(label, content["schema"], is_input=False)
                     else:
