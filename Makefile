@@ -110,8 +110,9 @@ test-levels: $(DEV) ## run a part of the tests of the public API on runs of earl
 test-pythons: $(DEV) ## run the interpreter-dependent tests on each other supported Python
 	@.ci/other-pythons $(BIN)/python $(VERSIONS)
 
-test-floors: $(PROJECT) ## test with the lowest supported version of each dependency, and with SQLite 3.34
+test-floors: $(DEV) ## test with the lowest supported version of each dependency and agent framework, and with SQLite 3.34
 	@.ci/floors $(BIN)/python $(PYTEST_OPTIONS)
+	@.ci/agent-floors $(BIN)/python $(PYTEST_OPTIONS)
 
 # If test-pythons has set up 3.14, use it: test-pythons leaves tests/embed and tests/compat to this run.
 LOOPS_PYTHON = $(shell test -x .venv-3.14/bin/python && echo .venv-3.14/bin || echo $(BIN))/python
@@ -260,7 +261,7 @@ bench-engines: $(BENCH) ## compare with other engines, which it installs and sta
 	@$(BIN)/python -m bench.engines $(ARGS)
 
 clean: ## remove everything that the other targets created
-	rm -rf .venv .venv-3.* .venv-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
+	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 

@@ -122,6 +122,12 @@ def integration_facts():
         yield from (fact for fact in recorded_facts() if fact.startswith(name))
     else:  # A private base class is the framework's to change.
         yield from (fact for fact in python_facts(import_module(name)) if " is a _" not in fact)
+    name = "fusee.integrations.pydantic_ai"
+    if find_spec("pydantic_ai") is None:
+        yield from (fact for fact in recorded_facts() if fact.startswith(name))
+    else:  # Its methods are the framework's hooks.
+        constructor = import_module(name).FuseeDurability.__init__
+        yield from function_facts(f"{name}.FuseeDurability", constructor)
 
 
 def command_facts(name, command):
