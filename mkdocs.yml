@@ -90,6 +90,7 @@ nav:
       - docs/queues.md
       - docs/remote-steps.md
       - docs/step-protocol.md
+      - docs/host-protocol.md
       - docs/schedules.md
       - docs/completions.md
       - docs/signals.md

@@ -25,6 +25,7 @@ MODULES = {
     "dev": "fusee.cli.dev.command",
     "disk-check": "fusee.cli.disk_check",
     "export": "fusee.cli.export",
+    "host": "fusee.cli.host",
     "keys": "fusee.cli.keys",
     "limit": "fusee.cli.limit",
     "queue": "fusee.cli.queue",

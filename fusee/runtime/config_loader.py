@@ -65,14 +65,17 @@ def load_config(
     environment: Mapping[str, str] = os.environ,
     *,
     for_client: bool = False,
+    overrides: Mapping[str, Any] | None = None,
 ) -> LoadedConfig:
     """Read the configuration; `file` replaces the one that would be found. Raises `ConfigError`.
 
     `for_client` is for a program that talks to a group without being a replica: `cluster.me` may
-    then be missing, and is empty in that case.
+    then be missing, and is empty in that case. `overrides` has the form of the file, and wins
+    over the variables.
     """
     path = _find_file(file, environment)
     entries = [*(_file_entries(path) if path else ()), *_environment_entries(environment)]
+    entries += _given_entries(overrides or {})
     winners = {entry.setting.key: entry for entry in entries}
     for entry in winners.values():
         try:
@@ -143,6 +146,13 @@ def _converted(setting: Setting, value: object, base: Path | None) -> Any:
         path = os.path.expanduser(value)
         return path if base is None else str(base / path)
     return setting.type.parse(value.strip())
+
+
+def _given_entries(document: Mapping[str, Any]) -> Iterator[_Entry]:
+    for key, value in _flattened(document):
+        if key not in SETTINGS:
+            raise ConfigError(f"unknown setting {key!r}; {_advice_for(key, value)}")
+        yield _Entry(SETTINGS[key], _converted(SETTINGS[key], value, None), "the program")
 
 
 # ------------------------------------------------------------ the environment

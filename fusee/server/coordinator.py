@@ -291,6 +291,7 @@ class Coordinator:
         session.workflows, session.code = hello.workflows, frozenset(hello.workflows)
         session.retentions_s = dict(zip(hello.workflows, hello.retentions_s, strict=False))
         session.takes_shards, session.has_key = hello.takes_shards, hello.has_key
+        session.is_host = hello.is_host
         session.readable_level, session.key_ids = hello.readable_level, hello.key_ids
         has_key = hello.takes_shards and hello.has_key
         if has_key and hello.begins_encryption and not self.reign.is_encrypted:
@@ -397,7 +398,8 @@ class Coordinator:
             assert self.reign is not None, "sessions end with their reign"
             if end is not None:
                 self.reign.outages.on_ended(session, end)
-            self.reign.on_ended(session, has_stopped=end is None and session.peer.is_same_host)
+            has_stopped = end is None and session.peer.is_same_host and not session.is_host
+            self.reign.on_ended(session, has_stopped=has_stopped)
 
     def _report(self, session: Session, end: SessionEnd) -> None:
         reason = str(end.reason)

@@ -126,7 +126,7 @@ class Session:
         self.version = ""
         self.readable_level = 0
         self.takes_shards = False
-        self.has_key = False
+        self.has_key = self.is_host = False
         self.key_ids: list[str] = []
         self.blockage: Blocked | None = None
         """What blocks the worker's loop, if it has said so since its last heartbeat."""

@@ -131,6 +131,8 @@ class WorkerHello(Message, frozen=True, tag="worker"):
     retentions_s: Annotated[list[Count], Meta(max_length=WORKER_WORKFLOWS_MAX)] = []
     """The retention of each entry of `workflows`. Only a worker that gives these gets `RemoteCode`
     and calls without an ID (SV-18)."""
+    is_host: bool = False
+    """Another process begins its steps, so its death does not prove that none begins (SV-3)."""
 
 
 class Blocked(Message, frozen=True, tag="blocked"):

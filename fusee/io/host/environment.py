@@ -159,3 +159,5 @@ class Environment(msgspec.Struct, frozen=True):
     """The Python version recorded with each start, so that a replay error can name a change."""
     timing: ProtocolTiming | None = None
     """The replication timeouts, or None for the defaults."""
+    is_host: bool = False
+    """The step functions run in the parent process, which may outlive this one (`fusee host`)."""

@@ -1,0 +1,216 @@
+"""The proxies of step functions. Each is an async step that has the program run the attempt.
+
+A proxy ends only when the program's function has, so permits and the drain of a close count the
+real function (LM-1).
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections import deque
+from contextvars import ContextVar
+from itertools import count
+from typing import TYPE_CHECKING, Any, cast
+
+from msgspec import Raw
+
+from fusee.base.clock import FOREVER_NS
+from fusee.base.errors import FuseeError, RetryAfter
+from fusee.base.limits import ITEM_BYTES_MAX
+from fusee.base.names import check_name
+from fusee.executor.attempt import MayNotAct
+from fusee.host.values import ABSENT, error_of, exception_of, raw_of, value_of
+from fusee.record.codec.payload import codec_for
+from fusee.sdk.current import CURRENT, encode_details
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.executor.attempt import Attempt
+    from fusee.host.messages import Finish, Heartbeat, Write
+    from fusee.host.pipe import Pipe
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.sdk.current import FullBuffer
+
+WRITES_MAX = 100
+"""How many writes of one attempt may wait for their answer."""
+_ITEM = codec_for(Any, where="an item of a stream", limit=ITEM_BYTES_MAX)
+
+
+class Closures:
+    """Stands for the functions of one loaded run. The program keeps them while this exists."""
+
+    def __init__(self, attempts: Attempts, run: int) -> None:
+        self.attempts = attempts
+        self.run = run
+
+
+OPERATION: ContextVar[tuple[Closures, int]] = ContextVar("fusee_hosted_operation")
+"""Set while a step is called. Its attempts get the variables of that call."""
+
+
+async def hosted_step(input: Any = ABSENT) -> Any:
+    """Run an attempt of the program's step."""
+    closures, operation = OPERATION.get()
+    return await closures.attempts.run(closures.run, operation, input)
+
+
+async def hosted_start(completion: Any) -> None:
+    """Run an attempt of the start function of a completion."""
+    await hosted_step({"token": completion.token, "url": completion.url})
+
+
+class _Running:
+    """An attempt that the program has got."""
+
+    def __init__(self, attempt: Attempt) -> None:
+        self.attempt = attempt
+        self.finish: Finish | None = None
+        self.refusal: FuseeError | None = None
+        """Why a heartbeat was refused. It fails the attempt, as it would in Python."""
+        self.wakeup: asyncio.Future[None] | None = None
+        self.answers: deque[dict[str, Any]] = deque()
+        """The answers to its writes that wait for room."""
+        self.answering: asyncio.Task[None] | None = None
+
+
+class Attempts:
+    """The attempts that the program runs."""
+
+    runtime_of: Callable[[], Runtime]
+    """Set before the first attempt."""
+
+    def __init__(self, pipe: Pipe, clock_ms: float) -> None:
+        self._pipe = pipe
+        self._tokens = count(1)
+        self._running: dict[int, _Running] = {}
+        self._offset_ms = clock_ms - time.monotonic() * 1e3
+        """The program's clock minus ours. It errs towards an earlier deadline."""
+
+    async def run(self, run: int, operation: int, given: Any) -> Any:
+        """Send the current attempt to the program, and return or raise its outcome."""
+        attempt = cast("Attempt", CURRENT.get())
+        message = self._message(attempt, run, operation, given)
+        runtime = self.runtime_of()
+        log, clock = runtime.core.log, runtime.environment.clock
+        while True:
+            if log.may_act_until_ns < FOREVER_NS:
+                left_ms = (log.may_act_until_ns - clock.monotonic_ns()) / 1e6
+                if left_ms <= 0:
+                    raise MayNotAct
+                message["until"] = time.monotonic() * 1e3 + self._offset_ms + left_ms
+            finish = await self._finish_of(attempt, message)
+            if finish.stopped or (finish.expired and attempt.is_stop_requested):
+                attempt.saw_stop = attempt.is_stop_requested or attempt.is_closing
+                raise asyncio.CancelledError
+            if not finish.expired:
+                attempt.saw_stop |= finish.partial
+                return _outcome_of(finish)
+            if finish.clock is not None:
+                self._offset_ms = max(self._offset_ms, finish.clock - time.monotonic() * 1e3)
+
+    def _message(self, attempt: Attempt, run: int, operation: int, given: Any) -> dict[str, Any]:
+        task = attempt.task
+        message: dict[str, Any] = {
+            "type": "attempt",
+            "run": run,
+            "id": operation,
+            "name": task.name,
+            "key": task.key,
+            "attempt": task.attempt,
+        }
+        if given is not ABSENT:
+            message["input"] = raw_of(given)
+        if task.details:
+            message["details"] = Raw(task.details)
+        if task.timeout_s:
+            message["timeout"] = task.timeout_s
+        if task.started.headers:
+            message["headers"] = attempt.headers
+        if trace := self.runtime_of().runner.trace_headers() or task.started.trace_context:
+            message["trace"] = trace
+        return message
+
+    async def _finish_of(self, attempt: Attempt, message: dict[str, Any]) -> Finish:
+        send, token = self._pipe.send, next(self._tokens)
+        running = self._running[token] = _Running(attempt)
+        waiters = attempt._closing_waiters()  # pyright: ignore[reportPrivateUsage]
+        waiters.append(lambda: send({"type": "closing", "token": token}))
+        message["token"] = token
+        send(message)
+        try:
+            while running.finish is None:
+                running.wakeup = self._pipe.loop.create_future()
+                try:
+                    await running.wakeup
+                except asyncio.CancelledError:
+                    send({"type": "stop", "token": token})
+        finally:
+            del self._running[token]
+            waiters.pop()
+        if running.refusal is not None:
+            raise running.refusal
+        return running.finish
+
+    def finish(self, message: Finish) -> None:
+        """Take the end of an attempt."""
+        running = self._running.get(message.token)
+        if running is None or running.finish is not None:
+            self._pipe.refuse(f"the end of attempt {message.token}, which is not running")
+        running.finish = message
+        if running.wakeup is not None and not running.wakeup.done():
+            running.wakeup.set_result(None)
+
+    def heartbeat(self, message: Heartbeat) -> None:
+        """Take a heartbeat. One that comes after its attempt's end means nothing."""
+        if (running := self._running.get(message.token)) is None or running.refusal is not None:
+            return
+        try:
+            running.attempt.take_heartbeat(encode_details(value_of(message.details)))
+        except FuseeError as error:
+            running.refusal = error
+            self._pipe.send({"type": "stop", "token": message.token})
+
+    def write(self, message: Write) -> None:
+        """Take an item of a stream, and answer once its step may write more."""
+        answer: dict[str, Any] = {"type": "written", "token": message.token}
+        running = self._running.get(message.token)
+        if running is None or running.finish is not None:
+            answer["error"] = {"type": "StepCancelled", "message": "the attempt has ended"}
+            self._pipe.send(answer)
+            return
+        if len(running.answers) >= WRITES_MAX:
+            self._pipe.refuse(f"over {WRITES_MAX} writes of an attempt without awaiting an answer")
+        full = None
+        try:
+            name = check_name(message.stream, what="stream name")
+            full = running.attempt.write_item(name, _ITEM.encode(value_of(message.value)))
+        except (FuseeError, ValueError) as error:
+            answer["error"] = error_of(error)
+        running.answers.append(answer)
+        if running.answering is None:
+            if full is None:
+                self._pipe.send(running.answers.pop())
+            else:
+                running.answering = self._pipe.loop.create_task(self._answer(running, full))
+
+    async def _answer(self, running: _Running, full: FullBuffer) -> None:
+        try:
+            await full.wait()
+        except FuseeError as error:
+            running.answers[0]["error"] = error_of(error)
+        running.answering = None
+        while running.answers:
+            self._pipe.send(running.answers.popleft())
+
+
+def _outcome_of(finish: Finish) -> Any:
+    if finish.error is None:
+        return value_of(finish.value)
+    error = exception_of(finish.error)
+    if finish.non_retryable:
+        vars(error)["non_retryable"] = True
+    elif finish.retry_after is not None:
+        raise RetryAfter(finish.retry_after, error.message) from error
+    raise error

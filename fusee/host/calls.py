@@ -1,0 +1,106 @@
+"""Pass the program's calls to the application of the HTTP API, without a socket."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Any, cast
+from urllib.parse import unquote
+
+from msgspec import Raw
+
+from fusee.web.api import PREFIX
+from fusee.web.api.app import create_api
+from fusee.web.identity import Identity
+
+if TYPE_CHECKING:
+    from starlette.types import Message
+
+    from fusee.host.messages import Call
+    from fusee.host.pipe import Pipe
+    from fusee.web.access import AccessPolicy
+    from fusee.web.target import WebTarget
+
+CALLS_MAX = 100_000
+"""How many calls may be open at a time. Most of them wait for a result."""
+_PROGRAM = Identity("application")
+
+
+class _OwnProgram:
+    """The access policy of the pipe. The program has started this engine, and may do everything."""
+
+    def check_site(self, *_: object) -> None:
+        """Accept the request, which no browser has sent."""
+
+    def authenticate(self, *_: object) -> Identity:
+        """Return the program."""
+        return _PROGRAM
+
+
+class Calls:
+    """The open calls of the program."""
+
+    def __init__(self, pipe: Pipe, target: WebTarget) -> None:
+        self._pipe = pipe
+        self._app = create_api(target, cast("AccessPolicy", _OwnProgram()))
+        self.open: dict[int, asyncio.Task[None]] = {}
+
+    def start(self, call: Call) -> None:
+        """Begin to answer a call."""
+        if call.id in self.open:
+            self._pipe.refuse(f"two calls with the ID {call.id}")
+        if len(self.open) >= CALLS_MAX:
+            self.refuse(call.id, 429, "Overloaded", f"{CALLS_MAX:,} calls are open; await some")
+            return
+        task = self.open[call.id] = self._pipe.loop.create_task(self._answer(call))
+        task.add_done_callback(lambda _: self.open.pop(call.id))
+
+    def abort(self, call_id: int) -> None:
+        """Stop answering a call. It may still take effect."""
+        if (task := self.open.get(call_id)) is not None:
+            task.cancel()
+
+    def refuse(self, call_id: int, status: int, kind: str, text: str) -> None:
+        """Answer a call with an error in the API's form."""
+        body = {"error": {"type": kind, "message": text}}
+        self._pipe.send({"type": "reply", "id": call_id, "status": status, "body": body})
+
+    async def _answer(self, call: Call) -> None:
+        pipe = self._pipe
+        unread: list[Message] = [{"type": "http.request", "body": bytes(call.body)}]
+        reply: dict[str, Any] = {"type": "reply", "id": call.id}
+
+        async def receive() -> Message:
+            return unread.pop() if unread else await asyncio.Future["Message"]()
+
+        async def send(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                reply["status"] = message["status"]
+                kind: bytes = dict(message["headers"]).get(b"content-type", b"")
+                if kind.startswith(b"text/event-stream"):
+                    reply["more"] = True
+                    pipe.send(reply)
+            elif "more" not in reply:
+                pipe.send({**reply, "body": Raw(message.get("body") or b"null")})
+            elif text := message.get("body", b"").decode():
+                pipe.send({"type": "chunk", "id": call.id, "text": text})
+                await pipe.wait_for_room()
+
+        try:
+            await self._app(_scope_of(call), receive, send)
+        except Exception as error:
+            if "status" not in reply:
+                self.refuse(call.id, 500, type(error).__name__, str(error))
+        if "more" in reply:
+            pipe.send({"type": "chunk", "id": call.id, "done": True})
+
+
+def _scope_of(call: Call) -> dict[str, Any]:
+    path, _, query = (PREFIX + call.path).partition("?")
+    return {
+        "type": "http",
+        "method": call.method,
+        "path": unquote(path),
+        "raw_path": path.encode(),
+        "query_string": query.encode(),
+        "headers": [(name.lower().encode(), text.encode()) for name, text in call.headers.items()],
+    }

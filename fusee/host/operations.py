@@ -1,0 +1,128 @@
+"""Call the program's operations on a run's `Context`."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from fusee.base.durations import instant
+from fusee.base.names import check_name
+from fusee.host import messages
+from fusee.host.attempts import OPERATION, hosted_start, hosted_step
+from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_changes, value_of
+from fusee.sdk.queues import with_queue
+from fusee.sdk.step import NO_OPTIONS, make_options, remote_step, spec_of
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+    from fusee.host.attempts import Closures
+    from fusee.sdk.activation import Activation
+    from fusee.sdk.context import Context
+    from fusee.sdk.op import Op
+    from fusee.sdk.ops.children import Child
+    from fusee.sdk.step import StepSpec
+    from fusee.sdk.workflow import Workflow
+
+_LOCAL = spec_of(hosted_step)
+_NOT_GIVEN = (None,) * 6
+
+
+@lru_cache(maxsize=1024)
+def _remote(name: str, pool: str) -> StepSpec:
+    return spec_of(remote_step[Any, Any](name, pool=pool))
+
+
+class Operations:
+    """Calls the operations of one loaded run."""
+
+    def __init__(
+        self,
+        context: Context,
+        activation: Activation,
+        closures: Closures,
+        workflow_named: Callable[[str], Workflow[Any, Any]],
+    ) -> None:
+        self._context = context
+        self._activation = activation
+        self._closures = closures
+        self._workflow_named = workflow_named
+        self._children: dict[int, Child[Any]] = {}
+
+    def call(self, command: messages.Operation) -> Op[Any]:
+        """Return the handle of an operation. Raises what the same call raises in Python."""
+        context = self._context
+        match command:
+            case messages.Step() | messages.AwaitCompletion():
+                token = OPERATION.set((self._closures, command.id))
+                try:
+                    is_step = isinstance(command, messages.Step)
+                    return self._step(command) if is_step else self._completion(command)
+                finally:
+                    OPERATION.reset(token)
+            case messages.Sleep() if command.until is not None:
+                return context.sleep_until(instant(command.until), name=command.name)
+            case messages.Sleep():
+                return context.sleep(command.duration, name=command.name)
+            case messages.Wait():
+                return context.wait_for(command.name, timeout=command.timeout, default=ABSENT)
+            case messages.StartChild():
+                child = self._children[command.id] = self._child(command)
+                return child
+            case _:
+                return self._message(command)
+
+    def _step(self, step: Any) -> Op[Any]:
+        name, options = check_name(step.name, what="step name"), NO_OPTIONS
+        given = step.retry, step.timeout, step.read_only, step.on_cancel
+        if (*given, step.heartbeat, step.limits) != _NOT_GIVEN:
+            limits = msgspec.convert(step.limits or [], list[messages.LimitFields])
+            options = make_options(
+                None,
+                retry_of(step.retry),
+                *given[1:],
+                heartbeat=step.heartbeat,
+                limit=[limit_of(one) for one in limits],
+            )
+        if step.pool is None:
+            return self._activation.call_step(_LOCAL, name, arguments_of(step.input), {}, options)
+        spec = _remote(name, step.pool)
+        return self._activation.call_step(spec, name, (value_of(step.input),), {}, options)
+
+    def _completion(self, command: Any) -> Op[Any]:
+        return self._context.options(retry=retry_of(command.retry)).await_completion(
+            command.name, Any, hosted_start, timeout=command.timeout, heartbeat=command.heartbeat
+        )
+
+    def _child(self, command: messages.StartChild) -> Child[Any]:
+        fields = msgspec.convert(command.options or {}, messages.ChildFields)
+        options = msgspec.structs.asdict(fields)
+        options["search"] = None if fields.search is None else search_changes(fields.search)
+        key = options.pop("queue_key")
+        context = self._context.options(**options)
+        if key is not None:  # In Python, the key belongs to a `Queue`, which has the bounds too.
+            given = context._child_options  # pyright: ignore[reportPrivateUsage]
+            keyed = msgspec.structs.replace(given, run=with_queue(given.run, None, key=key))
+            context._child_options = keyed  # pyright: ignore[reportPrivateUsage]
+        workflow = self._workflow_named(command.workflow)
+        if command.existing:
+            return context.get_child(workflow, command.workflow_id)
+        return context.child(workflow, command.workflow_id, *arguments_of(command.input))
+
+    def _message(self, command: messages.Operation) -> Op[Any]:
+        if isinstance(command, messages.ChildStarted):
+            return self._child_of(command.child).started()
+        if isinstance(command, messages.CancelRun):
+            return self._context.external(command.workflow_id).cancel(command.reason)
+        assert isinstance(command, messages.Send), command
+        if command.child is not None:
+            return self._child_of(command.child).signal(command.name, value_of(command.value))
+        target = self._context.external(command.workflow_id)
+        return target.signal(command.name, value_of(command.value))
+
+    def _child_of(self, operation: int) -> Child[Any]:
+        if operation not in self._children:
+            raise ValueError("that child does not exist, because its call was refused")
+        return self._children[operation]

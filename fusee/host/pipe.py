@@ -1,0 +1,201 @@
+"""The pipes to the program.
+
+A turn is synchronous, so `answer` blocks the loop, and keeps other messages for later. It writes
+while it reads, so neither side can wait for the other for ever.
+
+If the program is gone or breaks the protocol, the process ends at once, as in a crash. Any orderly
+close could record something that the program has not decided.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import select
+import time
+from collections import deque
+from contextlib import suppress
+from contextvars import Context
+from typing import TYPE_CHECKING, NoReturn
+
+import msgspec
+
+from fusee.base.limits import MIB
+from fusee.host.messages import AnyMessage, Commands, Error
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+LINE_BYTES_MAX = 64 * MIB
+_UNREAD_BYTES_MAX = 1024 * MIB
+"""The most that the program may send while a turn waits for its answer."""
+_UNSENT_BYTES_ENOUGH = MIB
+"""Above this, the events of streams wait for the program to read."""
+_READ_BYTES = 64 * 1024
+_LAST_WORDS_S = 1.0
+
+_encode = msgspec.json.Encoder().encode
+_decode: Callable[[bytes], AnyMessage] = msgspec.json.Decoder(AnyMessage).decode
+
+
+class Pipe:
+    """Reads and writes the lines of the protocol."""
+
+    def __init__(self, input_fd: int, output_fd: int, loop: asyncio.AbstractEventLoop) -> None:
+        self._input, self._output, self.loop = input_fd, output_fd, loop
+        os.set_blocking(input_fd, False)
+        os.set_blocking(output_fd, False)
+        self._partial = bytearray()
+        self._unread: deque[bytes] = deque()
+        self._messages: deque[AnyMessage] = deque()
+        self._answers: deque[Commands] = deque()
+        self._unsent = bytearray()
+        self._has_room = asyncio.Event()
+        self._is_scheduled = self._awaits_room = False
+        self._context = Context()
+        """Callbacks must not inherit the variables of the run whose turn has scheduled them."""
+        self._on_message: Callable[[AnyMessage], None]
+
+    # ------------------------------------------------------------ writing
+
+    def send(self, message: object) -> None:
+        """Send a message, in one write with all others of this iteration of the loop."""
+        self._add(message)
+        self._schedule()
+
+    def _add(self, message: object) -> None:
+        self._unsent += _encode(message).replace(b"\n", b" ")  # A payload may have white space.
+        self._unsent += b"\n"
+
+    def _schedule(self) -> None:
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            self.loop.call_soon(self._work, context=self._context)
+
+    def _write(self) -> None:
+        try:
+            del self._unsent[: os.write(self._output, self._unsent)]
+        except BlockingIOError:
+            pass
+        except OSError:
+            os._exit(1)
+
+    async def wait_for_room(self) -> None:
+        """Wait until the program has read most of what was sent."""
+        while len(self._unsent) > _UNSENT_BYTES_ENOUGH:
+            self._has_room.clear()
+            await self._has_room.wait()
+
+    def send_last(self, message: object) -> None:
+        """Send a message before the process ends. Give up if the program does not read."""
+        self._add(message)
+        until_s = time.monotonic() + _LAST_WORDS_S
+        while self._unsent and select.select((), (self._output,), (), _LAST_WORDS_S)[1]:
+            self._write()
+            if time.monotonic() > until_s:
+                break
+
+    def fail(self, kind: str, text: str) -> NoReturn:
+        """Tell the program and the log why the host cannot go on, and end the process."""
+        with suppress(OSError):
+            os.write(2, f"fusee host: {text}\n".encode(errors="backslashreplace"))
+        self.send_last({"type": "fatal", "error": Error(kind, text)})
+        os._exit(1)
+
+    def refuse(self, what: str) -> NoReturn:
+        """End the process, because the program has broken the protocol."""
+        self.fail("ProtocolError", f"the program has sent {what}; see docs/host-protocol.md")
+
+    # ------------------------------------------------------------ reading
+
+    def first_line(self) -> bytes:
+        """Wait for the first message, and return it undecoded: its protocol may be another."""
+        while not self._unread:
+            self._wait()
+        return self._unread.popleft()
+
+    def listen(self, on_message: Callable[[AnyMessage], None]) -> None:
+        """Pass on each message that answers no turn."""
+        self._on_message = on_message
+        self.loop.add_reader(self._input, self._on_readable)
+        self._schedule()
+
+    def ask(self, turn: object) -> None:
+        """Send a turn. The caller must take its `answer`."""
+        self._add(turn)
+
+    def answer(self, run: int) -> Commands:
+        """Block until the program has answered the oldest turn."""
+        read_bytes = 0
+        while not self._answers:
+            read_bytes += self._wait()
+            self._parse()
+            if read_bytes > _UNREAD_BYTES_MAX:
+                self.refuse(f"over {_UNREAD_BYTES_MAX // MIB} MiB without answering a turn")
+        answer = self._answers.popleft()
+        if answer.run != run:
+            self.refuse(f"commands of run {answer.run} in a turn of run {run}")
+        if self._messages or self._unsent:
+            self._schedule()
+        return answer
+
+    def _wait(self) -> int:
+        if self._unsent:
+            self._write()
+        writers = (self._output,) if self._unsent else ()
+        return self._read() if select.select((self._input,), writers, ())[0] else 0
+
+    def _read(self) -> int:
+        try:
+            data = os.read(self._input, _READ_BYTES)
+        except BlockingIOError:
+            return 0
+        except OSError:
+            data = b""
+        if not data:
+            os._exit(1)
+        first, *lines = data.split(b"\n")
+        self._partial += first
+        if len(self._partial) > LINE_BYTES_MAX:
+            self.refuse(f"a message of over {LINE_BYTES_MAX // MIB} MiB")
+        if lines:
+            self._unread.append(bytes(self._partial))
+            self._partial = bytearray(lines.pop())
+            self._unread += lines
+        return len(data)
+
+    def _parse(self) -> None:
+        while self._unread:
+            try:
+                message = _decode(self._unread.popleft())
+            except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+                self.refuse(f"a malformed message ({error})")
+            if type(message) is Commands:
+                self._answers.append(message)
+            else:
+                self._messages.append(message)
+
+    def _on_readable(self) -> None:
+        self._read()
+        self._work()
+
+    def _work(self) -> None:
+        self._is_scheduled = True  # What a message causes is written below.
+        self._parse()
+        if self._answers:
+            self.refuse("commands outside a turn")
+        try:
+            while self._messages:
+                self._on_message(self._messages.popleft())
+        except Exception as error:
+            self.fail(type(error).__name__, f"a message could not be handled: {error}")
+        self._is_scheduled = False
+        if self._unsent:
+            self._write()
+        if self._awaits_room != bool(self._unsent):
+            self._awaits_room = not self._awaits_room
+            if self._awaits_room:
+                self.loop.add_writer(self._output, self._work)
+            else:
+                self.loop.remove_writer(self._output)
+        self._has_room.set()

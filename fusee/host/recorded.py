@@ -1,0 +1,94 @@
+"""What the program reads within a turn, where it cannot ask: drawn values, and patches.
+
+The program draws new values itself and reports them. For a replay, the host sends the recorded ones
+ahead, and the journal machine then checks each call as usual.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import TYPE_CHECKING, Any
+from uuid import UUID
+
+from fusee.base.format_levels import FormatLevel
+from fusee.host.messages import Now, Random
+from fusee.record.kinds import SCHEDULED_BUFFERED, Drawn, OpKind, Scheduled
+from fusee.sdk.ops.patches import is_past_journal
+
+if TYPE_CHECKING:
+    from fusee.host.messages import Uuid
+    from fusee.journal.history import History
+    from fusee.sdk.activation import Activation
+
+_RANDOM_BITS = 53
+_UNUSED_BITS = 64 - _RANDOM_BITS
+
+
+def recorded_draws(history: History | None) -> dict[str, list[Any]]:
+    """Return the times, random numbers and UUIDs of a journal, each in the order of their calls."""
+    draws: dict[str, list[Any]] = {}
+    for record in () if history is None else history.scheduled.values():
+        if isinstance(record, Drawn):
+            number = int.from_bytes(record.value, "big")
+            if record.op == OpKind.NOW:
+                draws.setdefault("now", []).append(number)
+            elif record.op == OpKind.RANDOM:
+                draws.setdefault("random", []).append((number >> _UNUSED_BITS) / 2**_RANDOM_BITS)
+            else:
+                draws.setdefault("uuid", []).append(str(UUID(int=number, version=4)))
+    return draws
+
+
+def record_draw(activation: Activation, command: Now | Random | Uuid) -> None:
+    """Record a value that the code has drawn, or compare the call with the journal."""
+    if isinstance(command, Now):
+        kind, data = OpKind.NOW, command.value.to_bytes(8, "big")
+    elif isinstance(command, Random):
+        number = int(command.value * 2**_RANDOM_BITS)
+        if number != command.value * 2**_RANDOM_BITS:
+            raise ValueError(f"a random number must be a multiple of 2 ** -{_RANDOM_BITS}")
+        kind, data = OpKind.RANDOM, (number << _UNUSED_BITS).to_bytes(8, "big")
+    else:
+        kind, data = OpKind.UUID, UUID(command.value).bytes
+        if str(UUID(bytes=data, version=4)) != command.value:
+            raise ValueError("a UUID must have version 4, and be in lower case")
+    machine = activation.machine
+    drawn = activation.immediate(Drawn(machine.next_position, kind, machine.now_us, data))
+    if drawn is not None and kind is OpKind.NOW:
+        machine.now_us = max(machine.now_us, int.from_bytes(drawn.value, "big"))
+
+
+class TurnPatches:
+    """Finds the patches that each turn of a replay has recorded.
+
+    A turn gets one answer for each patch. Where Python would change its answer after the journal's
+    last call, the program keeps the old branch until its next turn. Later replays do the same,
+    because no marker is recorded.
+    """
+
+    def __init__(self, history: History | None) -> None:
+        markers = () if history is None else history.patches.items()
+        self._ahead = deque(sorted((turn, position, name) for (position, name), turn in markers))
+        self._reached: list[tuple[int, int, str]] = []
+
+    def applied(self, activation: Activation) -> list[str] | None:
+        """Return the patches that apply in the next turn, or None if all do."""
+        machine = activation.machine
+        history, position = machine.history, machine.next_position
+        if history is not None and (self._ahead or self._reached):
+            turn = history.delivery_count - len(history.deliveries) + _buffered_next(history)
+            while self._ahead and self._ahead[0][0] <= turn:
+                self._reached.append(self._ahead.popleft())
+            self._reached = [marker for marker in self._reached if marker[1] >= position]
+        if is_past_journal(activation) and activation.services.group_level() >= FormatLevel.RESETS:
+            return None
+        return [name for _, _, name in self._reached]
+
+
+def _buffered_next(history: History) -> int:
+    """Count the next outcomes that belong to this turn: signals that a registration has taken."""
+    for number, delivery in enumerate(history.deliveries):
+        call = history.scheduled.get(delivery.position)
+        if not (isinstance(call, Scheduled) and call.flags & SCHEDULED_BUFFERED):
+            return number
+    return len(history.deliveries)

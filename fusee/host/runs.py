@@ -1,0 +1,341 @@
+"""The proxy of a workflow's code. It runs on the run's own loop, like any workflow.
+
+Whatever wakes the proxy becomes an event for the program, whose commands are applied before the
+engine's turn ends. One turn of the engine may hold several such exchanges. Events wait until all
+earlier commands are applied, so the journal has the calls in the order in which the code made them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import weakref
+from collections import deque
+from functools import partial
+from itertools import count
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.errors import FuseeError, ReadOnlyViolation, Reject
+from fusee.engine.lifecycle import hold
+from fusee.engine.program import RunOutcome
+from fusee.engine.run_state import Hold
+from fusee.host import messages
+from fusee.host.attempts import Closures
+from fusee.host.operations import Operations
+from fusee.host.recorded import TurnPatches, record_draw, recorded_draws
+from fusee.host.values import (
+    ABSENT,
+    arguments_of,
+    error_of,
+    exception_of,
+    raw_of,
+    search_changes,
+    value_of,
+)
+from fusee.journal.texts import CodeAction, missing_patch
+from fusee.loop.evict import Evicted
+from fusee.record.failure.recorded import text_of
+from fusee.record.kinds import Status
+from fusee.sdk.streams import Stream
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    from fusee.engine.core import Core
+    from fusee.host.attempts import Attempts
+    from fusee.host.pipe import Pipe
+    from fusee.sdk.context import Context
+    from fusee.sdk.op import Op
+    from fusee.sdk.workflow import Workflow
+
+Event = dict[str, Any]
+_MAIN = 0
+"""The number of the workflow's own function among its handlers."""
+_REFUSALS = (FuseeError, ValueError, TypeError, OverflowError)
+
+
+class Runs:
+    """The runs whose code the program has loaded."""
+
+    def __init__(
+        self, pipe: Pipe, attempts: Attempts, workflow_named: Callable[[str], Workflow[Any, Any]]
+    ) -> None:
+        self.pipe = pipe
+        self.attempts = attempts
+        self.workflow_named = workflow_named
+        self.numbers = count(1)
+        self.loaded: dict[int, HostedRun] = {}
+
+    def hold_stray(self, core: Core, message: messages.Stray) -> None:
+        """Hold a run whose code has called its context outside a turn (J-7)."""
+        if (hosted := self.loaded.get(message.run)) is None:
+            return
+        run = hosted.activation.run_state
+        if run.program is hosted.activation and run.is_open:
+            where = f" at {message.site}" if message.site else ""
+            text = (
+                f"run {run.key} is held: its code called ctx{where} outside a turn, so it has"
+                " awaited something that is no operation, such as a request or a timer; move that"
+                " into a step"
+            )
+            hold(core, run, Hold("nondeterminism", text))
+
+
+class _HandlerError(Exception):
+    """The error of a query's handler. Its caller sees only the `repr`."""
+
+    def __repr__(self) -> str:
+        return str(self)
+
+
+class HostedRun:
+    """One load of a run's code in the program."""
+
+    def __init__(self, runs: Runs, context: Context) -> None:
+        self._runs = runs
+        self._pipe = runs.pipe
+        self._context = context
+        self.activation = activation = context._activation  # pyright: ignore[reportPrivateUsage]
+        self._number = next(runs.numbers)
+        self._closures: Closures | None = Closures(runs.attempts, self._number)
+        self._operations: Operations | None = Operations(
+            context, activation, self._closures, runs.workflow_named
+        )
+        self._patches = TurnPatches(activation.machine.history)
+        self._pending: dict[int, Op[Any]] = {}
+        self._events: deque[Event] = deque()
+        self._is_applying = False
+        self._site = ""
+        self._handlers = count(_MAIN + 1)
+        self._ends: dict[int, messages.Handled | messages.End | None] = {_MAIN: None}
+        """For the workflow and each running handler: how it has ended, once it has."""
+        self._wakeups: dict[int, asyncio.Future[None]] = {}
+        runs.loaded[self._number] = activation._keep(self)  # pyright: ignore[reportPrivateUsage]
+        activation.machine.locate = lambda: self._site
+
+    def close(self) -> None:
+        """Have the program drop the code, as soon as no attempt can need its functions."""
+        del self._runs.loaded[self._number]
+        self.activation.machine.locate = str
+        evict = {"type": "evict", "run": self._number}
+        if self.activation.run_state.in_flight:
+            send = self._pipe.loop.call_soon_threadsafe
+            weakref.finalize(self._closures, send, self._pipe.send, evict).atexit = False
+        else:
+            self._pipe.send(evict)
+        self._closures = self._operations = None
+        self._pending.clear()
+
+    # ------------------------------------------------------------ the workflow and its handlers
+
+    async def run(self, given: Any) -> Any:
+        """Run the workflow, and end as it does."""
+        info = self._context.info
+        begin: Event = {
+            "type": "begin",
+            "id": info.id,
+            "ordinal": info.ordinal,
+            "workflow": info.workflow,
+            "version": info.version,
+            "headers": self._context.headers,
+            "recorded": recorded_draws(self.activation.machine.history),
+        }
+        if given is not ABSENT:
+            begin["input"] = raw_of(given)
+        self._turn(begin)
+        end = await self._end_of(_MAIN, {"type": "cancel"})
+        self._site = end.site
+        if isinstance(end, messages.Return):
+            return value_of(end.value)
+        if isinstance(end, messages.Continue):
+            return self._context.continue_as_new(*arguments_of(end.input), version=end.version)
+        if isinstance(end, messages.Fail):
+            error = exception_of(end.error)
+            if end.hold:
+                vars(error)["holds"] = True
+            raise error
+        raise asyncio.CancelledError
+
+    async def _end_of(self, handler: int, cancel: Event) -> Any:
+        """Wait for the end of the workflow or a handler, and pass on each cancellation."""
+        while self._ends[handler] is None:
+            wakeup = self._wakeups[handler] = self.activation.loop.create_future()
+            try:
+                await wakeup
+            except asyncio.CancelledError as cancelled:
+                if self._ends[handler] is None:
+                    self._turn({**cancel, "reason": text_of(cancelled)})
+        self._wakeups.pop(handler, None)
+        return self._ends.pop(handler)
+
+    def _note_end(self, handler: int, end: messages.Handled | messages.End) -> None:
+        if self._ends.get(handler, end) is not None:
+            self._pipe.refuse(f"a second end of a workflow or a handler in run {self._number}")
+        self._ends[handler] = end
+        wakeup = self._wakeups.get(handler)
+        if wakeup is not None and not wakeup.done():
+            wakeup.set_result(None)
+
+    def _start_handler(self, kind: str, name: str, value: Any) -> int:
+        handler = next(self._handlers)
+        self._ends[handler] = None
+        self._turn({"type": kind, "name": name, "value": raw_of(value), "handler": handler})
+        return handler
+
+    async def _result_of(self, handler: int) -> Any:
+        end = await self._end_of(handler, {"type": "cancel_handler", "handler": handler})
+        if end.cancelled:
+            raise asyncio.CancelledError
+        if end.error is not None:
+            raise exception_of(end.error)
+        return value_of(end.value)
+
+    def _on_signal(self, name: str, value: Any) -> Awaitable[Any]:
+        return self._result_of(self._start_handler("signal", name, value))
+
+    async def _on_update(self, name: str, value: Any) -> Any:
+        return await self._result_of(self._start_handler("update", name, value))
+
+    def _read(self, kind: str, name: str, value: Any = None) -> Any:
+        """Have the program answer a query, or validate an update."""
+        match self._exchange({"type": kind, "name": name, "value": raw_of(value)}):
+            case [messages.Answer(error=messages.Error() as error)]:
+                if kind == "validate":
+                    raise Reject(error.message)
+                raise _HandlerError(f"{error.type}: {error.message}")
+            case [messages.Answer() as answer]:
+                return value_of(answer.value)
+            case _:
+                self.activation.queries.spoiled = True
+                raise ReadOnlyViolation(
+                    f"{name!r} called ctx, but it may only read the run's state"
+                )
+
+    # ------------------------------------------------------------ turns
+
+    def _exchange(self, event: Event) -> list[messages.AnyCommand]:
+        activation = self.activation
+        machine = activation.machine
+        now_us = max(activation.services.now_us(), machine.now_us)
+        turn: Event = {"type": "turn", "run": self._number, "now": now_us, "event": event}
+        if machine.history is not None:
+            turn["replaying"] = True
+        if (patches := self._patches.applied(activation)) is not None:
+            turn["patches"] = patches
+        if machine.has_enough:
+            turn["should_continue"] = True
+        self._pipe.ask(turn)
+        return self._pipe.answer(self._number).commands
+
+    def _is_stopped(self) -> bool:
+        """Return whether the run is being held or is leaving memory."""
+        activation = self.activation
+        is_held = activation.ending is not None and bool(activation.ending.hold)
+        return is_held or activation.loop.evicting or activation.machine.mismatch is not None
+
+    def _turn(self, event: Event) -> None:
+        self._events.append(event)
+        if self._is_applying:
+            return
+        self._is_applying = True
+        try:
+            while self._events and not self._is_stopped():
+                self._apply_all(self._exchange(self._events.popleft()))
+        except Evicted:
+            pass  # A call has contradicted the journal, and the engine holds the run.
+        finally:
+            self._is_applying = False
+
+    def _apply_all(self, commands: list[messages.AnyCommand]) -> None:
+        # The next run's input is fixed already, so it must inherit the buffered signals (CN-6).
+        continues = any(type(command) is messages.Continue for command in commands)
+        for command in commands:
+            self._site = command.site
+            if self._is_stopped():
+                return
+            if isinstance(command, messages.Operation):
+                self._call(command)
+            elif not (continues and type(command) is messages.OnSignal):
+                try:
+                    self._apply(command)
+                except _REFUSALS as error:
+                    what = f"a call that is refused ({text_of(error)})"
+                    called = CodeAction("has made", what, command.site)
+                    self.activation.ending = RunOutcome(Status.FAILED, b"", called, "refused-call")
+
+    def _call(self, command: messages.Operation) -> None:
+        assert self._operations is not None, "an evicted run takes no turn"
+        if command.id in self._pending:
+            self._pipe.refuse(f"two operations with the ID {command.id}")
+        try:
+            op = self._pending[command.id] = self._operations.call(command)
+        except _REFUSALS as error:
+            self._events.append({"type": "result", "id": command.id, "error": error_of(error)})
+        else:
+            op.add_done_callback(partial(self._on_done, command.id))
+
+    def _on_done(self, operation: int, op: Op[Any]) -> None:
+        error = None if op.cancelled() else op.exception()
+        if self._pending.pop(operation, None) is None:
+            return
+        event: Event = {"type": "result", "id": operation}
+        if error is not None:
+            event["error"] = error_of(error)
+        elif (value := op.result()) is ABSENT:
+            event["timed_out"] = True
+        else:
+            event["value"] = raw_of(value)
+        self._turn(event)
+
+    def _apply(self, command: messages.AnyCommand) -> None:
+        """Apply a command that gets no result."""
+        match command:
+            case messages.Return() | messages.Fail() | messages.Cancelled() | messages.Continue():
+                self._note_end(_MAIN, command)
+            case messages.Cancel():
+                if (op := self._pending.pop(command.id, None)) is not None:
+                    op.cancel(command.reason or None)
+            case messages.Handled() if command.handler != _MAIN:
+                self._note_end(command.handler, command)
+            case messages.Now() | messages.Random() | messages.Uuid():
+                record_draw(self.activation, command)
+            case messages.Patched():
+                self._patch(command)
+            case messages.OnSignal() | messages.OnQuery() | messages.OnUpdate():
+                self._register(command)
+            case _:
+                self._describe(command)
+
+    def _patch(self, command: messages.Patched) -> None:
+        machine = self.activation.machine
+        if command.value:
+            self._context.patched(command.name)
+        elif command.retired:
+            position = machine.next_position
+            machine.mismatch = missing_patch(machine.facts, position, command.name, command.site)
+
+    def _register(self, command: messages.OnSignal | messages.OnQuery | messages.OnUpdate) -> None:
+        context, name = self._context, command.name
+        if isinstance(command, messages.OnSignal):
+            context.on_signal(name)(partial(self._on_signal, name))
+        elif isinstance(command, messages.OnQuery):
+            context.on_query(name)(partial(self._read, "query", name))
+        else:
+            handler = context.on_update(name)(partial(self._on_update, name))
+            if command.validates:
+                handler.validator(partial(self._read, "validate", name))
+
+    def _describe(self, command: messages.AnyCommand) -> None:
+        context = self._context
+        match command:
+            case messages.SetSearch():
+                context.set_search(*search_changes(command.attributes))
+            case messages.WriteItem():
+                Stream[Any](command.stream).write_sync(value_of(command.value))
+            case messages.SetStatus():
+                context.set_status_text(command.text)
+            case messages.Log():
+                getattr(context.log, command.level)("%s", command.text)
+            case messages.DeferUpdates():
+                context.defer_updates()
+            case _:
+                self._pipe.refuse(f"the command {command.__struct_config__.tag!r} out of place")

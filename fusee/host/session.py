@@ -1,0 +1,249 @@
+"""The life of a host: the handshake, opening the engine, routing messages, and closing."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import signal
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from fusee.base.durations import seconds, to_us
+from fusee.base.errors import ConfigError, FuseeError, KeyMissing
+from fusee.base.logging import logger
+from fusee.base.version import __version__
+from fusee.embed.arguments import cluster_of, is_server_url, resolve_cipher, resolve_config
+from fusee.embed.engine import Engine, backend_opener
+from fusee.host import messages
+from fusee.host.attempts import Attempts
+from fusee.host.pipe import Pipe
+from fusee.host.time_skipping import SkippingClock
+from fusee.host.values import limit_of, queue_of
+from fusee.host.workflows import define
+from fusee.io.encryption.keys import read_key_file
+from fusee.io.host.environment import Environment
+from fusee.record.failure.recorded import text_of
+from fusee.runtime.backends.standalone import OpenProgress
+from fusee.runtime.config import MEMORY
+from fusee.runtime.config_loader import load_config
+from fusee.sdk.registry import Registry
+from fusee.web import require_installed
+
+if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
+    from fusee.runtime.config import EngineConfig
+    from fusee.runtime.lifecycle import Runtime
+    from fusee.sdk.workflow import Workflow
+
+LOGGER = logger("fusee")
+_CHECK_S = 0.2
+"""How often the host looks whether its engine has stopped."""
+_NEVER_S = 1e12
+
+
+class _Version(msgspec.Struct):
+    protocol: int
+
+
+def serve() -> None:
+    """Serve the parent process on the standard input and output, and then end this process."""
+    for number in (signal.SIGINT, signal.SIGTERM):  # A terminal or a supervisor signals both.
+        signal.signal(number, signal.SIG_IGN)
+    output = os.dup(1)
+    os.dup2(2, 1)  # What a library prints must not reach the program.
+    asyncio.run(_serve(0, output))
+
+
+async def _serve(input_fd: int, output_fd: int) -> None:
+    pipe = Pipe(input_fd, output_fd, asyncio.get_running_loop())
+    pipe.ask({"type": "hello", "protocol": messages.PROTOCOL, "version": __version__})
+    opening = _read_open(pipe)
+    try:
+        attempts = Attempts(pipe, opening.clock)
+        if opening.replay is None:
+            await Session(pipe, attempts, opening).run()
+            last: dict[str, Any] = {"type": "closed"}
+        else:
+            _, workflows = define(pipe, attempts, opening.workflows or ())
+            last = _replay(Path(opening.replay), workflows, _config_of(opening))
+    except (FuseeError, OSError, ValueError, TypeError) as error:
+        pipe.fail(type(error).__name__, text_of(error))
+    pipe.send_last(last)
+    os._exit(0)  # The proxy of a step that was cut off would wait for the program for ever.
+
+
+def _read_open(pipe: Pipe) -> messages.Open:
+    line = pipe.first_line()
+    try:
+        protocol = msgspec.json.decode(line, type=_Version).protocol
+        if protocol != messages.PROTOCOL:
+            pipe.fail(
+                "ProtocolError",
+                f"the SDK speaks version {protocol} of the host protocol, and Fusee {__version__}"
+                f" speaks version {messages.PROTOCOL}; upgrade the older of the two",
+            )
+        return msgspec.json.decode(line, type=messages.Open)
+    except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
+        pipe.refuse(f"a first message that is no valid `open` ({error})")
+
+
+def _config_of(opening: messages.Open) -> EngineConfig:
+    """Return the settings. As in `Engine.open`, a directory alone turns off file and variables."""
+    settings = {**opening.settings, **({} if opening.dir is None else {"dir": opening.dir})}
+    if opening.dir is not None and opening.config is None:
+        loaded = load_config(os.devnull, {}, overrides=settings)
+    else:
+        loaded = load_config(opening.config, overrides=settings)
+    for warning in loaded.warnings:
+        LOGGER.warning("%s", warning)
+    if not is_server_url(loaded.config):
+        cluster_of(loaded)  # Its error names where the wrong setting is.
+    return loaded.config
+
+
+def _replay(
+    directory: Path, workflows: list[Workflow[Any, Any]], config: EngineConfig
+) -> dict[str, Any]:
+    from fusee.offline.directory import check_directory  # Only tests replay.
+    from fusee.testing.replay.worker import replay_directory
+
+    check_directory(directory)
+    key_file = config.encryption_key_file
+    found = replay_directory(directory, workflows, read_key_file(key_file) if key_file else [])
+    if key_id := found.missing_key:
+        advice = "set encryption_key_file, or export the runs with --decrypt"
+        raise KeyMissing(f"{directory} has runs encrypted with key {key_id}; {advice}", key_id)
+    return {
+        "type": "replayed",
+        "same": found.same,
+        "different": found.different,
+        "without_code": found.without_code,
+    }
+
+
+class Session:
+    """One engine, and the program that has opened it."""
+
+    def __init__(self, pipe: Pipe, attempts: Attempts, opening: messages.Open) -> None:
+        require_installed()  # The modules below need the extra `web`.
+        from fusee.host.calls import Calls
+        from fusee.web.target import EngineTarget
+
+        self._pipe = pipe
+        self._attempts = attempts
+        self._runs, workflows = define(pipe, attempts, opening.workflows or ())
+        self._clock = SkippingClock() if opening.skip_time else None
+        self._progress = OpenProgress()
+        self._engine = self._create_engine(opening, workflows)
+        # The program has the key, so `web.decrypt` does not concern it.
+        self._calls = Calls(pipe, EngineTarget(self._runtime, self._progress, decrypts=True))
+        self._close: asyncio.Future[messages.Close] = pipe.loop.create_future()
+        self._tasks: set[asyncio.Task[None]] = set()
+        attempts.runtime_of = self._opened_runtime
+
+    def _create_engine(self, opening: messages.Open, workflows: list[Workflow[Any, Any]]) -> Engine:
+        config, cluster = resolve_config(_config_of(opening), None)
+        limits, queues = map(limit_of, opening.limits), map(queue_of, opening.queues)
+        registry = Registry(workflows, list(limits), list(queues))
+        environment, cipher = Environment(is_host=True), resolve_cipher(None, config)
+        if self._clock is not None:
+            if os.fspath(config.dir) != MEMORY:
+                raise ConfigError(f"only an engine in {MEMORY!r} can skip time")
+            environment = Environment(self._clock, park_after_s=_NEVER_S, is_host=True)
+            config = replace(config, blocked_after=None)
+        if is_server_url(config):
+            from fusee.worker.backend import worker_opener  # The other modes need none of it.
+
+            opener = worker_opener(config, registry, environment, self._progress, cipher=cipher)
+        elif opening.workflows is None:
+            raise ConfigError("only the client of a server may leave out its workflows")
+        else:
+            opener = backend_opener(config, cluster, environment, self._progress)
+        return Engine(
+            opener,
+            registry,
+            config,
+            environment=environment,
+            opening=self._progress,
+            joins_group=cluster is not None,
+            cipher=cipher,
+        )
+
+    def _runtime(self) -> Runtime | None:
+        return self._engine._state.runtime  # pyright: ignore[reportPrivateUsage]
+
+    def _opened_runtime(self) -> Runtime:
+        runtime = self._runtime()
+        assert runtime is not None, "code runs only in an open engine"
+        return runtime
+
+    async def run(self) -> None:
+        """Open the engine, and serve the program until it closes it or the engine stops."""
+        engine = self._engine
+        self._pipe.listen(self._on_message)
+        entering = asyncio.ensure_future(engine.__aenter__())
+        await asyncio.wait((entering, self._close), return_when=asyncio.FIRST_COMPLETED)
+        if not entering.done():  # It may wait for its group or its server without limit.
+            entering.cancel()
+            await asyncio.wait((entering,))
+        if not entering.cancelled():
+            entering.result()
+            self._pipe.send({"type": "opened"})
+            if self._clock is not None:
+                self._start(self._clock.skip_while_awaited(engine.runtime))
+        while not self._close.done():
+            await asyncio.wait((self._close,), timeout=_CHECK_S)
+            if engine.stopped is not None:
+                kind = type(engine.stopped).__name__
+                self._pipe.fail("EngineStopped", f"{kind}: {text_of(engine.stopped)}")
+        for task in self._tasks:
+            task.cancel()
+        await engine.close(self._close.result().drain)
+        if self._calls.open:  # The close has failed them, and they are about to say so.
+            await asyncio.wait(self._calls.open.values(), timeout=_CHECK_S)
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> None:
+        task = self._pipe.loop.create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    def _on_message(self, message: messages.AnyMessage) -> None:
+        match message:
+            case messages.Finish():
+                self._attempts.finish(message)
+            case messages.Call():
+                self._calls.start(message)
+            case messages.Write():
+                self._attempts.write(message)
+            case messages.Heartbeat():
+                self._attempts.heartbeat(message)
+            case messages.Abort():
+                self._calls.abort(message.id)
+            case messages.Stray():
+                runtime = self._opened_runtime()
+                runtime.pump.guarded(partial(self._runs.hold_stray, runtime.core, message))
+                runtime.pump.wake()
+            case messages.Skip():
+                self._start(self._skip(message))
+            case messages.Close():
+                if not self._close.done():
+                    seconds(message.drain or 0)  # Refuse a bad duration before the close begins.
+                    self._close.set_result(message)
+            case _:
+                self._pipe.refuse("a second `open`")
+
+    async def _skip(self, message: messages.Skip) -> None:
+        try:
+            if self._clock is None:
+                raise ValueError("this engine was not opened with skip_time")
+            await self._clock.skip(self._engine.runtime, to_us(message.duration))
+        except (FuseeError, ValueError) as error:
+            self._calls.refuse(message.id, 400, type(error).__name__, text_of(error))
+            return
+        now_us = self._clock.wall_us()
+        self._pipe.send({"type": "reply", "id": message.id, "status": 200, "body": now_us})

@@ -1,0 +1,119 @@
+"""Convert the program's values, errors and options to Python's, and back."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+from msgspec import Raw
+
+from fusee.base.errors import RetriesExhausted, StepFailed
+from fusee.base.limits import ERROR_CHAIN_MAX
+from fusee.host.messages import Error, RetryFields
+from fusee.record.codec.payload import codec_for
+from fusee.record.failure.recorded import TRACEBACK_MARK, text_of
+from fusee.sdk.limits import Limit, RateLimit
+from fusee.sdk.ops.search import SearchKey
+from fusee.sdk.queues import Queue
+from fusee.sdk.retry import Retry
+from fusee.web.api.search_values import Search, changes_of
+
+if TYPE_CHECKING:
+    from fusee.host.messages import LimitFields, QueueFields
+    from fusee.sdk.ops.search import SearchChange
+
+_STACK, _DATA = "Stack: ", "Data: "
+_ANY = codec_for(Any, where="the value")
+
+
+class _Absent:
+    """The input of a call without an argument. It cannot be stored, so no default is recorded."""
+
+    def __repr__(self) -> str:
+        return "..."
+
+
+ABSENT: Any = _Absent()
+
+
+def value_of(raw: Raw) -> Any:
+    """Return a value of the program's. Raises `DecodeError`."""
+    return _ANY.decode(bytes(raw))
+
+
+def arguments_of(raw: Raw) -> tuple[Any, ...]:
+    """Return the arguments for an input, which may be absent. Raises `DecodeError`."""
+    return (value_of(raw),) if raw else ()
+
+
+def raw_of(value: Any) -> Raw:
+    """Return a value as the program gets it."""
+    return Raw(_ANY.encode(value) or b"null")
+
+
+def exception_of(error: Error, depth: int = 1) -> StepFailed:
+    """Return the exception that is recorded for an error. It is that of a remote step."""
+    exception = StepFailed(error.message, error.type)
+    # Unlike attributes, notes reach the command, the UI and the HTTP API.
+    if error.stack:
+        exception.add_note(_STACK + error.stack)
+    if error.data:
+        exception.add_note(_DATA + bytes(error.data).decode(errors="replace"))
+    if error.cause is not None and depth < ERROR_CHAIN_MAX:
+        exception.__cause__ = exception_of(error.cause, depth + 1)
+    return exception
+
+
+def error_of(exception: BaseException, depth: int = 1) -> Error:
+    """Return an exception as the program gets it."""
+    is_foreign = isinstance(exception, StepFailed) and exception.type
+    kind: str = vars(exception)["type"] if is_foreign else type(exception).__name__
+    error = Error(kind.rpartition(":")[2], text_of(exception))
+    for note in getattr(exception, "__notes__", ()):
+        if note.startswith(_STACK):
+            error.stack = note.removeprefix(_STACK)
+        elif note.startswith(TRACEBACK_MARK) and "/fusee/host/" not in note:
+            error.stack = error.stack or note.removeprefix(TRACEBACK_MARK)  # Of a step worker.
+        elif note.startswith(_DATA):
+            with suppress(msgspec.DecodeError):  # The record has cut it.
+                error.data = msgspec.json.decode(note.removeprefix(_DATA), type=Raw)
+    if isinstance(exception, RetriesExhausted):
+        error.data = raw_of({"attempts": exception.attempts})
+    if exception.__cause__ is not None and depth < ERROR_CHAIN_MAX:
+        error.cause = error_of(exception.__cause__, depth + 1)
+    return error
+
+
+def retry_of(given: object) -> Retry | None:
+    """Return a retry policy. The program itself decides which of its errors end the retries."""
+    if given is None:
+        return None
+    fields = msgspec.structs.asdict(msgspec.convert(given, RetryFields))
+    return Retry(**fields, when=lambda error: not getattr(error, "non_retryable", False))
+
+
+def limit_of(fields: LimitFields) -> Limit | RateLimit:
+    """Return a limit. Raises `ValueError`."""
+    limit = (
+        Limit(fields.name, fields.size)
+        if fields.per is None
+        else RateLimit(fields.name, fields.size, fields.per, burst=fields.burst)
+    )
+    return limit if fields.key is None else limit.key(fields.key)
+
+
+def queue_of(fields: QueueFields) -> Queue:
+    """Return a queue. Raises `ValueError`."""
+    return Queue(**msgspec.structs.asdict(fields))
+
+
+def search_changes(attributes: dict[str, Any]) -> list[SearchChange]:
+    """Return the changes for attributes as the HTTP API takes them. None removes one."""
+    changes: list[SearchChange] = []
+    for name, value in attributes.items():
+        if value is None:
+            changes.append(SearchKey[str](name).unset())
+        else:
+            changes += changes_of(msgspec.convert({name: value}, Search))
+    return changes
