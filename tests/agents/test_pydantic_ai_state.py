@@ -6,6 +6,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import timedelta
 
+import pydantic_ai.capabilities
 import pytest
 from pydantic import BaseModel, SecretStr
 from pydantic_ai import (
@@ -19,7 +20,6 @@ from pydantic_ai import (
 )
 from pydantic_ai.capabilities import (
     AbstractCapability,
-    CapabilityState,
     HandleDeferredToolCalls,
     Hooks,
 )
@@ -177,24 +177,29 @@ class Count:
     calls: int = 0
 
 
-@dataclass
-class Counter(AbstractCapability):
-    count = CapabilityState(Count, tool_access="copy")
-    id: str = "counter"
-
-    def get_toolset(self):
-        async def act(ctx: RunContext) -> int:
-            self.count(ctx).calls += 1
-            return self.count(ctx).calls
-
-        return FunctionToolset([act], id="counter")
+CapabilityState = getattr(pydantic_ai.capabilities, "CapabilityState", None)
+has_state = pytest.mark.skipif(CapabilityState is None, reason="this version has no such state")
 
 
+@has_state
 @in_loop
 async def test_the_state_of_a_capability_is_recorded():
+    @dataclass
+    class Counter(AbstractCapability):
+        count = CapabilityState(Count, tool_access="copy")
+        id: str = "counter"
+
+        def get_toolset(self):
+            async def act(ctx: RunContext) -> int:
+                self.count(ctx).calls += 1
+                return self.count(ctx).calls
+
+            return FunctionToolset([act], id="counter")
+
     assert await result_after_every_crash(durable(scripted(ACT, ACT), Counter())) == "got [1, 2]"
 
 
+@has_state
 @in_loop
 async def test_a_hook_that_a_tool_sets_off_cannot_change_unrecorded_state():
     class Budget(AbstractCapability):

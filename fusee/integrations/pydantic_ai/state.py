@@ -47,7 +47,10 @@ _TEXT_LIKE: Classes = (
     str, bytes, bytearray, Number, date, time, timedelta, tzinfo, UUID, PurePath, range, re.Pattern,
     pydantic.AnyUrl, ipaddress.IPv4Address, ipaddress.IPv6Address,
 )  # fmt: skip
-_GUARDED = ("_run_state", "_cancellation", "_compaction_requests")
+_GUARDED = {"_run_state", "_cancellation", "_compaction_requests"} & {
+    field.name for field in dataclasses.fields(RunContext)
+}
+"""The fields through which a hook reaches the run, as far as the installed version has them."""
 _PATH_CHARS_MAX = 400
 _PLAIN = frozenset({type(None), bool, int, str})
 
