@@ -139,6 +139,12 @@ async def headed(ctx: Context) -> str:
     return ctx.headers["tenant"]
 
 
+@workflow
+async def sharer(ctx: Context) -> str:
+    """Awaits a debounced child."""
+    return await ctx.options(debounce=0.001).child(obeys, "shared")
+
+
 @fusee.step(retry=fusee.Retry(2, initial="3650d", max="3650d"))
 async def narrate() -> None:
     await fusee.Stream[str]("story").write("once")
@@ -160,6 +166,7 @@ async def narrator(ctx: Context) -> str:
 
 WORKFLOWS = [
     headed,
+    sharer,
     obeys,
     tolerant,
     late_parent,
@@ -209,6 +216,7 @@ async def record_runs(engine):
     cancelled = await engine.start(background, "background")
     await engine.start(obeys, "hung")
     await engine.start(undecided, "undecided")
+    await engine.start(sharer, "sharer")
     narrating = await engine.start(narrator, "narrator")
     dropping = await engine.start(impatient, "dropped")
     await asyncio.sleep(1)
@@ -239,6 +247,7 @@ async def record_runs(engine):
         await asyncio.sleep(0.5)  # The second start begins the run, and the third follows it.
     acted = await engine.start(obeys, "acted")
     with fusee.acting_as("anna", reason="INC-1"):
+        await engine.queues.resume(LINE)
         await acted.signal("note", 1)
         await (await acted.reset(to=1)).pause()
     return {
@@ -252,6 +261,8 @@ async def record_runs(engine):
         "forked": ["forked"],
         "streams": ["narrator"],
         "headers": ["new", "next"],
+        "sharers": ["sharer"],
+        "audited": ["set", "resume"],
     }
 
 
@@ -354,6 +365,15 @@ async def check_runs_finish(engine, said):
         assert await finish(narrator, name) == "go"
         story = [(one.offset, one.value) async for one in engine.get(narrator, name).read("story")]
         assert story == [(1, "once"), (2, "1"), (3, "once")]
+
+    for name in said.get("sharers", ()):
+        await finish(obeys, "shared", "joint")
+        assert await engine.get(sharer, name).result() == "joint"
+
+    if "audited" in said:
+        (queue,) = await engine.queues.list()
+        assert [event.action for event in queue.control_events] == said["audited"]
+        assert (queue.control_events[-1].by, queue.control_events[-1].reason) == ("anna", "INC-1")
 
     if "namespace" in said:
         assert await engine.runtime.client.call(NamespaceRequest()) == said["namespace"]
