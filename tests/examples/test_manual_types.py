@@ -48,6 +48,9 @@ check_untyped_defs = True
 disable_error_code = empty-body
 [mypy-fusee.*]
 ignore_errors = True
+# The agent frameworks import these. They are large, and no example names their types.
+[mypy-openai.*,mcp.*,mcp_types.*]
+follow_imports = skip
 """
 MYPY_ERROR = re.compile(r"^(\w+)\.py:(\d+): error: (.*)", re.MULTILINE)
 
