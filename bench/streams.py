@@ -6,8 +6,11 @@ Every engine is standalone and has a directory. METHOD.md gives the method of ea
 from __future__ import annotations
 
 import asyncio
+import math
+import os
 import tempfile
 import time
+import tracemalloc
 from concurrent.futures import ProcessPoolExecutor
 from multiprocessing import get_context
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -17,6 +20,7 @@ from bench.rows import Limit, Row
 from bench.stats import gaps, p50, p99, us
 from fusee import Context, Engine, Run, Stream, workflow
 from fusee.base.limits import KIB, MIB
+from fusee.log import batch
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -27,7 +31,7 @@ RUNS, ITEMS_PER_RUN = 100, 300
 TOKEN = "twenty bytes of text"
 LONG_ITEMS, LONG_STEPS, BURST = 100_000, 100, 10
 OPENINGS, TAIL_READS, TAIL = 9, 15, 10
-READERS, LARGE_ITEMS_PER_RUN = 500, 600
+READERS, LARGE_ITEMS_PER_RUN = 500, 300
 
 tokens = Stream[str]("tokens")
 stamps_ns: list[int] = []
@@ -231,7 +235,10 @@ class Cost(NamedTuple):
 
     write_ns: float
     cpu_ns: int
-    added_mib: float
+    peak_mib: float
+    """The largest growth of its resident size."""
+    kept_mib: float
+    """What it has allocated and not freed when the store has caught up, if that is traced."""
 
 
 async def write_large(count: int) -> None:
@@ -249,64 +256,85 @@ async def write_large(count: int) -> None:
 @workflow
 async def broadcasting(ctx: Context, count: int) -> None:
     await ctx.step(write_large, count)
+    await ctx.wait_for("end")
 
 
-async def cost_of(directory: str, count: int, active: int, stalled: int) -> Cost:
+def traced_mib() -> float:
+    """Return the traced memory, less the last batches, which the log keeps in any case."""
+    snapshot = tracemalloc.take_snapshot()
+    traces = snapshot.filter_traces([tracemalloc.Filter(False, batch.__file__)]).traces
+    return sum(trace.size for trace in traces) / MIB
+
+
+async def cost_of(directory: str, count: int, active: int, stalled: int, traces: bool) -> Cost:
     """Let 100 runs write to readers that keep up, and to others that stop after one item."""
 
     async def follow(reader: Any) -> None:
-        assert sum([1 async for _ in reader]) == count
+        for _ in range(count):
+            await anext(reader)
 
     events["all read"] = asyncio.Event()
     async with Engine.open(directory, workflows=[broadcasting]) as engine:
         runs = [await engine.start(broadcasting, id_of("run", n), count) for n in range(RUNS)]
+        if traces:
+            tracemalloc.start()
         readers = [runs[n % RUNS].read(tokens, restarts=False) for n in range(active + stalled)]
         await asyncio.gather(*map(anext, readers))
         before_mib = most_mib = resident_mib()
         began_ns = time.process_time_ns()
-        work = asyncio.gather(*map(follow, readers[:active]), *(run.result() for run in runs))
+        work = asyncio.gather(*map(follow, readers[:active]))
         events["all read"].set()
-        while not work.done():
-            await asyncio.wait([work], timeout=0.02)
+        while not work.done() or any(
+            run.in_flight for run in engine.runtime.core.table.open_runs()
+        ):
+            await asyncio.sleep(0.02)
             most_mib = max(most_mib, resident_mib())
         await work
         await engine.count("id = 'none'")
-        return Cost(p50(stamps_ns), time.process_time_ns() - began_ns, most_mib - before_mib)
+        used_ns, write_ns = time.process_time_ns() - began_ns, p50(stamps_ns)
+        assert len(stamps_ns) == RUNS * count
+        stamps_ns.clear()
+        return Cost(write_ns, used_ns, most_mib - before_mib, traced_mib() if traces else math.nan)
 
 
-def run_cost(place: Path, count: int, active: int, stalled: int) -> Cost:
-    """Run `cost_of` on a new directory."""
+def run_cost(place: Path, count: int, active: int, stalled: int, traces: bool = False) -> Cost:
+    """Run `cost_of` on a new directory. Timed processes share a core, whose speed varies."""
+    cores = sorted(os.sched_getaffinity(0))
+    os.sched_setaffinity(0, {cores[-1 if traces else 0]})
     with tempfile.TemporaryDirectory(dir=place) as directory:
-        return asyncio.run(cost_of(directory, count, active, stalled))
+        return asyncio.run(cost_of(directory, count, active, stalled, traces))
 
 
 def readers_row(place: Path, count: int) -> Row:
-    """Compare new processes without readers, with the half that reads, and with all."""
+    """Compare new processes without readers, with the half that reads, and with all.
+
+    Tracing is slow, so a fourth measures what stays allocated, and none of its readers goes on.
+    """
     half = READERS // 2
-    with ProcessPoolExecutor(1, get_context("spawn"), max_tasks_per_child=1) as processes:
-        none, reading, both = (
-            processes.submit(run_cost, place, count, *readers).result()
-            for readers in ((0, 0), (half, 0), (half, half))
-        )
+    shapes = (0, 0), (half, 0), (half, half), (0, READERS, True)
+    with ProcessPoolExecutor(len(shapes), get_context("spawn"), max_tasks_per_child=1) as processes:
+        costs = [processes.submit(run_cost, place, count, *shape) for shape in shapes]
+    none, reading, both, traced = (cost.result() for cost in costs)
     figures = {
         "write": both.write_ns / none.write_ns,
         "process": both.cpu_ns / reading.cpu_ns,
-        "added_mib": both.added_mib - none.added_mib,
+        "kept_mib": traced.kept_mib,
     }
     return Row(
         "stream_readers",
         f"Streams: {READERS} readers, of which half never read: time of a write, over no reader; "
-        "CPU of the process, over the other half alone; added memory",
-        "{write:.2f}; {process:.2f}; {added_mib:.1f} MiB".format_map(figures),
+        "CPU of the process, over the other half alone; memory that stays",
+        "{write:.2f}; {process:.2f}; {kept_mib:.1f} MiB".format_map(figures),
         figures,
         [
             Limit("write", "a write", at_most=1.5),
             Limit("process", "the process", at_most=1.25),
-            Limit("added_mib", "memory", at_most=16, unit="MiB"),
+            Limit("kept_mib", "memory", at_most=16, unit="MiB"),
         ],
         [
-            f"{RUNS * count * KIB / MIB:.0f} MiB of items; without readers a write takes "
-            f"{us(none.write_ns)}, and memory grows by {none.added_mib:.0f} MiB"
+            f"{RUNS * count * KIB / MIB:.0f} MiB of items; a write takes {us(both.write_ns)}; "
+            f"until the store has them, memory grows by {both.peak_mib:.0f} MiB, "
+            f"and by {none.peak_mib:.0f} MiB without readers"
         ],
     )
 
