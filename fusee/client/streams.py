@@ -74,6 +74,8 @@ async def read_items(local: Dispatcher, request: ReadItemsRequest) -> ItemPage:
     core, loop = local.core, asyncio.get_running_loop()
     may_wait = request.wait_ms != 0
     until_s = loop.time() + request.wait_ms / 1000 if request.wait_ms else None
+    if request.is_latest:  # The log may have committed a newer item than the engine has heard of.
+        await local.committed(core.log.appended)
     while True:
         local.check_usable()
         try:
