@@ -255,6 +255,7 @@ class Facts:
 
     def _passes(self, run: str, record: AnyRecord) -> None:
         """Note the time of a record, and check that the run's time has not gone back."""
+        assert not isinstance(record, ItemsWritten), "`_writes` takes those"
         at_us, reset = record.at_us, self.resets.get(run)
         if isinstance(record, Started | Scheduled | Delivered | Patched) or (
             isinstance(record, Completed) and record.delivered

@@ -39,7 +39,7 @@ class StepCall:
 
     name: str
     attempt: int
-    written: list[tuple[str, str]] = field(default_factory=list)
+    written: list[tuple[str, str]] = field(default_factory=list[tuple[str, str]])
     """The stream and the value of each write that it has begun."""
 
 
@@ -138,7 +138,7 @@ class ReaderChecker:
         """Return the durable items of a stream after a cursor."""
         facts, offsets = self._ledger.facts, self._unread(replace(cursor, has_restarts=False))
         places = ((f"{cursor.workflow_id}/{run}", number) for run, number in map(place_of, offsets))
-        return [json.loads(facts.entries[run][number - 1].value) for run, number in places]
+        return [json.loads(facts.entries[run][number - 1].value or b"") for run, number in places]
 
     def on_latest(self, cursor: Cursor, known: list[str], value: str) -> None:
         """Check that a value was the newest at some time since `known` were the durable items."""
@@ -185,16 +185,17 @@ def wrong_entries(facts: Facts, calls: Sequence[StepCall]) -> Iterator[str]:
     for step in (key for key, call in facts.scheduled.items() if call.op == OpKind.STEP):
         kept = yield from _kept_items(step, by_step[step], by_name)
         outcome = facts.completed.get(step)
-        named = outcome and _CALL_NAME.search(outcome.payload)
+        named = _CALL_NAME.search(outcome.payload if outcome else b"")
         # The copy of a reset has outcomes whose items are in an earlier run.
-        call = named and by_name.pop(named[0].decode(), None)
+        call = by_name.pop(named[0].decode(), None) if named else None
         if call and sorted(kept) != sorted(call.written):
             yield f"{step} has the outcome of {_short(call)}, but keeps {_short(kept)}"
 
 
 def _wrong_code_items(facts: Facts, run: str) -> Iterator[str]:
     """Each write of the code appears once and in order, however often the code was replayed."""
-    items = [json.loads(one.value) for one in facts.entries.get(run, ()) if not one.position]
+    entries = facts.entries.get(run, ())
+    items: list[str] = [json.loads(one.value) for one in entries if one.value and not one.position]
     last_item = None if run in facts.resets else ""  # Its copied turns write nothing.
     for item in items:
         if last_item is not None and not item.startswith(f"{crc32(last_item.encode())} "):
