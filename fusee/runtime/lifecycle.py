@@ -221,6 +221,7 @@ class Runtime:
             self.loop,
             self.scheduler,
             backend.node,
+            clock=environment.clock,
             steps_in_flight=self.runner.in_flight,
             yield_gil=backend.yield_gil,
             coalescer=None if backend.node.is_instant else FlushCoalescer(environment.clock),

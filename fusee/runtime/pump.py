@@ -30,6 +30,8 @@ WRITE_TURNS = 8
 """An inline write counts as this many turns: it takes at most 300 µs, and a turn about 40."""
 COALESCE_NS = 10_000_000
 """The longest time for which flushes are put off, however many turns are ready."""
+TURNS_NS = 200_000_000
+"""If the turns of an iteration take longer than this, the next iterations take fewer (T-3)."""
 _NO_PLACE_DELAY_S = 1.0
 """The pause before a seal is retried that found its segment full."""
 
@@ -73,6 +75,7 @@ class Pump:
         scheduler: RunScheduler,
         node: EngineNode,
         *,
+        clock: Clock,
         steps_in_flight: Sized,
         yield_gil: Callable[[], None] | None,
         coalescer: FlushCoalescer | None,
@@ -95,6 +98,9 @@ class Pump:
         self._clock_look_s = clock_check_s
         self.turns_max = turns_max
         """How many turns the next iteration may take."""
+        self._turns_in_time = turns_max
+        """How many of the recent turns fit into `TURNS_NS`."""
+        self._monotonic_ns = clock.monotonic_ns
         self._after_iteration = after_iteration
         self._wakeup = scheduler.core.wakeup
         self._closed = False
@@ -161,15 +167,19 @@ class Pump:
         core, node, coalescer = self._core, self._node, self._coalescer
         scheduler = self._scheduler
         ready, timers, due = core.ready, core.timers, scheduler.parking.due
-        turns_left = self.turns_max
+        is_slow = self._turns_in_time < self.turns_max
+        turns_left = allowed = self._turns_in_time if is_slow else self.turns_max
+        monotonic_ns, took_ns = self._monotonic_ns, 0
         self._wakeup.has_answered = False
         while True:
             if timers.live or due:
                 scheduler.fire_timers(self.turns_max)
+            took_ns -= monotonic_ns()
             try:
                 turns = scheduler.run_batch(turns_left, self._yield_gil if node.busy else None)
             finally:
                 _set_running_loop(self._loop)  # Each turn leaves its run's loop current.
+            took_ns += monotonic_ns()
             # Count at least one a round: retries without a delay take no turn.
             turns_left -= turns or 1
             if core.starting:
@@ -180,7 +190,7 @@ class Pump:
             if (
                 coalescer
                 and (ready or coalescer.turns)
-                and self._should_defer_flush(coalescer, turns_left)
+                and self._should_defer_flush(coalescer, allowed - turns_left)
             ):
                 break
             flushed = node.flush()
@@ -196,6 +206,10 @@ class Pump:
             if not has_next_round or core.draining:
                 break
         self._wakeup.is_awake = False
+        if took_ns > TURNS_NS:
+            self._turns_in_time = (allowed - turns_left) * TURNS_NS // took_ns or 1
+        elif is_slow and turns_left <= 0:
+            self._turns_in_time *= 2
         if timers.live and not core.is_paused:
             self._arm_timer()
         if (
@@ -206,11 +220,11 @@ class Pump:
             self._arm_seal(self._seal_delay_s)
         self._after_iteration()
 
-    def _should_defer_flush(self, coalescer: FlushCoalescer, turns_left: int) -> bool:
+    def _should_defer_flush(self, coalescer: FlushCoalescer, turns: int) -> bool:
         """Return whether to leave this round's groups to the next flush (GN-11)."""
         can_turn = not (self._core.draining or self._core.is_paused or self._node.is_full)
         turns_ahead = len(self._core.ready) if can_turn else 0
-        return coalescer.should_defer(self.turns_max - turns_left, turns_ahead)
+        return coalescer.should_defer(turns, turns_ahead)
 
     # ------------------------------------------------------------ timers
 

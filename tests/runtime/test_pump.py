@@ -93,3 +93,31 @@ def test_the_pump_goes_on_after_a_report_that_raises(tmp_path: Path):
         return await engine.run(count_up, "after", 2)
 
     assert run_in_virtual_time(report, tmp_path, count_up) == 2
+
+
+def test_slow_turns_shorten_the_iterations_until_they_are_quick_again(tmp_path: Path):
+    clocks, turns = [], []
+
+    @workflow
+    async def ponders(ctx: Context, cost_ms: int) -> None:
+        clocks[0].now_ns += cost_ms * 1_000_000
+        turns[-1] += 1
+
+    async def turns_by_pass(engine: Engine, cost_ms: int) -> list[int]:
+        turns[:] = [0]
+        running = asyncio.gather(
+            *(engine.run(ponders, f"{cost_ms}-{n}", cost_ms) for n in range(200))
+        )
+        while not running.done():
+            await asyncio.sleep(0)
+            turns.append(0)
+        return [count for count in turns if count]
+
+    async def slow_then_quick(engine: Engine) -> tuple[list[int], list[int]]:
+        clocks.append(asyncio.get_running_loop()._virtual_clock)
+        return await turns_by_pass(engine, 100), await turns_by_pass(engine, 0)
+
+    slow, quick = run_in_virtual_time(slow_then_quick, tmp_path, ponders)
+
+    assert (slow[0], max(quick)) == (TURNS_PER_ITERATION_MAX,) * 2
+    assert max(slow[1:]) <= 6
