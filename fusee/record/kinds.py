@@ -895,6 +895,9 @@ class ItemsWritten(Record, frozen=True, tag=68):
     first: Annotated[int, msgspec.Meta(ge=0, le=1 << 32)] = 0
     """How many items the same call of the step's function has written before these."""
 
+    at_us: ClassVar[int] = 0
+    """Items are in no journal, and have no time."""
+
 
 class StepWriter(Record, frozen=True, tag=70):
     """Which call of a step's function writes its items. From format level 5 on (K-4).
