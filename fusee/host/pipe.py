@@ -21,11 +21,13 @@ from typing import TYPE_CHECKING, NoReturn
 import msgspec
 
 from fusee.base.limits import MIB
+from fusee.base.logging import logger
 from fusee.host.messages import AnyMessage, Commands, Error
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+LOGGER = logger("fusee")
 LINE_BYTES_MAX = 64 * MIB
 _UNREAD_BYTES_MAX = 1024 * MIB
 """The most that the program may send while a turn waits for its answer."""
@@ -33,6 +35,10 @@ _UNSENT_BYTES_ENOUGH = MIB
 """Above this, the events of streams wait for the program to read."""
 _READ_BYTES = 64 * 1024
 _LAST_WORDS_S = 1.0
+_BLOCKED = (
+    "the program's event loop has been blocked for %g s, and no run can go on meanwhile; move long"
+    " computations to another thread or process"
+)
 
 _encode = msgspec.json.Encoder().encode
 _decode: Callable[[bytes], AnyMessage] = msgspec.json.Decoder(AnyMessage).decode
@@ -48,12 +54,15 @@ class Pipe:
         self._partial = bytearray()
         self._unread: deque[bytes] = deque()
         self._messages: deque[AnyMessage] = deque()
-        self._answers: deque[Commands] = deque()
+        self._asked: deque[tuple[int, list[Commands]]] = deque()
+        """For each turn without an answer: its run, and the place for the answer."""
         self._unsent = bytearray()
         self._has_room = asyncio.Event()
         self._is_scheduled = self._awaits_room = False
         self._context = Context()
         """Callbacks must not inherit the variables of the run whose turn has scheduled them."""
+        self.warns_after_s: float | None = None
+        """How long the program may be silent in a turn before the log says so."""
         self._on_message: Callable[[AnyMessage], None]
 
     # ------------------------------------------------------------ writing
@@ -108,8 +117,9 @@ class Pipe:
 
     # ------------------------------------------------------------ reading
 
-    def first_line(self) -> bytes:
-        """Wait for the first message, and return it undecoded: its protocol may be another."""
+    def greet(self, hello: object) -> bytes:
+        """Send the first message, and return the program's undecoded: its protocol may differ."""
+        self._add(hello)
         while not self._unread:
             self._wait()
         return self._unread.popleft()
@@ -120,30 +130,37 @@ class Pipe:
         self.loop.add_reader(self._input, self._on_readable)
         self._schedule()
 
-    def ask(self, turn: object) -> None:
-        """Send a turn. The caller must take its `answer`."""
+    def ask(self, run: int, turn: object) -> list[Commands]:
+        """Send a turn at the next wait, and return the list that will get its answer."""
         self._add(turn)
+        place: list[Commands] = []
+        self._asked.append((run, place))
+        return place
 
-    def answer(self, run: int) -> Commands:
-        """Block until the program has answered the oldest turn."""
-        read_bytes = 0
-        while not self._answers:
-            read_bytes += self._wait()
+    def answer(self, place: list[Commands]) -> Commands:
+        """Block until the program has answered a turn."""
+        read_bytes, silence_s = 0, self.warns_after_s
+        while not place:
+            if (size := self._wait(silence_s)) is None:
+                LOGGER.warning(_BLOCKED, silence_s)
+                silence_s = None
+            read_bytes += size or 0
             self._parse()
             if read_bytes > _UNREAD_BYTES_MAX:
                 self.refuse(f"over {_UNREAD_BYTES_MAX // MIB} MiB without answering a turn")
-        answer = self._answers.popleft()
-        if answer.run != run:
-            self.refuse(f"commands of run {answer.run} in a turn of run {run}")
         if self._messages or self._unsent:
             self._schedule()
-        return answer
+        return place[0]
 
-    def _wait(self) -> int:
+    def _wait(self, timeout_s: float | None = None) -> int | None:
+        """Write and read a part. Return how many bytes were read, or None after the timeout."""
         if self._unsent:
             self._write()
         writers = (self._output,) if self._unsent else ()
-        return self._read() if select.select((self._input,), writers, ())[0] else 0
+        can_read, can_write, _ = select.select((self._input,), writers, (), timeout_s)
+        if can_read:
+            return self._read()
+        return 0 if can_write else None
 
     def _read(self) -> int:
         try:
@@ -170,10 +187,12 @@ class Pipe:
                 message = _decode(self._unread.popleft())
             except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
                 self.refuse(f"a malformed message ({error})")
-            if type(message) is Commands:
-                self._answers.append(message)
-            else:
+            if type(message) is not Commands:
                 self._messages.append(message)
+            elif self._asked and self._asked[0][0] == message.run:
+                self._asked.popleft()[1].append(message)
+            else:
+                self.refuse(f"commands for run {message.run}, whose turn it is not")
 
     def _on_readable(self) -> None:
         self._read()
@@ -182,8 +201,6 @@ class Pipe:
     def _work(self) -> None:
         self._is_scheduled = True  # What a message causes is written below.
         self._parse()
-        if self._answers:
-            self.refuse("commands outside a turn")
         try:
             while self._messages:
                 self._on_message(self._messages.popleft())

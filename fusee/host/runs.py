@@ -11,8 +11,10 @@ import asyncio
 import weakref
 from collections import deque
 from functools import partial
-from itertools import count
+from itertools import count, islice
 from typing import TYPE_CHECKING, Any
+
+from msgspec import Raw
 
 from fusee.base.errors import FuseeError, ReadOnlyViolation, Reject
 from fusee.engine.lifecycle import hold
@@ -20,6 +22,7 @@ from fusee.engine.program import RunOutcome
 from fusee.engine.run_state import Hold
 from fusee.host import messages
 from fusee.host.attempts import Closures
+from fusee.host.look_ahead import RUNS_AHEAD_MAX, next_step_result
 from fusee.host.operations import Operations
 from fusee.host.recorded import TurnPatches, record_draw, recorded_draws
 from fusee.host.values import (
@@ -64,6 +67,7 @@ class Runs:
         self.workflow_named = workflow_named
         self.numbers = count(1)
         self.loaded: dict[int, HostedRun] = {}
+        self.by_program: dict[object, HostedRun] = {}
 
     def hold_stray(self, core: Core, message: messages.Stray) -> None:
         """Hold a run whose code has called its context outside a turn (J-7)."""
@@ -102,6 +106,13 @@ class HostedRun:
         )
         self._patches = TurnPatches(activation.machine.history)
         self._pending: dict[int, Op[Any]] = {}
+        self._ids: dict[int, int] = {}
+        """The IDs of the pending operations, by position."""
+        self._ahead: tuple[int, list[messages.Commands]] | None = None
+        """The operation whose result the program has got early, and the place of its answer."""
+        self._has_handlers = False
+        loader: Any = activation.services
+        self._core: Core = loader._core_of()
         self._events: deque[Event] = deque()
         self._is_applying = False
         self._site = ""
@@ -110,11 +121,12 @@ class HostedRun:
         """For the workflow and each running handler: how it has ended, once it has."""
         self._wakeups: dict[int, asyncio.Future[None]] = {}
         runs.loaded[self._number] = activation._keep(self)  # pyright: ignore[reportPrivateUsage]
+        runs.by_program[activation] = self
         activation.machine.locate = lambda: self._site
 
     def close(self) -> None:
         """Have the program drop the code, as soon as no attempt can need its functions."""
-        del self._runs.loaded[self._number]
+        del self._runs.loaded[self._number], self._runs.by_program[self.activation]
         self.activation.machine.locate = str
         evict = {"type": "evict", "run": self._number}
         if self.activation.run_state.in_flight:
@@ -147,7 +159,8 @@ class HostedRun:
         if isinstance(end, messages.Return):
             return value_of(end.value)
         if isinstance(end, messages.Continue):
-            return self._context.continue_as_new(*arguments_of(end.input), version=end.version)
+            context: Any = self._context
+            return context.continue_as_new(*arguments_of(end.input), version=end.version)
         if isinstance(end, messages.Fail):
             error = exception_of(end.error)
             if end.hold:
@@ -213,9 +226,30 @@ class HostedRun:
     # ------------------------------------------------------------ turns
 
     def _exchange(self, event: Event) -> list[messages.AnyCommand]:
+        ahead, self._ahead = self._ahead, None
+        if ahead is None:
+            place = self._ask(event)
+            for run in islice(self._core.ready, RUNS_AHEAD_MAX):
+                other = self._runs.by_program.get(run.program)
+                if other is not None and other is not self:
+                    other.ask_ahead()
+        elif event["type"] == "result" and event["id"] == ahead[0] and "value" in event:
+            place = ahead[1]
+        else:
+            self._hold("has got", "an outcome out of turn; `fusee runs retry` continues it")
+            return []
+        # Any code of the program may be blocking it, so the wait must not count against this run.
+        watch = self._core.watch
+        watched, watch.run = watch.run, None
+        answer = self._pipe.answer(place)
+        watch.number += 1
+        watch.run = watched
+        return answer.commands
+
+    def _ask(self, event: Event) -> list[messages.Commands]:
         activation = self.activation
         machine = activation.machine
-        now_us = max(activation.services.now_us(), machine.now_us)
+        now_us = max(self._core.log.now_us(), machine.now_us)
         turn: Event = {"type": "turn", "run": self._number, "now": now_us, "event": event}
         if machine.history is not None:
             turn["replaying"] = True
@@ -223,8 +257,21 @@ class HostedRun:
             turn["patches"] = patches
         if machine.has_enough:
             turn["should_continue"] = True
-        self._pipe.ask(turn)
-        return self._pipe.answer(self._number).commands
+        return self._pipe.ask(self._number, turn)
+
+    def ask_ahead(self) -> None:
+        """Send the run's next turn now, if it is certain."""
+        if self._ahead is not None or self._has_handlers:
+            return
+        result = next_step_result(self.activation)
+        if result is not None and (operation := self._ids.get(result.position)) is not None:
+            event = {"type": "result", "id": operation, "value": Raw(result.payload or b"null")}
+            self._ahead = operation, self._ask(event)
+
+    def _hold(self, verb: str, what: str) -> None:
+        """Have the engine discard the present turn, and hold the run."""
+        called = CodeAction(verb, what, self._site)
+        self.activation.ending = RunOutcome(Status.FAILED, b"", called, hold="refused-call")
 
     def _is_stopped(self) -> bool:
         """Return whether the run is being held or is leaving memory."""
@@ -258,9 +305,7 @@ class HostedRun:
                 try:
                     self._apply(command)
                 except _REFUSALS as error:
-                    what = f"a call that is refused ({text_of(error)})"
-                    called = CodeAction("has made", what, command.site)
-                    self.activation.ending = RunOutcome(Status.FAILED, b"", called, "refused-call")
+                    self._hold("has made", f"a call that is refused ({text_of(error)})")
 
     def _call(self, command: messages.Operation) -> None:
         assert self._operations is not None, "an evicted run takes no turn"
@@ -271,10 +316,12 @@ class HostedRun:
         except _REFUSALS as error:
             self._events.append({"type": "result", "id": command.id, "error": error_of(error)})
         else:
+            self._ids[op.position] = command.id
             op.add_done_callback(partial(self._on_done, command.id))
 
     def _on_done(self, operation: int, op: Op[Any]) -> None:
         error = None if op.cancelled() else op.exception()
+        self._ids.pop(op.position, None)
         if self._pending.pop(operation, None) is None:
             return
         event: Event = {"type": "result", "id": operation}
@@ -314,7 +361,7 @@ class HostedRun:
             machine.mismatch = missing_patch(machine.facts, position, command.name, command.site)
 
     def _register(self, command: messages.OnSignal | messages.OnQuery | messages.OnUpdate) -> None:
-        context, name = self._context, command.name
+        context, name, self._has_handlers = self._context, command.name, True
         if isinstance(command, messages.OnSignal):
             context.on_signal(name)(partial(self._on_signal, name))
         elif isinstance(command, messages.OnQuery):

@@ -26,11 +26,13 @@ from fusee.host.values import limit_of, queue_of
 from fusee.host.workflows import define
 from fusee.io.encryption.keys import read_key_file
 from fusee.io.host.environment import Environment
+from fusee.node.node_thread import new_loop
 from fusee.record.failure.recorded import text_of
 from fusee.runtime.backends.standalone import OpenProgress
 from fusee.runtime.config import MEMORY
 from fusee.runtime.config_loader import load_config
 from fusee.sdk.registry import Registry
+from fusee.telemetry.export import exporting
 from fusee.web import require_installed
 
 if TYPE_CHECKING:
@@ -56,12 +58,12 @@ def serve() -> None:
         signal.signal(number, signal.SIG_IGN)
     output = os.dup(1)
     os.dup2(2, 1)  # What a library prints must not reach the program.
-    asyncio.run(_serve(0, output))
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        runner.run(_serve(0, output))
 
 
 async def _serve(input_fd: int, output_fd: int) -> None:
     pipe = Pipe(input_fd, output_fd, asyncio.get_running_loop())
-    pipe.ask({"type": "hello", "protocol": messages.PROTOCOL, "version": __version__})
     opening = _read_open(pipe)
     try:
         attempts = Attempts(pipe, opening.clock)
@@ -78,7 +80,7 @@ async def _serve(input_fd: int, output_fd: int) -> None:
 
 
 def _read_open(pipe: Pipe) -> messages.Open:
-    line = pipe.first_line()
+    line = pipe.greet({"type": "hello", "protocol": messages.PROTOCOL, "version": __version__})
     try:
         protocol = msgspec.json.decode(line, type=_Version).protocol
         if protocol != messages.PROTOCOL:
@@ -184,6 +186,15 @@ class Session:
 
     async def run(self) -> None:
         """Open the engine, and serve the program until it closes it or the engine stops."""
+        config, resource = self._engine.config, {"service.name": "fusee"}
+        if config.blocked_after is not None:
+            self._pipe.warns_after_s = seconds(config.blocked_after)
+        if config.cluster is not None:
+            resource |= {"fusee.cluster": config.cluster.name, "fusee.replica": config.cluster.me}
+        with exporting(resource):
+            await self._serve()
+
+    async def _serve(self) -> None:
         engine = self._engine
         self._pipe.listen(self._on_message)
         entering = asyncio.ensure_future(engine.__aenter__())

@@ -200,6 +200,7 @@ class Program:
     def __init__(self, workflows, **fields):
         self.workflows = {workflow.__name__: workflow for workflow in workflows or ()}
         self.runs, self.attempts, self.received = {}, {}, []
+        self.most_turns_in_a_read = 0
         self.news, self._replies = queue.Queue(), defaultdict(queue.Queue)
         self._ids, self._lock = itertools.count(1), threading.Lock()
         command = [sys.executable, "-m", "fusee.cli", "host"]
@@ -223,10 +224,15 @@ class Program:
                 pass  # The host has ended, which the reader reports.
 
     def _read(self):
-        for line in self.process.stdout:
-            message = json.loads(line)
-            self.received.append(message)
-            self._take(message["type"], message)
+        partial = b""
+        while data := self.process.stdout.read1():
+            *lines, partial = (partial + data).split(b"\n")
+            messages = [json.loads(line) for line in lines]
+            turns = sum(message["type"] == "turn" for message in messages)
+            self.most_turns_in_a_read = max(self.most_turns_in_a_read, turns)
+            for message in messages:
+                self.received.append(message)
+                self._take(message["type"], message)
         for attempt in self.attempts.values():
             attempt.stop.set()
         self.news.put({"type": "ended"})
