@@ -1,0 +1,103 @@
+/** Calls of the HTTP API: their paths, their JSON in both directions, and their errors. */
+
+import { randomUUID } from "node:crypto";
+import { EngineError, PayloadTooLarge } from "../errors.js";
+import { errorOfApi } from "../failures.js";
+import { parseJson } from "../values.js";
+import { bodyOf, type Request, type Response, type Transport } from "./transport.js";
+
+export interface Call {
+  query?: Record<string, string | number | boolean | undefined>;
+  body?: unknown;
+  /** Makes the call safe to repeat. A POST without one gets a new key. */
+  key?: string | undefined;
+  signal?: AbortSignal | undefined;
+}
+
+/** A template for a path, which percent-encodes the names in it. */
+export function path(parts: TemplateStringsArray, ...names: string[]): string {
+  for (const name of names) {
+    if (typeof name !== "string" || name === "") {
+      throw new TypeError(`an ID or a name must be a string that is not empty, not ${name}`);
+    }
+  }
+  return String.raw(parts, ...names.map(encodeURIComponent));
+}
+
+export class Api {
+  constructor(readonly transport: Transport) {}
+
+  /** Returns the JSON of a successful answer, or throws the engine's error. */
+  async call<T>(method: string, route: string, call: Call = {}): Promise<T> {
+    return jsonOf(await this.transport.send(requestOf(method, route, call))) as T;
+  }
+
+  /** Like `call`, for an answer that describes something: its fields get JavaScript's names. */
+  async report<T>(method: string, route: string, call: Call = {}): Promise<T> {
+    return camelCased(await this.call(method, route, call)) as T;
+  }
+
+  /** Yields the server-sent events of one response. */
+  async *events(route: string, call: Call): AsyncGenerator<{ event: string; data: unknown }> {
+    const { status, body } = await this.transport.open(requestOf("GET", route, call));
+    let text = "";
+    for await (const chunk of body) {
+      text += chunk;
+      if (status !== 200) continue;
+      const blocks = text.split("\n\n");
+      text = blocks.pop() ?? "";
+      for (const block of blocks) {
+        const lines = block.split("\n");
+        const [event, data] = ["event: ", "data: "].map((name) =>
+          lines.find((line) => line.startsWith(name))?.slice(name.length),
+        );
+        if (event && data) yield { event, data: parseJson(data) };
+      }
+    }
+    if (status !== 200) jsonOf({ status, body: bodyOf(text) });
+  }
+}
+
+function requestOf(
+  method: string,
+  route: string,
+  { query = {}, body, key, signal }: Call,
+): Request {
+  const parameters = Object.entries(query)
+    .filter(([, value]) => value !== undefined)
+    .map(([name, value]) => `${name}=${encodeURIComponent(String(value))}`);
+  if (key !== undefined && !/^[!-~]([ -~]*[!-~])?$/.test(key)) {
+    throw new TypeError(`the ID of a call must be printable ASCII, not ${JSON.stringify(key)}`);
+  }
+  return {
+    method,
+    path: parameters.length > 0 ? `${route}?${parameters.join("&")}` : route,
+    headers: method === "POST" ? { "idempotency-key": key ?? randomUUID() } : {},
+    body,
+    signal,
+  };
+}
+
+/** Returns the JSON of a successful answer, or throws the engine's error. */
+export function jsonOf({ status, body }: Response): unknown {
+  if (status < 300 && typeof body === "object") return body;
+  const error = (body as { error?: { type?: string; message: string } } | null)?.error;
+  if (status === 413) throw new PayloadTooLarge(error?.message ?? "the request is too large");
+  if (error?.type) throw errorOfApi({ type: error.type, message: error.message });
+  const said = JSON.stringify(body).slice(0, 200);
+  throw new EngineError(`the answer with status ${status} is not from Fusee: ${said}`);
+}
+
+/** The fields whose keys are the user's. */
+const DICTIONARIES = new Set(["memo", "search", "attributes", "unread_signals", "missed"]);
+
+function camelCased(json: unknown): unknown {
+  if (typeof json !== "object" || json === null) return json;
+  if (Array.isArray(json)) return json.map(camelCased);
+  return Object.fromEntries(
+    Object.entries(json).map(([name, value]) => [
+      name.replace(/_([a-z])/g, (_, small: string) => small.toUpperCase()),
+      DICTIONARIES.has(name) ? value : camelCased(value),
+    ]),
+  );
+}

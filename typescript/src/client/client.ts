@@ -1,0 +1,167 @@
+/** The calls that start, find and complete runs. An engine has them too. */
+
+import {
+  type Arguments,
+  nameOf,
+  type Signal,
+  type Update,
+  type WorkflowRef,
+} from "../definitions.js";
+import { type Duration, type RunOptions, wireOptions } from "../options.js";
+import { decode, encode, type Json } from "../values.js";
+import { Api, path } from "./api.js";
+import type { RunSummary } from "./reports.js";
+import { Limits, Queues, Schedules, startOf } from "./resources.js";
+import { messageOf, Run, WAIT } from "./run.js";
+import { type HttpOptions, HttpTransport, type Transport } from "./transport.js";
+
+export interface StartOptions extends RunOptions {
+  /** A start with the ID and the `requestId` of an earlier start returns the earlier run. */
+  requestId?: string;
+  timeoutGrace?: Duration;
+  /** The run's steps and children get these. */
+  headers?: Record<string, string>;
+  /** With `false`, a server stores the start even while no worker is connected. */
+  waitForWorker?: boolean;
+}
+
+/** The run that a start has created or found. */
+export type StartedRun<Output> = Run<Output> & {
+  /** False if the start has returned a run that existed. */
+  readonly started: boolean;
+  /** True if that run has another input than this start. */
+  readonly inputDiffers: boolean;
+};
+
+interface StartAnswer {
+  ordinal: number;
+  started: boolean;
+  input_differs: boolean;
+  result?: Json;
+}
+
+export class Client {
+  readonly schedules: Schedules;
+  readonly queues: Queues;
+  readonly limits: Limits;
+  readonly #api: Api;
+
+  protected constructor(transport: Transport) {
+    this.#api = new Api(transport);
+    this.schedules = new Schedules(this.#api, "/schedules");
+    this.queues = new Queues(this.#api, "/queues");
+    this.limits = new Limits(this.#api, "/limits");
+  }
+
+  /** Returns a client of an engine's HTTP API. It needs no Python, and nothing to close. */
+  static connect(options: HttpOptions = {}): Client {
+    return new Client(new HttpTransport(options));
+  }
+
+  /** Starts a run, and returns once the start is durable. */
+  async start<Input, Output>(
+    workflow: WorkflowRef<Input, Output>,
+    id: string,
+    ...[input, options]: Arguments<NoInfer<Input>, StartOptions>
+  ): Promise<StartedRun<Output>> {
+    return (await this.#start(workflow, id, input, options)).run;
+  }
+
+  /** Starts a run, and waits for its result. */
+  async run<Input, Output>(
+    workflow: WorkflowRef<Input, Output>,
+    id: string,
+    ...rest: Arguments<NoInfer<Input>, StartOptions>
+  ): Promise<Output> {
+    return (await this.start(workflow, id, ...rest)).result();
+  }
+
+  /** Sends a signal to the open run of an ID, and starts a run with it if there is none. */
+  async signalWithStart<Input, Output, Value>(
+    workflow: WorkflowRef<Input, Output>,
+    id: string,
+    input: NoInfer<Input>,
+    signal: Signal<Value>,
+    ...rest: Arguments<NoInfer<Value>, StartOptions>
+  ): Promise<StartedRun<Output>> {
+    const message = { signal: { name: nameOf(signal, "signal"), value: messageOf(signal, rest) } };
+    const options = { onConflict: "use_existing" as const, ...rest[1] };
+    return (await this.#start(workflow, id, input, options, message)).run;
+  }
+
+  /** Like `signalWithStart` for an update, whose result it waits for up to a minute. */
+  async updateWithStart<Input, Output, Value, Result>(
+    workflow: WorkflowRef<Input, Output>,
+    id: string,
+    input: NoInfer<Input>,
+    update: Update<Value, Result>,
+    ...rest: Arguments<NoInfer<Value>, StartOptions>
+  ): Promise<{ run: StartedRun<Output>; result: Result }> {
+    const message = { update: { name: nameOf(update, "update"), value: messageOf(update, rest) } };
+    const options = { onConflict: "use_existing" as const, ...rest[1] };
+    const { run, result } = await this.#start(workflow, id, input, options, message);
+    return { run, result: decode(result) as Result };
+  }
+
+  async #start<Output>(
+    workflow: WorkflowRef<never, Output>,
+    id: string,
+    input: unknown,
+    { requestId, waitForWorker, ...options }: StartOptions = {},
+    message: object = {},
+  ) {
+    const start = startOf(workflow, input);
+    const answer = await this.#api.call<StartAnswer>("POST", "/runs", {
+      query: { wait: WAIT, wait_for_worker: waitForWorker },
+      body: { id, version: workflow.version, ...wireOptions(options), ...start, ...message },
+      key: requestId,
+    });
+    // A start that a server has only stored has the ordinal 0.
+    const run = new Run<Output>(this.#api, id, answer.ordinal || undefined);
+    const facts = { started: answer.started, inputDiffers: answer.input_differs };
+    return { run: Object.assign(run, facts), result: answer.result };
+  }
+
+  /** Returns the handle of an ID's newest run, or of one ordinal. The workflow gives its type. */
+  get(id: string, ordinal?: number): Run;
+  get<Output>(workflow: WorkflowRef<never, Output>, id: string, ordinal?: number): Run<Output>;
+  get(...given: unknown[]): Run {
+    const [id, ordinal] = typeof given[0] === "string" ? given : given.slice(1);
+    return new Run(this.#api, id as string, ordinal as number | undefined);
+  }
+
+  /** Yields the runs that match a query, newest first. */
+  async *list(query = ""): AsyncGenerator<RunSummary, void> {
+    let cursor: string | undefined;
+    do {
+      const page: { runs: RunSummary[]; cursor: string | null } = await this.#api.report(
+        "GET",
+        "/runs",
+        { query: { query, cursor } },
+      );
+      yield* page.runs;
+      cursor = page.cursor ?? undefined;
+    } while (cursor !== undefined);
+  }
+
+  /** Returns how many runs match a query. */
+  async count(query = ""): Promise<number> {
+    return (await this.#api.call<{ total: number }>("GET", "/count", { query: { query } })).total;
+  }
+
+  /** Gives a `ctx.awaitCompletion` its result. */
+  async complete(token: string, value: unknown): Promise<void> {
+    await this.#api.call("POST", path`/completions/${token}`, { body: encode(value) });
+  }
+
+  /** Makes a `ctx.awaitCompletion` throw `CompletionFailed`. */
+  async fail(token: string, message: string): Promise<void> {
+    await this.#api.call("POST", path`/completions/${token}/fail`, { body: { message } });
+  }
+
+  /** Reports that the work of a completion token continues. */
+  async heartbeat(token: string, details?: unknown): Promise<void> {
+    const body = details === undefined ? undefined : encode(details, "details");
+    await this.#api.call("POST", path`/completions/${token}/heartbeat`, { body });
+  }
+}

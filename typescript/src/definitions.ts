@@ -1,0 +1,141 @@
+/** Definitions: the named and typed things that workflow code and its callers share. */
+
+import type { ErrorClass } from "./failures.js";
+import type { Duration, Queue, StepOptions } from "./options.js";
+import type { Schema } from "./schema.js";
+import type { StepContext } from "./steps/attempt.js";
+import type { Context } from "./workflow/context.js";
+
+declare const types: unique symbol;
+
+interface Definition<Kind extends string, Input, Output> {
+  readonly kind: Kind;
+  readonly name: string;
+  readonly schema?: Schema<unknown> | undefined;
+  /** Carries the types for the compiler. It does not exist at run time. */
+  readonly [types]?: (input: Input) => Output;
+}
+
+/** The arguments of a call: its input, which `void` makes optional, and then its options. */
+export type Arguments<Input, Options> = void extends Input
+  ? [input?: Input, options?: Options]
+  : [input: Input, options?: Options];
+
+/** Checks the input of a definition. */
+export interface Checked<Input> {
+  /** A Standard Schema. The run gets what the schema returns. */
+  schema?: Schema<Input>;
+}
+
+export interface WorkflowOptions<Input> extends Checked<Input> {
+  /** The default is `"1"`. */
+  version?: string;
+  /** How long the engine keeps a run after its end, or `null` for ever. */
+  retention?: Duration | null;
+  /** The queue in which the workflow's runs wait. */
+  queue?: Queue;
+  /** An error of these classes holds the run until you deploy other code, instead of failing it. */
+  holdOn?: readonly ErrorClass[];
+}
+
+/** A workflow that a client can start, whether or not this program has its code. */
+export interface WorkflowRef<Input, Output> extends Definition<"workflow", Input, Output> {
+  readonly version?: string;
+  /** Whether the input is an object with the arguments of a Python function. */
+  readonly hasNamedArguments?: boolean;
+}
+
+export interface Workflow<Input, Output> extends WorkflowRef<Input, Output> {
+  readonly version: string;
+  readonly options: WorkflowOptions<unknown>;
+  readonly code: (ctx: Context<Input>, input: Input) => Promise<Output>;
+}
+
+export interface Step<Input, Output> extends Definition<"step", Input, Output> {
+  readonly options: StepOptions;
+  /** Absent if only a step worker has the function. */
+  readonly code?: (input: Input, s: StepContext) => Output | Promise<Output>;
+}
+
+export interface Signal<Value> extends Definition<"signal", Value, Value> {}
+export interface Query<Input, Output> extends Definition<"query", Input, Output> {}
+export interface Update<Input, Output> extends Definition<"update", Input, Output> {}
+export interface Stream<Item> extends Definition<"stream", Item, Item> {}
+
+// biome-ignore lint/suspicious/noExplicitAny: a list holds workflows of different input types.
+export type AnyWorkflow = Workflow<any, unknown>;
+export type AnyStep = Step<never, unknown>;
+
+function named<Kind extends string>(kind: Kind, name: string): { kind: Kind; name: string } {
+  if (typeof name !== "string" || name === "" || !name.isWellFormed()) {
+    throw new TypeError(`the first argument of ${kind}() must be its name`);
+  }
+  return { kind, name };
+}
+
+/** Defines a workflow. Its code must be deterministic, and await only what `ctx` returns. */
+export function workflow<Input = void, Output = void>(
+  name: string,
+  code: (ctx: Context<Input>, input: Input) => Promise<Output>,
+  options: WorkflowOptions<Input> = {},
+): Workflow<Input, Output> {
+  const { version = "1", schema } = options;
+  return { ...named("workflow", name), version, schema, options, code };
+}
+
+/** Declares a workflow of a Python application for a client. `Input` has its arguments by name. */
+export function pythonWorkflow<Input extends object | void = void, Output = void>(
+  name: string,
+  { schema }: Checked<Input> = {},
+): WorkflowRef<Input, Output> {
+  return { ...named("workflow", name), schema, hasNamedArguments: true };
+}
+
+/** Defines a step: a function with side effects, whose input and outcome the engine records. */
+export function step<Input = void, Output = void>(
+  name: string,
+  code: (input: Input, s: StepContext) => Output | Promise<Output>,
+  { schema, ...options }: StepOptions & Checked<Input> = {},
+): Step<Input, Output> {
+  return { ...named("step", name), schema, options, code };
+}
+
+/** Declares a step that a step worker runs, in any language. */
+export function remoteStep<Input = void, Output = void>(
+  name: string,
+  options: StepOptions & { pool: string },
+): Step<Input, Output> {
+  return { ...named("step", name), options };
+}
+
+/** Defines a signal: a message to a run. */
+export function signal<Value = void>(name: string, options: Checked<Value> = {}): Signal<Value> {
+  return { ...named("signal", name), schema: options.schema };
+}
+
+/** Defines a query, which reads the state of a run. */
+export function query<Input, Output>(
+  name: string,
+  options: Checked<Input> = {},
+): Query<Input, Output> {
+  return { ...named("query", name), schema: options.schema };
+}
+
+/** Defines an update, which changes a run and returns a result. */
+export function update<Input, Output>(
+  name: string,
+  options: Checked<Input> = {},
+): Update<Input, Output> {
+  return { ...named("update", name), schema: options.schema };
+}
+
+/** Defines a stream, which carries items from a run to its readers. */
+export function stream<Item>(name: string): Stream<Item> {
+  return named("stream", name);
+}
+
+/** Returns the name of a definition, and throws if it is of another kind or none at all. */
+export function nameOf(definition: { kind: string; name: string }, kind: string): string {
+  if (definition?.kind === kind) return definition.name;
+  throw new TypeError(`this call needs a ${kind}, as ${kind}("name", ...) returns it`);
+}

@@ -1,0 +1,74 @@
+/** An engine: this program's workflows together with the host that makes them durable. */
+
+import { Client } from "./client/client.js";
+import type { AnyWorkflow } from "./definitions.js";
+import { type HostOptions, Session } from "./host/session.js";
+import { type Duration, durationOf, type Limit, type Queue, wireOptions } from "./options.js";
+import { drainOnSignal } from "./shutdown.js";
+
+export interface EngineOptions extends HostOptions {
+  /** A directory, `":memory:"` or the URL of a server. The default comes from the configuration. */
+  dir?: string;
+  /** Leave them out for the client of a server. */
+  workflows?: readonly AnyWorkflow[];
+  queues?: readonly Queue[];
+  limits?: readonly Limit[];
+  /** The path of a configuration file. */
+  config?: string;
+  /** Settings under their names in that file, such as `{ api: true }`. They override it. */
+  settings?: Record<string, unknown>;
+  /** With `false`, Ctrl-C and SIGTERM do not close the engine. */
+  handleSignals?: boolean;
+}
+
+/** Starts a host, and returns its session when the engine is open. */
+export async function openSession(options: EngineOptions, more: object = {}): Promise<Session> {
+  const { dir, config, settings, queues, limits, workflows } = options;
+  const open = { dir, config, settings, ...wireOptions({ queues, limits }), ...more };
+  const session = new Session(options, workflows, open);
+  await session.ready.promise;
+  return session;
+}
+
+export class Engine extends Client {
+  readonly #session: Session;
+  #isClosing = false;
+
+  protected constructor(session: Session, { handleSignals = true }: EngineOptions) {
+    super(session.calls);
+    this.#session = session;
+    if (!handleSignals) return;
+    const release = drainOnSignal(() => {
+      session.calls.isInterrupted = true;
+      return this.close();
+    });
+    this.stopped.then(release, release);
+  }
+
+  /** Opens an engine, which continues its open runs. It keeps the process alive until `close`. */
+  static async open(options: EngineOptions): Promise<Engine> {
+    return new Engine(await openSession(options), options);
+  }
+
+  /** Resolves when the engine has closed. Rejects with `EngineStopped` if its host has died. */
+  get stopped(): Promise<void> {
+    return this.#session.stopped.promise;
+  }
+
+  /** The ID of the host's process. */
+  get hostPid(): number {
+    return this.#session.host.pid as number;
+  }
+
+  /** Waits up to `drain` for running steps, and ends the host. Open runs continue at the next `open`. */
+  async close({ drain }: { drain?: Duration } = {}): Promise<void> {
+    if (drain !== undefined) durationOf(drain, "drain");
+    if (!this.#isClosing) this.#session.host.send({ type: "close", drain });
+    this.#isClosing = true;
+    await this.stopped.catch(() => {}); // Its calls and `stopped` have reported the host's death.
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}

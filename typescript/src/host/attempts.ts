@@ -1,0 +1,99 @@
+/** The attempts that the host has asked this program to run. */
+
+import { type Deferred, deferred } from "../deferred.js";
+import { errorOf, failureOf } from "../failures.js";
+import { durationOf } from "../options.js";
+import { Attempt, type Outcome } from "../steps/attempt.js";
+import { decode, encode } from "../values.js";
+import type { StepCode } from "../workflow/execution.js";
+import type { AttemptMessage, AttemptNews, Outgoing } from "./protocol.js";
+
+interface Running {
+  attempt: Attempt;
+  /** The writes that the host has not answered, oldest first. */
+  writes: Deferred<void>[];
+}
+
+export class Attempts {
+  readonly #send: (message: Outgoing) => void;
+  readonly #running = new Map<number, Running>();
+  #error: Error | undefined;
+
+  constructor(send: (message: Outgoing) => void) {
+    this.#send = send;
+  }
+
+  async run(message: AttemptMessage, code: StepCode | undefined): Promise<void> {
+    const { token, until } = message;
+    const clock = performance.now();
+    // After `until`, another engine may own the run, so the function must not begin here.
+    if (!code || (typeof until === "number" && clock >= until)) {
+      this.#send(
+        code
+          ? { type: "finish", token, expired: true, clock }
+          : { type: "finish", token, stopped: true },
+      );
+      return;
+    }
+    const writes: Deferred<void>[] = [];
+    const attempt = new Attempt(message, {
+      heartbeat: (details) => this.#heartbeat(token, details),
+      write: async (items) => {
+        if (this.#error) throw this.#error;
+        const answers = items.map((item) => {
+          this.#send({ type: "write", token, ...item });
+          const answer = deferred<void>();
+          writes.push(answer);
+          return answer.promise;
+        });
+        await Promise.all(answers);
+      },
+    });
+    this.#running.set(token, { attempt, writes });
+    const outcome = await attempt.run((s) => code(decode(message.input), s));
+    this.#running.delete(token);
+    if (attempt.newestDetails !== undefined) this.#heartbeat(token, attempt.newestDetails);
+    const partial = attempt.hasSeenClosing || undefined;
+    try {
+      this.#send({ type: "finish", token, partial, ...fieldsOf(outcome) });
+    } catch (error) {
+      // Another attempt would have the same result, which cannot be stored.
+      this.#send({ type: "finish", token, partial, error: failureOf(error), non_retryable: true });
+    }
+  }
+
+  #heartbeat(token: number, details: unknown): void {
+    this.#send({ type: "heartbeat", token, details });
+  }
+
+  receive(news: AttemptNews): void {
+    const running = this.#running.get(news.token);
+    if (!running) return;
+    if (news.type === "written") {
+      const write = running.writes.shift();
+      if (news.error) write?.reject(errorOf(news.error));
+      else write?.resolve();
+    } else if (news.type === "stop") {
+      running.attempt.stop();
+    } else {
+      running.attempt.isClosing = true;
+    }
+  }
+
+  /** Asks all functions to stop, because the host has ended. */
+  fail(error: Error): void {
+    this.#error = error;
+    for (const { attempt, writes } of this.#running.values()) {
+      attempt.stop();
+      for (const write of writes) write.reject(error);
+    }
+  }
+}
+
+function fieldsOf(outcome: Outcome): object {
+  if ("value" in outcome) return { value: encode(outcome.value, "result") };
+  if (outcome.hasGivenUp) return { stopped: true, partial: undefined };
+  const { thrown, nonRetryable, retryAfter } = outcome;
+  const delay = retryAfter === undefined ? undefined : durationOf(retryAfter, "RetryAfter");
+  return { error: failureOf(thrown), non_retryable: nonRetryable, retry_after: delay };
+}

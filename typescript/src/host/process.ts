@@ -1,0 +1,98 @@
+/** The process of `fusee host`, and the lines on its pipes. */
+
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
+import { deferred } from "../deferred.js";
+import { ConfigError, EngineStopped, PayloadTooLarge } from "../errors.js";
+import { parseJson } from "../values.js";
+import { type Incoming, MESSAGE_BYTES_MAX, type Outgoing } from "./protocol.js";
+
+const LAST_WORDS_MAX = 2000;
+/** A process that the host has started may keep its pipes open after the host has ended. */
+const PIPES_GRACE_MS = 500;
+
+/** Resolves when all promise callbacks have run, before any timer or I/O callback can. */
+export function settled(): Promise<void> {
+  return new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
+}
+
+export class HostProcess {
+  readonly #child: ChildProcessWithoutNullStreams;
+  readonly #ended = deferred<Error | undefined>();
+  #unsent: string[] = [];
+  #partialLine = "";
+  #lastWords = "";
+
+  constructor(
+    command: string | readonly string[] | undefined,
+    receive: (messages: Incoming[]) => void,
+  ) {
+    const given = command ?? (process.env.FUSEE_COMMAND || "fusee");
+    const [program = "", ...rest] = typeof given === "string" ? [given] : given;
+    const child = spawn(program, [...rest, "host"]);
+    this.#child = child;
+    child.stdin.on("error", () => {}); // The end of the process reports a broken pipe.
+    child.stdout.setEncoding("utf8").on("data", (text: string) => receive(this.#messagesOf(text)));
+    child.stderr.setEncoding("utf8").on("data", (text: string) => {
+      this.#lastWords = (this.#lastWords + text).slice(-LAST_WORDS_MAX);
+      process.stderr.write(text);
+    });
+    child.on("error", (cause: NodeJS.ErrnoException) => {
+      const text =
+        `cannot start the host ${JSON.stringify(program)} (${cause.code}). Install it with ` +
+        "`pip install '.[web]'` in a clone of Fusee. Then put the command `fusee` on the PATH, " +
+        "or give its path in the option `command` or the variable FUSEE_COMMAND";
+      this.#ended.resolve(new ConfigError(text, { cause }));
+    });
+    const end = (code: number | null, signal: string | null) => {
+      const how = signal ? `was killed by ${signal}` : `has exited with code ${code}`;
+      const words = this.#lastWords.trim() && `. Its last words:\n${this.#lastWords.trim()}`;
+      this.#ended.resolve(code === 0 ? undefined : new EngineStopped(`the host ${how}${words}`));
+    };
+    child.on("close", end);
+    child.on("exit", (code, signal) => setTimeout(end, PIPES_GRACE_MS, code, signal).unref());
+  }
+
+  get pid(): number | undefined {
+    return this.#child.pid;
+  }
+
+  /** Resolves when the process has ended, with an error unless its exit code is 0. */
+  get ended(): Promise<Error | undefined> {
+    return this.#ended.promise;
+  }
+
+  /** Queues a message, so that one write carries many. Throws `PayloadTooLarge`. */
+  send(message: Outgoing): void {
+    const line = `${JSON.stringify(message)}\n`;
+    if (line.length * 3 > MESSAGE_BYTES_MAX && Buffer.byteLength(line) > MESSAGE_BYTES_MAX) {
+      throw new PayloadTooLarge("these values have more than 64 MiB; store large data elsewhere");
+    }
+    if (this.#unsent.push(line) === 1) void settled().then(() => this.flush());
+  }
+
+  /** Writes the queued messages now. */
+  flush(): void {
+    const { stdin } = this.#child;
+    stdin.cork();
+    for (const line of this.#unsent.splice(0)) if (stdin.writable) stdin.write(line);
+    stdin.uncork();
+  }
+
+  /** Ends the host as a crash would, and has `ended` report the error. */
+  kill(error: Error): void {
+    this.#child.kill("SIGKILL");
+    this.#ended.resolve(error);
+  }
+
+  #messagesOf(text: string): Incoming[] {
+    const lines = text.split("\n");
+    lines[0] = this.#partialLine + lines[0];
+    this.#partialLine = lines.pop() as string;
+    try {
+      return lines.map((line) => parseJson(line) as Incoming);
+    } catch (cause) {
+      this.kill(new EngineStopped("the host has written a line that is no message", { cause }));
+      return [];
+    }
+  }
+}

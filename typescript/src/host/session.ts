@@ -1,0 +1,164 @@
+/** The program's side of the host protocol: it opens the host, and handles its messages in order. */
+
+import { deferred } from "../deferred.js";
+import { type AnyWorkflow, nameOf } from "../definitions.js";
+import { ConfigError, EngineStopped } from "../errors.js";
+import { errorOfApi, failureOf } from "../failures.js";
+import { wireOptions } from "../options.js";
+import { Context } from "../workflow/context.js";
+import { Execution } from "../workflow/execution.js";
+import { Attempts } from "./attempts.js";
+import { Calls } from "./calls.js";
+import { HostProcess, settled } from "./process.js";
+import { type Incoming, type Outgoing, PROTOCOL, type Replayed, type Turn } from "./protocol.js";
+
+/** How the program finds the host. */
+export interface HostOptions {
+  /** The path of `fusee`, or a list such as `["uv", "run", "fusee"]`. The default is the variable `FUSEE_COMMAND`, or else `fusee` on the `PATH`. */
+  command?: string | readonly string[];
+}
+
+const keyOf = (name: string, version: string): string => JSON.stringify([name, version]);
+
+export class Session {
+  readonly calls = new Calls((message) => this.host.send(message));
+  readonly host: HostProcess;
+  /** Resolves when the engine is open, or when a replay has its report. */
+  readonly ready = deferred<Replayed | undefined>();
+  /** Resolves when the host has closed, and rejects if it has ended in another way. */
+  readonly stopped = deferred<void>();
+
+  readonly #open: object;
+  readonly #workflows = new Map<string, AnyWorkflow>();
+  readonly #executions = new Map<number, Execution>();
+  readonly #attempts = new Attempts((message) => this.host.send(message));
+  #inbox: Incoming[] = [];
+  #handling: Promise<void> | undefined;
+  #fatal: Error | undefined;
+  #hasEnded = false;
+
+  /** Starts a host. `open` has the fields of that message, except for the workflows. */
+  constructor(
+    { command }: HostOptions,
+    workflows: readonly AnyWorkflow[] | undefined,
+    open: object,
+  ) {
+    const declared = workflows?.map((one) => {
+      const name = nameOf(one, "workflow");
+      const key = keyOf(name, one.version);
+      if (typeof one.code !== "function") throw new ConfigError(`the workflow ${name} has no code`);
+      if (this.#workflows.has(key)) {
+        throw new ConfigError(`two workflows have the name ${name} and the version ${one.version}`);
+      }
+      this.#workflows.set(key, one);
+      const { retention, queue } = one.options;
+      return wireOptions({ name, version: one.version, retention, queue });
+    });
+    // The copy makes options that have no JSON form fail here, before a process is started.
+    this.#open = JSON.parse(JSON.stringify({ ...open, workflows: declared }));
+    this.host = new HostProcess(command, (messages) => {
+      for (const message of messages) this.#inbox.push(message);
+      this.#handling ??= this.#handleInbox();
+    });
+    void this.host.ended.then((error) => this.#end(error));
+  }
+
+  async #handleInbox(): Promise<void> {
+    try {
+      do {
+        await null; // The caller stores this promise first.
+        let hasBegunAttempts = false;
+        for (const message of this.#inbox.splice(0)) {
+          if (message.type !== "turn") {
+            hasBegunAttempts ||= message.type === "attempt";
+            this.#handle(message);
+          } else if (!this.#hasEnded) {
+            // Only workflow code may run during a turn, or a step's use of `ctx` could go unseen.
+            if (hasBegunAttempts) await settled();
+            hasBegunAttempts = false;
+            await this.#turn(message);
+          }
+        }
+      } while (this.#inbox.length > 0);
+    } catch (cause) {
+      this.host.kill(new EngineStopped(`the SDK cannot handle a message: ${cause}`, { cause }));
+    }
+    this.#handling = undefined;
+  }
+
+  #handle(message: Exclude<Incoming, Turn>): void {
+    switch (message.type) {
+      case "hello":
+        if (message.protocol === PROTOCOL) {
+          this.host.send({
+            type: "open",
+            protocol: PROTOCOL,
+            clock: performance.now(),
+            ...this.#open,
+          });
+        } else {
+          const text = `this SDK speaks version ${PROTOCOL} of the host protocol, and the host of Fusee ${message.version} speaks version ${message.protocol}; install the same release of both`;
+          this.host.kill(new ConfigError(text));
+        }
+        break;
+      case "opened":
+      case "replayed":
+        this.ready.resolve(message.type === "replayed" ? message : undefined);
+        break;
+      case "fatal":
+        this.#fatal = errorOfApi(message.error);
+        break;
+      case "evict":
+        this.#executions.get(message.run)?.evict();
+        this.#executions.delete(message.run);
+        break;
+      case "attempt":
+        if (this.#hasEnded) break;
+        void this.#attempts.run(message, this.#executions.get(message.run)?.codeOf(message.id));
+        break;
+      case "stop":
+      case "closing":
+      case "written":
+        this.#attempts.receive(message);
+        break;
+      case "reply":
+      case "chunk":
+        this.calls.receive(message);
+    }
+  }
+
+  async #turn(turn: Turn): Promise<void> {
+    const { run, event } = turn;
+    if (event.type === "begin") {
+      const workflow = this.#workflows.get(keyOf(event.workflow, event.version)) as AnyWorkflow;
+      const stray = (site: string) => this.host.send({ type: "stray", run, site });
+      const execution = new Execution(workflow, event, stray, (own) => new Context(own));
+      this.#executions.set(run, execution);
+    }
+    const answer = (commands: Outgoing[]) => this.host.send({ type: "commands", run, commands });
+    const commands = (await this.#executions.get(run)?.takeTurn(turn)) ?? [];
+    try {
+      answer(commands);
+    } catch (error) {
+      answer([{ type: "fail", error: failureOf(error), hold: true }]);
+    }
+    this.host.flush();
+  }
+
+  async #end(exitError: Error | undefined): Promise<void> {
+    this.#hasEnded = true;
+    await this.#handling;
+    const fatal = this.#fatal;
+    const error = fatal
+      ? new EngineStopped(`the host has stopped: ${fatal}`, { cause: fatal })
+      : exitError;
+    const reason = error ?? new EngineStopped("the engine is closed");
+    for (const execution of this.#executions.values()) execution.evict();
+    this.#executions.clear();
+    this.#attempts.fail(reason);
+    this.calls.fail(reason);
+    this.ready.reject(fatal ?? reason);
+    if (error) this.stopped.reject(error);
+    else this.stopped.resolve();
+  }
+}

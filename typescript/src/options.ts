@@ -1,0 +1,137 @@
+/** The options of steps, starts and queues, and their form for the engine. */
+
+import { encode } from "./values.js";
+
+/** A text with a unit, such as `"500ms"`, `"30s"`, `"1h30m"` or `"2 days"`. */
+export type Duration = string;
+
+/** A retry policy. It has the fields and the defaults of Python's `Retry`. */
+export interface Retry {
+  /** The number of attempts in all, or `null` for no limit. */
+  attempts?: number | null;
+  initial?: Duration;
+  factor?: number;
+  max?: Duration;
+  jitter?: number;
+  within?: Duration;
+}
+
+/** A limit on the attempts that run at a time, or with `per`, on how often they start. */
+export interface Limit {
+  name: string;
+  size: number;
+  per?: Duration;
+  burst?: number;
+}
+
+/** The bounds of a queue. */
+export interface QueueSettings {
+  concurrency?: number;
+  concurrencyPerKey?: number;
+  rate?: number;
+  per?: Duration;
+  burst?: number;
+  maxWaiting?: number;
+}
+
+/** A queue, in which runs wait for a slot. */
+export interface Queue extends QueueSettings {
+  name: string;
+}
+
+/** How the engine runs a step. */
+export interface StepOptions {
+  /** Without a policy, the step has one attempt. */
+  retry?: Retry;
+  /** The time limit of one attempt. */
+  timeout?: Duration;
+  /** The longest time between two heartbeats of an attempt. */
+  heartbeat?: Duration;
+  /** With `key`, a limit applies to each key separately. */
+  limits?: readonly (Limit & { key?: string })[];
+  /** The step has no side effect, so it starts without waiting for the disk. */
+  readOnly?: boolean;
+  /** Whether a cancelled run waits for the running function. The default is `"wait"`. */
+  onCancel?: "wait" | "try" | "abandon";
+  /** A step worker of this pool runs the step. */
+  pool?: string;
+}
+
+/** Search attributes by name. */
+export type Search = Record<string, string | number | boolean | readonly string[] | Date>;
+
+/** The options that a start and a child share. */
+export interface RunOptions {
+  version?: string;
+  /** What happens if a run of the ID is open. The default is `"fail"`. */
+  onConflict?: "fail" | "use_existing" | "terminate_existing";
+  /** What happens if the last run of the ID has ended. The default is `"allow_failed_only"`. */
+  reuse?: "allow" | "allow_failed_only" | "reject";
+  delay?: Duration;
+  timeout?: Duration;
+  memo?: Record<string, unknown>;
+  search?: Search;
+  /** The name of a queue. */
+  queue?: string;
+  queueKey?: string | number;
+  priority?: number;
+  queueTimeout?: Duration;
+  debounce?: Duration;
+  debounceMax?: Duration;
+}
+
+/** Returns a duration. A number is refused, because it could mean seconds or milliseconds. */
+export function durationOf(value: unknown, name: string): Duration {
+  if (typeof value === "string") return value.toWellFormed();
+  throw new TypeError(`${name} must be a text with a unit, such as "500ms" or "30s", not ${value}`);
+}
+
+/** Returns search attributes as the engine reads them. */
+export function searchOf(search: Record<string, unknown>): object {
+  return Object.fromEntries(
+    Object.entries(search).map(([name, value]) => [
+      name,
+      value instanceof Date ? { time: value.toISOString() } : encode(value, `search.${name}`),
+    ]),
+  );
+}
+
+const DURATIONS = new Set(
+  `timeout timeoutGrace heartbeat delay queueTimeout debounce debounceMax initial max within per
+  every offset catchup`.split(/\s+/),
+);
+
+/** The host takes these in another type for a malformed message, and would end. */
+const TYPES = new Map(
+  Object.entries({ readOnly: "boolean", pool: "string", version: "string", reason: "string" }),
+);
+const STEP_OPTIONS = ["retry", "timeout", "heartbeat", "limits", "readOnly", "onCancel", "pool"];
+
+/** Like `wireOptions` for the fields of a command, of which the host would ignore a misspelled one. */
+export function wireStepOptions(options: object, known = STEP_OPTIONS): Record<string, unknown> {
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown === undefined) return wireOptions(options);
+  throw new TypeError(`there is no option ${unknown}; the options are ${known.join(", ")}`);
+}
+
+/** Returns options under the engine's names, such as `read_only` for `readOnly`. */
+export function wireOptions(options: object): Record<string, unknown> {
+  const wire: Record<string, unknown> = {};
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined) continue;
+    wire[name.replace(/[A-Z]/g, (big) => `_${big.toLowerCase()}`)] = wireOption(name, value);
+  }
+  return wire;
+}
+
+function wireOption(name: string, value: unknown): unknown {
+  const type = TYPES.get(name);
+  if (type && typeof value !== type) throw new TypeError(`${name} must be a ${type}, not ${value}`);
+  if (value === null) return null;
+  if (DURATIONS.has(name)) return durationOf(value, name);
+  if (name === "search") return searchOf(value as Search);
+  if (name === "memo" || name === "headers") return encode(value, name);
+  if (Array.isArray(value)) return value.map((item) => wireOption("", item));
+  if (value instanceof Date) return value.toISOString();
+  return typeof value === "object" ? wireOptions(value) : encode(value, name);
+}

@@ -1,0 +1,196 @@
+/** One call of a step's function, whether a host or a poll of a step worker has brought it. */
+
+import { nameOf, type Stream } from "../definitions.js";
+import {
+  Backlogged,
+  NonRetryable,
+  PayloadMismatch,
+  PayloadTooLarge,
+  RetryAfter,
+  StepCancelled,
+} from "../errors.js";
+import { decode, encode, type Json } from "../values.js";
+
+/** What a step's function knows about its attempt. */
+export interface StepContext {
+  /** The idempotency key. It is the same for all attempts of the step. */
+  readonly key: string;
+  /** The number of the attempt, from 1. */
+  readonly attempt: number;
+  /** Aborts when the attempt times out or is cancelled. Pass it to `fetch`. */
+  readonly signal: AbortSignal;
+  /** True while the engine closes. A function that has read true must stop, and runs again. */
+  readonly closing: boolean;
+  /** The details of the last heartbeat of an earlier attempt, if there is one. */
+  readonly details: unknown;
+  /** The headers of the run. */
+  readonly headers: Readonly<Record<string, string>>;
+  /** The headers of the trace context, such as `traceparent`. */
+  readonly trace: Readonly<Record<string, string>>;
+  /** Reports progress. The next attempt can resume from the details. */
+  heartbeat(details?: unknown): void;
+  /** Writes an item to a stream of the run. It waits only if the step is far ahead of the log. */
+  write<Item>(stream: Stream<Item>, item: NoInfer<Item>): Promise<void>;
+}
+
+/** The fields of an attempt that both protocols have. */
+export interface AttemptCall {
+  key: string;
+  attempt: number;
+  details?: Json;
+  headers?: Record<string, string>;
+  trace?: Record<string, string>;
+}
+
+export interface Item {
+  stream: string;
+  value: Json;
+}
+
+/** Takes an attempt's reports to the engine. An attempt has one call of each method open at most. */
+export interface Reporter {
+  heartbeat(details: Json | undefined): Promise<void> | void;
+  write(items: Item[]): Promise<void>;
+}
+
+export type Outcome =
+  | { value: unknown }
+  | { thrown: unknown; nonRetryable: boolean; retryAfter: string | undefined; hasGivenUp: boolean };
+
+const HEARTBEAT_GAP_MS = 20;
+const DETAILS_BYTES_MAX = 16 * 1024;
+/** The host protocol allows this many writes without an answer. */
+const BATCH_ITEMS_MAX = 100;
+const BATCH_CHARACTERS_MAX = 500_000;
+const WAITING_ITEMS_MAX = 100_000;
+
+export class Attempt implements StepContext {
+  readonly key: string;
+  readonly attempt: number;
+  readonly details: unknown;
+  readonly headers: Record<string, string>;
+  readonly trace: Record<string, string>;
+  /** Whether the function has read `closing` as true, so that it may have stopped early. */
+  hasSeenClosing = false;
+  /** The details of the newest heartbeat. */
+  newestDetails: Json | undefined;
+  isClosing = false;
+
+  readonly #reporter: Reporter;
+  #controller: AbortController | undefined;
+  #hasEnded = false;
+  #isHeartbeatDue = false;
+  #isBeating = false;
+  #items: Item[] = [];
+  #writing: Promise<void> | undefined;
+  #writeError: unknown;
+
+  constructor(call: AttemptCall, reporter: Reporter) {
+    this.key = call.key;
+    this.attempt = call.attempt;
+    this.details = decode(call.details);
+    this.headers = call.headers ?? {};
+    this.trace = call.trace ?? {};
+    this.#reporter = reporter;
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    return this.#controller.signal;
+  }
+
+  get closing(): boolean {
+    this.hasSeenClosing ||= this.isClosing;
+    return this.isClosing;
+  }
+
+  get isStopped(): boolean {
+    return this.#controller?.signal.aborted ?? false;
+  }
+
+  /** Asks the function to stop. */
+  stop(): void {
+    this.#controller ??= new AbortController();
+    this.#controller.abort(new StepCancelled(`the engine has asked step ${this.key} to stop`));
+  }
+
+  // These two are bound, so that a function can destructure its context.
+  readonly heartbeat = (details?: unknown): void => {
+    if (details !== undefined) {
+      const json = encode(details, "details");
+      if (Buffer.byteLength(JSON.stringify(json)) > DETAILS_BYTES_MAX) {
+        throw new PayloadTooLarge("the details of a heartbeat may have at most 16 KiB");
+      }
+      this.newestDetails = json;
+    }
+    this.#isHeartbeatDue = true;
+    if (!this.#isBeating) void this.#beat();
+  };
+
+  readonly write = <T>(stream: Stream<T>, item: T): Promise<void> => {
+    if (this.#hasEnded) throw new StepCancelled(`the attempt of step ${this.key} has ended`);
+    if (this.#writeError) throw this.#writeError;
+    if (this.#items.length >= WAITING_ITEMS_MAX) {
+      throw new Backlogged("too many items are waiting; await each write");
+    }
+    this.#items.push({ stream: nameOf(stream, "stream"), value: encode(item, "item") });
+    this.#writing ??= this.#writeItems();
+    return this.#items.length >= BATCH_ITEMS_MAX ? this.#writing : Promise.resolve();
+  };
+
+  /** Sends the newest heartbeat after each short gap, so that a tight loop floods nothing. */
+  async #beat(): Promise<void> {
+    this.#isBeating = true;
+    while (this.#isHeartbeatDue && !this.#hasEnded) {
+      this.#isHeartbeatDue = false;
+      await this.#reporter.heartbeat(this.newestDetails);
+      await new Promise((resolve) => setTimeout(resolve, HEARTBEAT_GAP_MS).unref());
+    }
+    this.#isBeating = false;
+  }
+
+  async #writeItems(): Promise<void> {
+    await null; // `write` stores this promise first.
+    try {
+      while (this.#items.length > 0) await this.#reporter.write(this.#takeBatch());
+    } catch (error) {
+      this.#writeError = error;
+      this.#items = [];
+    }
+    this.#writing = undefined;
+  }
+
+  #takeBatch(): Item[] {
+    let characters = 0;
+    const end = this.#items.findIndex((item, index) => {
+      characters += JSON.stringify(item.value).length;
+      return index === BATCH_ITEMS_MAX || (index > 0 && characters > BATCH_CHARACTERS_MAX);
+    });
+    return this.#items.splice(0, end < 0 ? this.#items.length : end);
+  }
+
+  /** Calls the function, waits until its items are written, and returns how it has ended. */
+  async run(code: (s: StepContext) => unknown): Promise<Outcome> {
+    let outcome: Outcome;
+    try {
+      outcome = { value: await code(this) };
+    } catch (thrown) {
+      outcome = this.#failed(thrown);
+    }
+    this.#hasEnded = true;
+    if (this.#writing) await this.#writing;
+    // A step whose items are lost must not count as a success.
+    return this.#writeError && "value" in outcome ? this.#failed(this.#writeError) : outcome;
+  }
+
+  #failed(thrown: unknown): Outcome {
+    const isAbort =
+      thrown instanceof StepCancelled || (thrown instanceof Error && thrown.name === "AbortError");
+    return {
+      thrown,
+      nonRetryable: thrown instanceof NonRetryable || thrown instanceof PayloadMismatch,
+      retryAfter: thrown instanceof RetryAfter ? thrown.delay : undefined,
+      hasGivenUp: isAbort && (this.isStopped || this.isClosing),
+    };
+  }
+}

@@ -1,0 +1,255 @@
+/** A step worker: it takes the remote steps of a pool over HTTP, as docs/step-protocol.md specifies. */
+
+import { randomUUID } from "node:crypto";
+import { setTimeout as sleep } from "node:timers/promises";
+import { jsonOf } from "../client/api.js";
+import { type HttpOptions, HttpTransport } from "../client/transport.js";
+import { deferred } from "../deferred.js";
+import { type AnyStep, nameOf } from "../definitions.js";
+import { ConfigError, PayloadError, StepCancelled } from "../errors.js";
+import { type Failure, failureOf } from "../failures.js";
+import { check } from "../schema.js";
+import { drainOnSignal } from "../shutdown.js";
+import { decode, encode, type Json } from "../values.js";
+import { Attempt, type AttemptCall, type Outcome } from "./attempt.js";
+
+export interface StepWorkerOptions extends Omit<HttpOptions, "retrySeconds"> {
+  pool: string;
+  steps: readonly AnyStep[];
+  /** How many steps run at a time. The default is 10. */
+  slots?: number;
+  /** For how many seconds `close` waits for running steps. The default is 10. */
+  drainSeconds?: number;
+  /** With `false`, Ctrl-C and SIGTERM do not close the step worker. */
+  handleSignals?: boolean;
+}
+
+interface Call extends AttemptCall {
+  step: string;
+  input?: Json;
+  arguments?: Json;
+}
+
+interface Answer {
+  attempts: { token: string; call: Call }[];
+  stop: string[];
+  status?: "pending" | "recorded" | "refused";
+}
+
+const SLOTS_MAX = 500;
+const RETRY_MS = 250;
+/** How long a closing step worker tries to give its last attempts back. */
+const GIVE_BACK_MS = 2000;
+
+export class StepWorker {
+  /** Resolves after `close`. Rejects if the engine refuses the step worker, as for a bad token. */
+  readonly stopped: Promise<void>;
+
+  readonly #name = `node-${randomUUID()}`;
+  readonly #options: StepWorkerOptions;
+  readonly #transport: HttpTransport;
+  readonly #steps = new Map<string, AnyStep>();
+  readonly #running = new Map<string, { attempt: Attempt; done: Promise<void> }>();
+  readonly #requests = new Set<AbortController>();
+  readonly #ending = deferred<void>();
+  #slotFreed = deferred<void>();
+  #state: "open" | "closing" | "ended" = "open";
+  #isUnreachable = false;
+
+  /** Starts taking steps. While no engine answers, the step worker keeps trying. */
+  static start(options: StepWorkerOptions): StepWorker {
+    return new StepWorker(options);
+  }
+
+  private constructor(options: StepWorkerOptions) {
+    const { slots = 10, steps } = options;
+    if (!Number.isInteger(slots) || slots < 1) throw new ConfigError("slots must be at least 1");
+    if (steps.length === 0) throw new ConfigError("a step worker needs at least one step");
+    for (const one of steps) {
+      const name = nameOf(one, "step");
+      if (!one.code)
+        throw new ConfigError(`the step ${name} has no function; define it with step()`);
+      if (this.#steps.has(name)) throw new ConfigError(`two steps have the name ${name}`);
+      this.#steps.set(name, one);
+    }
+    this.#options = options;
+    this.#transport = new HttpTransport({ ...options, retrySeconds: 1 });
+    const release = options.handleSignals === false ? undefined : drainOnSignal(() => this.close());
+    this.stopped = this.#serve(slots).finally(release);
+  }
+
+  /** Takes no further steps, waits for the running ones, and gives back those that take too long. */
+  close(): Promise<void> {
+    if (this.#state === "open") this.#state = "closing";
+    this.#ending.resolve();
+    return this.stopped;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #serve(slots: number): Promise<void> {
+    const polls = this.#takeAttempts(slots).catch(this.#ending.reject);
+    this.#renewLeases().catch(this.#ending.reject);
+    try {
+      await this.#ending.promise;
+      for (const { attempt } of this.#running.values()) attempt.isClosing = true;
+      this.#slotFreed.resolve();
+      await within(GIVE_BACK_MS, [this.#post("poll", { closing: true }), polls]);
+      const running = [...this.#running.values()].map(({ done }) => done);
+      await within((this.#options.drainSeconds ?? 10) * 1000, running);
+      const givenBack = [...this.#running].map(([token, { attempt }]) => {
+        attempt.stop();
+        const outcome = { partial: true, details: attempt.newestDetails };
+        return this.#post("finish", { token, outcome });
+      });
+      await within(GIVE_BACK_MS, givenBack);
+    } finally {
+      this.#state = "ended";
+      for (const { attempt } of this.#running.values()) attempt.stop();
+      for (const request of this.#requests) request.abort();
+    }
+  }
+
+  async #takeAttempts(slots: number): Promise<void> {
+    const wants = { pools: [this.#options.pool], steps: [...this.#steps.keys()] };
+    while (this.#state === "open") {
+      const free = Math.min(slots - this.#running.size, SLOTS_MAX);
+      if (free <= 0) {
+        this.#slotFreed = deferred();
+        await this.#slotFreed.promise;
+        continue;
+      }
+      const { attempts } = await this.#post("poll", { ...wants, slots: free });
+      for (const { token, call } of attempts) {
+        if (this.#state === "open") this.#begin(token, call);
+        else await this.#post("finish", { token, outcome: { partial: true } });
+      }
+    }
+  }
+
+  /** The engine holds each of these polls for a third of a lease, or until an attempt must stop. */
+  async #renewLeases(): Promise<void> {
+    for (;;) await this.#post("poll", { running: [...this.#running.keys()] });
+  }
+
+  #begin(token: string, call: Call): void {
+    if (this.#running.has(token)) return;
+    let written = 0;
+    const attempt: Attempt = new Attempt(call, {
+      // The finish reports a lasting error, and carries the newest details again.
+      heartbeat: (details) => this.#post("heartbeat", { token, details }).then(ignore, ignore),
+      write: async (items) => {
+        if ((await this.#decided("write", { token, first: written, items })) === "refused") {
+          attempt.stop();
+          throw new StepCancelled(`the engine takes no more items from step ${call.key}`);
+        }
+        written += items.length;
+      },
+    });
+    const { code, schema } = this.#steps.get(call.step) as Required<AnyStep>;
+    const done = attempt
+      .run((s) => code(check(schema, decode(call.arguments ?? call.input), "input") as never, s))
+      .then((outcome) => this.#finish(token, attempt, outcome, written))
+      .catch(this.#ending.reject)
+      .finally(() => {
+        this.#running.delete(token);
+        this.#slotFreed.resolve();
+      });
+    this.#running.set(token, { attempt, done });
+  }
+
+  async #finish(token: string, attempt: Attempt, outcome: Outcome, written: number): Promise<void> {
+    const hasGivenUp = "thrown" in outcome && outcome.hasGivenUp;
+    const partial = attempt.isStopped || attempt.hasSeenClosing || hasGivenUp;
+    const send = (fields: object) =>
+      this.#decided("finish", { token, outcome: { ...fields, written, partial } });
+    try {
+      await send({ ...fieldsOf(outcome), details: attempt.newestDetails });
+    } catch (error) {
+      // Another attempt would have the same result, which cannot be stored.
+      await send({ failure: { ...remoteFailure(failureOf(error)), non_retryable: true } });
+    }
+  }
+
+  async #decided(route: string, fields: object): Promise<Answer["status"]> {
+    for (;;) {
+      const { status } = await this.#post(route, fields);
+      if (status !== "pending") return status;
+    }
+  }
+
+  /** Repeats a request until an engine answers it. Every answer may ask attempts to stop. */
+  async #post(route: string, fields: object): Promise<Answer> {
+    const body = { worker: this.#name, ...fields };
+    for (; this.#state !== "ended"; await sleep(RETRY_MS)) {
+      const controller = new AbortController();
+      this.#requests.add(controller);
+      const response = await this.#transport
+        .send({
+          method: "POST",
+          path: `/steps/${route}`,
+          headers: {},
+          body,
+          signal: controller.signal,
+        })
+        .catch((error: Error) => this.#warn(error))
+        .finally(() => this.#requests.delete(controller));
+      if (!response || response.status >= 500 || [408, 409, 429].includes(response.status))
+        continue;
+      this.#isUnreachable = false;
+      const answer = jsonOf(response) as Answer;
+      for (const token of answer.stop) this.#running.get(token)?.attempt.stop();
+      return answer;
+    }
+    throw new StepCancelled("the step worker has closed");
+  }
+
+  #warn(error: Error): undefined {
+    if (this.#isUnreachable || this.#state !== "open") return;
+    this.#isUnreachable = true;
+    console.warn(`fusee: the step worker keeps trying: ${error.message.split(";")[0]}`);
+  }
+}
+
+function ignore(): void {}
+
+function fieldsOf(outcome: Outcome): object {
+  // Python reads null as the None that a function without a result returns.
+  if ("value" in outcome) return { value: encode(outcome.value ?? null, "result") };
+  const { thrown, nonRetryable, retryAfter } = outcome;
+  const failure = remoteFailure(failureOf(thrown));
+  return {
+    failure: { ...failure, non_retryable: nonRetryable, retry_after: secondsOf(retryAfter) },
+  };
+}
+
+function remoteFailure({ type, message, stack, cause }: Failure): object {
+  return { type, message, traceback: stack, cause: cause && remoteFailure(cause) };
+}
+
+const SECONDS: Record<string, number> = { ms: 0.001, s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 };
+const COMPACT_PART = /(\d+(?:\.\d+)?) *(ms|[smhdw]) */g;
+
+/** The step protocol takes seconds, and the engine's parser of durations is not at hand here. */
+function secondsOf(duration: string | undefined): number | undefined {
+  if (duration === undefined) return undefined;
+  if (typeof duration !== "string" || duration.replace(COMPACT_PART, "") !== "") {
+    throw new PayloadError(
+      `on a step worker, RetryAfter needs a text such as "1m30s", not ${duration}`,
+    );
+  }
+  return [...duration.matchAll(COMPACT_PART)].reduce(
+    (sum, [, count, unit]) => sum + Number(count) * (SECONDS[unit as string] as number),
+    0,
+  );
+}
+
+/** Waits until all promises have settled, but no longer than the time. */
+async function within(ms: number, promises: Promise<unknown>[]): Promise<void> {
+  const timeUp = deferred<void>();
+  const timer = setTimeout(timeUp.resolve, ms);
+  await Promise.race([Promise.allSettled(promises), timeUp.promise]);
+  clearTimeout(timer);
+}

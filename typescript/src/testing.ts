@@ -1,0 +1,52 @@
+/** For the tests of an application: an engine whose time skips ahead, and a replay of journals. */
+
+import { jsonOf } from "./client/api.js";
+import type { AnyWorkflow } from "./definitions.js";
+import { Engine, type EngineOptions, openSession } from "./engine.js";
+import type { Replayed } from "./host/protocol.js";
+import { type HostOptions, Session } from "./host/session.js";
+import { type Duration, durationOf } from "./options.js";
+
+/** An engine in memory. Its clock jumps to the next timer while a caller waits for a result. */
+export class TestEngine extends Engine {
+  readonly #session: Session;
+
+  private constructor(session: Session) {
+    super(session, { handleSignals: false });
+    this.#session = session;
+  }
+
+  static override async open(
+    options: Omit<EngineOptions, "dir" | "handleSignals">,
+  ): Promise<TestEngine> {
+    return new TestEngine(await openSession({ ...options, dir: ":memory:" }, { skip_time: true }));
+  }
+
+  /** Moves the clock ahead, and fires the timers on the way. */
+  async skip(duration: Duration): Promise<void> {
+    const message = { type: "skip", duration: durationOf(duration, "the duration") };
+    const reply = await this.#session.calls.ask(message);
+    if (reply.status >= 300) jsonOf(reply);
+  }
+}
+
+/** How the journals of an export fit the code. A run's key is its ID and its ordinal. */
+export interface ReplayReport {
+  /** How many runs replay as they were recorded. */
+  same: number;
+  /** For each run that the engine would hold, where the code departs from the journal. */
+  different: Record<string, string>;
+  /** The runs whose workflow or version is not among the given ones. */
+  withoutCode: string[];
+}
+
+/** Replays the runs in a directory that `fusee export` has written. It runs no step. */
+export async function replay(
+  dir: string,
+  options: HostOptions & { workflows: readonly AnyWorkflow[] },
+): Promise<ReplayReport> {
+  const session = new Session(options, options.workflows, { replay: dir });
+  const report = (await session.ready.promise) as Replayed;
+  await session.stopped.promise;
+  return { same: report.same, different: report.different, withoutCode: report.without_code };
+}

@@ -1,0 +1,186 @@
+/**
+ * Values, and their form in JSON.
+ *
+ * Plain JSON is stored as it is. Any other supported value becomes a tag, such as
+ * `{"$js": ["date", "2030-01-01T00:00:00.000Z"]}`. A tag is plain JSON to the engine, so it
+ * arrives unchanged on every route. An object that has a reserved key becomes a tag too, so that
+ * no user data can be mistaken for one.
+ */
+
+import { DecodeError, EncodeError } from "./errors.js";
+
+/** What `JSON.parse` can return. */
+export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
+
+const TAG = "$js";
+const PYTHON_TAG = "$fusee";
+/** The HTTP API reads 64 levels, of which a request's own fields take up to four. */
+const DEPTH_MAX = 60;
+/** From here on, JavaScript prints a number with an exponent, which Python reads as a float. */
+const EXPONENT_FROM = 1e21;
+
+const tag = (...parts: Json[]): Json => ({ [TAG]: parts });
+
+/** Returns a copy of a value as JSON. Throws an `EncodeError` with the path of a refused field. */
+export function encode(value: unknown, where = "value"): Json {
+  try {
+    return lower(value, [], 0);
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    throw new EncodeError(`cannot store ${where}${error.path}: ${error.message}`);
+  }
+}
+
+class Refusal extends Error {
+  path = "";
+}
+
+function lower(value: unknown, parents: object[], depth: number): Json {
+  switch (typeof value) {
+    case "boolean":
+      return value;
+    case "string":
+      if (value.isWellFormed()) return value;
+      throw new Refusal("the string has half of a surrogate pair; call toWellFormed() on it");
+    case "number":
+      if (!Number.isFinite(value)) throw new Refusal(`it is ${value}; use null or a string`);
+      // Python would read the digits of such a number as an integer with another value.
+      return Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < EXPONENT_FROM
+        ? tag("number", String(value))
+        : value + 0; // The sum turns -0 into 0, as JSON does.
+    case "bigint":
+      return tag("bigint", String(value));
+    case "undefined":
+      return tag("undefined");
+    case "object":
+      break;
+    default:
+      throw new Refusal(`it is a ${typeof value}; pass plain data`);
+  }
+  if (value === null) return null;
+  if (parents.includes(value)) throw new Refusal("it contains itself; remove the cycle");
+  if (depth >= DEPTH_MAX) throw new Refusal("it is nested too deeply; flatten it");
+  parents.push(value);
+  const lowered = lowerObject(value, parents, depth);
+  parents.pop();
+  return lowered;
+}
+
+function lowerObject(value: object, parents: object[], depth: number): Json {
+  const child = (item: unknown, key: string | number, levels: number, prefix = ""): Json => {
+    try {
+      return lower(item, parents, depth + levels);
+    } catch (error) {
+      if (error instanceof Refusal) error.path = prefix + segment(key) + error.path;
+      throw error;
+    }
+  };
+  const prototype = Object.getPrototypeOf(value);
+  if (prototype === Object.prototype || prototype === null) {
+    if (Object.getOwnPropertySymbols(value).some((key) => isEnumerable(value, key))) {
+      throw new Refusal("it has a symbol as a key; use a string");
+    }
+    const isReserved = Object.hasOwn(value, TAG) || Object.hasOwn(value, PYTHON_TAG);
+    const entries = Object.entries(value).map(([key, item]): [string, Json] => [
+      child(key, key, 0) as string,
+      child(item, key, isReserved ? 4 : 1),
+    ]);
+    return isReserved ? tag("object", entries) : Object.fromEntries(entries);
+  }
+  if (prototype === Array.prototype) {
+    const items = value as unknown[];
+    if (Object.keys(items).length > items.length) {
+      throw new Refusal("the array has named properties; copy its items with [...array]");
+    }
+    return Array.from(items, (item, index) => child(item, index, 1));
+  }
+  if (prototype === Date.prototype) {
+    if (Number.isNaN((value as Date).getTime())) throw new Refusal("it is an invalid Date");
+    return tag("date", (value as Date).toISOString());
+  }
+  if (prototype === Uint8Array.prototype || prototype === Buffer.prototype) {
+    const name = prototype === Buffer.prototype ? "buffer" : "bytes";
+    return tag(name, Buffer.from(value as Uint8Array).toString("base64"));
+  }
+  if (prototype === Set.prototype) {
+    const items = Array.from(value as Set<unknown>, (item, at) => child(item, at, 3, ".values()"));
+    return tag("set", items);
+  }
+  if (prototype === Map.prototype) {
+    const entries = Array.from(value as Map<unknown, unknown>, ([key, item], at) => [
+      child(key, at, 4, ".keys()"),
+      child(item, at, 4, ".values()"),
+    ]);
+    return tag("map", entries);
+  }
+  if (value instanceof Promise) throw new Refusal("it is a Promise; await it first");
+  const name = prototype.constructor?.name || "a class";
+  throw new Refusal(`it is an instance of ${name}; copy its fields into a plain object`);
+}
+
+function isEnumerable(value: object, key: symbol): boolean {
+  return Object.prototype.propertyIsEnumerable.call(value, key);
+}
+
+/** Returns how code names a field: `.total`, `[0]` or `["first name"]`. */
+export function segment(key: string | number): string {
+  return typeof key === "string" && /^[A-Za-z_$][\w$]*$/.test(key)
+    ? `.${key}`
+    : `[${JSON.stringify(key)}]`;
+}
+
+/** Returns a new copy of the value that `encode`, or Python, has written. */
+export function decode(json: unknown): unknown {
+  if (typeof json !== "object" || json === null) return json;
+  if (Array.isArray(json)) return json.map(decode);
+  const fields = json as Record<string, unknown>;
+  if (Object.hasOwn(fields, TAG)) return decodeTag(fields[TAG]);
+  if (Object.hasOwn(fields, PYTHON_TAG)) return decodePythonTag(fields[PYTHON_TAG]);
+  return decodeFields(fields);
+}
+
+function decodeFields(fields: object): object {
+  return Object.fromEntries(Object.entries(fields).map(([key, item]) => [key, decode(item)]));
+}
+
+function decodeTag(parts: unknown): unknown {
+  const [name, body] = Array.isArray(parts) ? parts : [];
+  if (name === "undefined") return undefined;
+  if (typeof body === "string") {
+    if (name === "date") return new Date(body);
+    if (name === "number") return Number(body);
+    if (name === "bigint" && /^-?\d+$/.test(body)) return BigInt(body);
+    if (name === "buffer") return Buffer.from(body, "base64");
+    if (name === "bytes") return new Uint8Array(Buffer.from(body, "base64"));
+  } else if (Array.isArray(body)) {
+    if (name === "set") return new Set(body.map(decode));
+    const entries = body.map(decode) as [string, unknown][];
+    if (name === "map" && entries.every(Array.isArray)) return new Map(entries);
+    if (name === "object" && entries.every(Array.isArray)) return Object.fromEntries(entries);
+  }
+  throw new DecodeError(`this is no tag of a value: ${JSON.stringify(parts).slice(0, 80)}`);
+}
+
+/** Reads a tag of Python as its plain form, which is also what the HTTP API sends for it. */
+function decodePythonTag(parts: unknown): unknown {
+  if (!Array.isArray(parts)) return { [PYTHON_TAG]: decode(parts) };
+  const [name, body, fields] = parts;
+  if (name === "dict") return decodeFields(body);
+  return decode(name === "object" ? fields : body);
+}
+
+/** Matches every integer above 2^53, but no time in microseconds. */
+const LONG_NUMBER = /\d{17}|9\d{15}/;
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+/** Parses JSON. An integer that a `number` cannot hold becomes the tag of a `bigint`. */
+export function parseJson(text: string): unknown {
+  if (!LONG_NUMBER.test(text)) return JSON.parse(text);
+  return JSON.parse(
+    text.replace(STRING_OR_NUMBER, (token) =>
+      /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token))
+        ? JSON.stringify(tag("bigint", token))
+        : token,
+    ),
+  );
+}

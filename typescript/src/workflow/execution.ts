@@ -1,0 +1,356 @@
+/**
+ * An execution is one load of a run's code. It turns the host's events into settled promises, and
+ * the code's calls into commands.
+ *
+ * Each turn delivers one event and lasts until the code is at rest. The host repeats the events in
+ * their recorded order, so that `Promise.race` and its like have the same result on replay.
+ */
+
+import { AsyncLocalStorage } from "node:async_hooks";
+import { type Deferred, deferred } from "../deferred.js";
+import type { AnyWorkflow } from "../definitions.js";
+import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
+import { errorOf, failureOf } from "../failures.js";
+import { settled } from "../host/process.js";
+import type { Begin, Event, Outgoing, Turn } from "../host/protocol.js";
+import type { StepContext } from "../steps/attempt.js";
+import { decode, encode } from "../values.js";
+import type { Context } from "./context.js";
+import { ignoreDeliveredRejections, noteDelivered } from "./rejections.js";
+import { callSite } from "./site.js";
+
+export type StepCode = (input: unknown, s: StepContext) => unknown;
+export type Handler = (value: unknown) => unknown;
+
+/** The result of a wait whose timeout has passed. */
+export const TIMED_OUT = Symbol("timed out");
+
+/** A scope is the code that one cancellation reaches: the workflow's own, a handler or a shield. */
+class Scope {
+  readonly waits = new Set<Wait>();
+  cancellation: CancelledError | undefined;
+
+  constructor(readonly execution: Execution) {}
+
+  cancel(reason: string | undefined): void {
+    this.cancellation = new CancelledError(reason || "the run was cancelled");
+    for (const wait of [...this.waits]) wait.cancel(this.cancellation);
+  }
+
+  /** Returns whether code has ended with this scope's cancellation, as opposed to a failure. */
+  hasCancelled(thrown: unknown): boolean {
+    const all = thrown instanceof AggregateError ? thrown.errors : [thrown];
+    return (
+      !!this.cancellation && all.length > 0 && all.every((one) => one instanceof CancelledError)
+    );
+  }
+}
+
+/** Something that code awaits, and that a cancellation can end. */
+export interface Wait extends Deferred<unknown> {
+  /** The number of its operation, if it has one. */
+  id?: number;
+  cancel(error: CancelledError): void;
+}
+
+/** Node tracks promises for this only from the first handler or shield on. */
+const scopes = new AsyncLocalStorage<Scope>();
+
+export class Execution {
+  readonly handlers = {
+    signal: new Map<string, Handler>(),
+    update: new Map<string, Handler>(),
+    query: new Map<string, Handler>(),
+    validate: new Map<string, Handler>(),
+  };
+  /** The newest turn. */
+  turn!: Turn;
+  /** The command that `continueAsNew` has made. The workflow must return it. */
+  continuation: Outgoing | undefined;
+
+  readonly #workflow: AnyWorkflow;
+  readonly #stray: (site: string) => void;
+  readonly #context: Context<unknown>;
+  readonly #main = new Scope(this);
+  readonly #handlerScopes = new Map<number, Scope>();
+  readonly #operations = new Map<number, Wait>();
+  readonly #codes = new Map<number, StepCode>();
+  readonly #conditions = new Map<Wait, () => unknown>();
+  readonly #drawn = { now: 0, random: 0, uuid: 0 };
+  #controller: AbortController | undefined;
+  /** The commands of the open turn. Undefined between turns. */
+  #commands: Outgoing[] | undefined;
+  #end: Outgoing | undefined;
+  #lastId = 0;
+  #shields = 0;
+  #isReadOnly = false;
+  #isDead = false;
+  #hasRejected = false;
+
+  constructor(
+    workflow: AnyWorkflow,
+    readonly begin: Begin,
+    stray: (site: string) => void,
+    contextOf: (execution: Execution) => Context<unknown>,
+  ) {
+    this.#workflow = workflow;
+    this.#stray = stray;
+    this.#context = contextOf(this);
+  }
+
+  /** Applies an event, lets the code run until all of it waits, and returns its commands. */
+  async takeTurn(turn: Turn): Promise<Outgoing[]> {
+    const { event } = turn;
+    this.turn = turn;
+    if (event.type === "query" || event.type === "validate") return [this.#answer(event)];
+    const commands: Outgoing[] = [];
+    this.#commands = commands;
+    this.#apply(event);
+    do await settled();
+    while (this.#wakeCondition());
+    if (this.#end && this.#shields === 0) {
+      commands.push(this.#end);
+      this.#end = undefined;
+    }
+    this.#commands = undefined;
+    if (this.#hasRejected) ignoreDeliveredRejections();
+    return commands;
+  }
+
+  /** Drops the code. Its promises never settle, so its `finally` blocks do not run. */
+  evict(): void {
+    this.#isDead = true;
+  }
+
+  /** Returns the function of a pending step. */
+  codeOf(id: number): StepCode | undefined {
+    return this.#codes.get(id);
+  }
+
+  #apply(event: Event): void {
+    switch (event.type) {
+      case "begin":
+        void this.#runWorkflow();
+        break;
+      case "result": {
+        const wait = this.#operations.get(event.id);
+        this.#codes.delete(event.id);
+        try {
+          if (event.error) throw errorOf(event.error);
+          wait?.resolve(event.timed_out ? TIMED_OUT : decode(event.value ?? null));
+        } catch (error) {
+          wait?.reject(error);
+        }
+        break;
+      }
+      case "cancel":
+        this.#main.cancel(event.reason);
+        this.#controller?.abort(this.#main.cancellation);
+        break;
+      case "cancel_handler":
+        this.#handlerScopes.get(event.handler)?.cancel(event.reason);
+        break;
+      case "signal":
+      case "update":
+        void this.#runHandler(event);
+    }
+  }
+
+  async #runWorkflow(): Promise<void> {
+    const { code, options } = this.#workflow;
+    let end: Outgoing;
+    try {
+      const result = await code(this.#context, decode(this.begin.input));
+      if (this.continuation && result !== this.continuation) {
+        throw new CodeError("return the result of the call: `return ctx.continueAsNew(...)`");
+      }
+      end = this.continuation ?? { type: "return", value: encode(result, "result") };
+    } catch (thrown) {
+      const hold = options.holdOn?.some((errorClass) => thrown instanceof errorClass);
+      end = this.#main.hasCancelled(thrown)
+        ? { type: "cancelled" }
+        : { type: "fail", error: failureOf(thrown), hold };
+    }
+    if (this.#isInTurn(`the end of the workflow ${this.#workflow.name}`)) this.#end = end;
+  }
+
+  async #runHandler({
+    type,
+    name,
+    value,
+    handler,
+  }: Extract<Event, { type: "signal" | "update" }>): Promise<void> {
+    const scope = new Scope(this);
+    const code = this.handlers[type].get(name) as Handler;
+    this.#handlerScopes.set(handler, scope);
+    let outcome: object;
+    try {
+      const result = await scopes.run(scope, code, decode(value ?? null));
+      outcome = type === "update" ? { value: encode(result, "result") } : {};
+    } catch (thrown) {
+      outcome = scope.hasCancelled(thrown) ? { cancelled: true } : { error: failureOf(thrown) };
+    }
+    this.#handlerScopes.delete(handler);
+    if (this.#isInTurn(`the end of the handler of ${name}`)) {
+      this.#commands?.push({ type: "handled", handler, ...outcome });
+    }
+  }
+
+  #answer({ type, name, value }: Extract<Event, { type: "query" | "validate" }>): Outgoing {
+    try {
+      const result = this.readOnly(() => this.handlers[type].get(name)?.(decode(value ?? null)));
+      return { type: "answer", value: type === "query" ? encode(result, "result") : null };
+    } catch (thrown) {
+      return { type: "answer", error: failureOf(thrown) };
+    }
+  }
+
+  /** Calls a query handler, a validator or a predicate, which may neither wait nor change the run. */
+  readOnly(code: () => unknown): unknown {
+    const wasReadOnly = this.#isReadOnly;
+    this.#isReadOnly = true;
+    try {
+      const result = code();
+      if (!(result instanceof Promise)) return result;
+      result.catch(() => {});
+      throw new ReadOnlyViolation("a query handler, a validator or a predicate must not be async");
+    } finally {
+      this.#isReadOnly = wasReadOnly;
+    }
+  }
+
+  /** Wakes one condition at a time, because its code may make the others false again. */
+  #wakeCondition(): boolean {
+    for (const [wait, predicate] of this.#conditions) {
+      try {
+        if (!this.readOnly(predicate)) continue;
+        wait.resolve(true);
+      } catch (error) {
+        wait.reject(error);
+      }
+      return true;
+    }
+    return false;
+  }
+
+  /** Code that runs between turns has awaited something else than `ctx`, and the host holds its run. */
+  #isInTurn(site?: string): boolean {
+    if (this.#isDead) return false;
+    if (this.#commands) return true;
+    this.#isDead = true;
+    this.#stray(site ?? callSite());
+    return false;
+  }
+
+  /** Returns whether the caller may give commands. Throws if it may only read. */
+  mayAct(): boolean {
+    if (!this.#isReadOnly) return this.#isInTurn();
+    throw new ReadOnlyViolation(
+      "a query handler, a validator or a predicate must not change the run",
+    );
+  }
+
+  /** Adds a command to the turn. */
+  command(command: Outgoing): void {
+    if (!this.mayAct()) return;
+    if (this.turn.replaying) command.site = callSite();
+    this.#commands?.push(command);
+  }
+
+  /** Begins an operation, whose result the host delivers in a later turn. */
+  operation(command: Outgoing, signal?: AbortSignal, code?: StepCode): Wait {
+    if (!this.mayAct()) return { ...deferred(), cancel: () => {} };
+    signal?.throwIfAborted();
+    const id = ++this.#lastId;
+    this.command({ ...command, id });
+    const wait = this.#wait(signal, () => this.#operations.delete(id));
+    const { cancel } = wait;
+    wait.id = id;
+    wait.cancel = (error) => {
+      if (!this.#operations.has(id) || !this.mayAct()) return;
+      this.command({ type: "cancel", id, reason: error.message.toWellFormed() });
+      cancel(error);
+    };
+    this.#operations.set(id, wait);
+    if (code) this.#codes.set(id, code);
+    return wait;
+  }
+
+  /** Waits until a predicate holds. `timer` is an operation that ends the wait with `false`. */
+  condition(predicate: () => unknown, signal?: AbortSignal, timer?: Wait): Promise<unknown> {
+    const wait: Wait = this.#wait(signal, () => {
+      this.#conditions.delete(wait);
+      timer?.cancel(new CancelledError("the condition has ended"));
+    });
+    this.#conditions.set(wait, predicate);
+    timer?.promise.then(() => wait.resolve(false), wait.reject);
+    return wait.promise;
+  }
+
+  #wait(signal: AbortSignal | undefined, forget: () => void): Wait {
+    const { waits } = this.#scope();
+    const { promise, resolve, reject } = deferred<unknown>();
+    const abort = () =>
+      wait.cancel(new CancelledError("the operation was aborted", { cause: signal?.reason }));
+    const ending = (settle: (outcome: unknown) => void) => (outcome: unknown) => {
+      waits.delete(wait);
+      signal?.removeEventListener("abort", abort);
+      forget();
+      settle(outcome);
+    };
+    const fail = ending((error) => {
+      this.#hasRejected = true;
+      noteDelivered(error);
+      reject(error);
+    });
+    const wait: Wait = {
+      promise,
+      resolve: ending(resolve),
+      reject: fail,
+      cancel: fail,
+    };
+    waits.add(wait);
+    signal?.addEventListener("abort", abort);
+    return wait;
+  }
+
+  #scope(): Scope {
+    const scope = scopes.getStore();
+    return scope?.execution === this ? scope : this.#main;
+  }
+
+  /** Runs code in a scope that nothing cancels. A cancellation meanwhile is thrown after its end. */
+  shield<T>(code: () => Promise<T>): Promise<T> {
+    const result = deferred<T>();
+    if (!this.mayAct()) return result.promise;
+    const outer = this.#scope();
+    const earlier = outer.cancellation;
+    this.#shields++;
+    scopes
+      .run(new Scope(this), async () => code())
+      .then((value) => {
+        if (outer.cancellation === earlier) return value;
+        this.#hasRejected = true;
+        noteDelivered(outer.cancellation);
+        throw outer.cancellation;
+      })
+      .finally(() => this.#shields--)
+      .then(result.resolve, result.reject);
+    return result.promise;
+  }
+
+  get signal(): AbortSignal {
+    this.#controller ??= new AbortController();
+    if (this.#main.cancellation) this.#controller.abort(this.#main.cancellation);
+    return this.#controller.signal;
+  }
+
+  /** Returns the next recorded value of a kind, or else a new one, which the host records. */
+  draw<T>(type: "now" | "random" | "uuid", make: () => T): T {
+    if (this.#isReadOnly && type === "now") return make();
+    if (!this.mayAct()) return make();
+    const value = (this.begin.recorded?.[type]?.[this.#drawn[type]++] as T | undefined) ?? make();
+    this.command({ type, value });
+    return value;
+  }
+}
