@@ -64,6 +64,7 @@ nav:
   - Start:
       - Overview and quickstart: README.md
       - docs/tutorial.md
+      - docs/typescript-quickstart.md
       - docs/install.md
       - docs/concepts.md
       - docs/index.md
@@ -90,6 +91,7 @@ nav:
       - docs/queues.md
       - docs/remote-steps.md
       - docs/step-protocol.md
+      - docs/typescript.md
       - docs/host-protocol.md
       - docs/schedules.md
       - docs/completions.md
