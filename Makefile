@@ -4,7 +4,7 @@
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster demo-server demo-agent soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
-	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible \
+	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
 	tools ansible-tools
 
 ifndef PYTHON
@@ -23,6 +23,7 @@ AGENT := .venv/.agent-$(KEY)
 BENCH := .venv/.bench-$(KEY)
 ANSIBLE := .venv-ansible/.tools-$(KEY)
 DOCS := .venv-docs/.tools-$(KEY)
+NODE_MODULES := typescript/node_modules/.package-lock.json
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 # Without cached bytecode, each of the thousand processes that the tests start would compile anew.
@@ -237,6 +238,9 @@ test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, an
 
 ansible-tools: $(ANSIBLE) # Only install Ansible.
 
+test-typescript: $(DEV) $(NODE_MODULES) ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
+	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
+
 docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anchor fails
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
 	@echo "the manual: build/site/index.html"
@@ -263,6 +267,7 @@ bench-engines: $(BENCH) ## compare with other engines, which it installs and sta
 clean: ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
+	rm -rf typescript/node_modules typescript/dist typescript/build typescript/*.tgz
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml
@@ -295,6 +300,11 @@ $(BENCH): $(PROJECT)
 $(TLC): $(PROJECT)
 	@$(BIN)/python -m pip install -qq --group tla
 	@rm -f .venv/.tlc-* && touch $@
+
+$(NODE_MODULES): typescript/package-lock.json
+	@command -v npm > /dev/null || { echo "the TypeScript SDK needs Node 20 or later, with npm"; exit 1; }
+	@echo "environment: typescript/node_modules"
+	@cd typescript && npm ci --loglevel=error
 
 # Ansible has its own environment, so that `make test` neither waits for it nor depends on it.
 $(ANSIBLE): pyproject.toml

@@ -1,0 +1,128 @@
+/** The client and the step worker over HTTP, and calls between the two languages. */
+
+import assert from "node:assert/strict";
+import { dirname, join } from "node:path";
+import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import * as fusee from "fusee";
+import {
+  Client,
+  Engine,
+  pythonWorkflow,
+  remoteStep,
+  StepWorker,
+  signal,
+  step,
+  stream,
+  workflow,
+} from "fusee";
+import { all, FUSEE, freePort, Program, ROOT, until } from "./support.js";
+
+const TESTS = fileURLToPath(new URL("typescript/test", ROOT));
+const bill = pythonWorkflow<{ customer: string; cents: number }, unknown>("bill");
+const progress = stream<string>("progress");
+const go = signal<unknown>("go");
+const echo = step("echo", (input: unknown) => input);
+const same = workflow("same", async (ctx, input: unknown) => {
+  const value = await ctx.step(echo, input);
+  await ctx.sleep("pause", "1ms");
+  return [value, await ctx.waitFor(go)];
+});
+const double = remoteStep<number, number>("double", { pool: "python" });
+const doubling = workflow("doubling", (ctx, number: number) => ctx.step(double, number));
+
+test("TypeScript beside a Python application", async (t) => {
+  const [pythonPort, nodePort, deadPort] = [await freePort(), await freePort(), await freePort()];
+  const [url, nodeUrl, deadUrl] = [pythonPort, nodePort, deadPort].map(
+    (port) => `http://127.0.0.1:${port}`,
+  ) as [string, string, string];
+  new Program(t, join(dirname(FUSEE), "python"), ["python_app.py", String(pythonPort)], TESTS);
+  const engine = await Engine.open({
+    dir: ":memory:",
+    workflows: [same, doubling],
+    settings: { api: `127.0.0.1:${nodePort}` },
+  });
+  t.after(() => engine.close());
+  const client = Client.connect({ url: [deadUrl, url], retrySeconds: 60 });
+  await client.count();
+
+  const begun: unknown[] = [];
+  const render = step(
+    "render",
+    async ({ customer, cents }: { customer: string; cents: number }, s) => {
+      if (customer === "nobody") throw new fusee.NonRetryable("no customer");
+      if (customer === "function") return () => {};
+      if (customer === "slow") {
+        s.heartbeat("half");
+        if (begun.push(s.details) === 1) await sleep(1e6, null, { signal: s.signal });
+      } else if (s.attempt === 1) {
+        throw new fusee.RetryAfter("1ms");
+      }
+      await s.write(progress, "formatted");
+      return `${customer} owes ${cents}`;
+    },
+  );
+  const worker = StepWorker.start({
+    url,
+    pool: "node",
+    steps: [render],
+    slots: 2,
+    drainSeconds: 0,
+  });
+  t.after(() => worker.close());
+
+  await t.test("a Python workflow calls a TypeScript step", async () => {
+    const run = await client.start(bill, "a/../b ?é", { customer: "Ada", cents: 5 });
+    const events = await all(run.read(progress, { restarts: false }));
+    assert.deepEqual(
+      events.map((event) => event.type === "item" && event.value),
+      ["formatted"],
+    );
+    assert.equal(await run.result(), "Ada owes 5");
+    assert.equal(await client.run(bill, "b", { customer: "nobody", cents: 5 }), "NonRetryable");
+    assert.equal(await client.run(bill, "c", { customer: "function", cents: 5 }), "EncodeError");
+    await assert.rejects(
+      client.start(bill, "d", { customer: "Ada", cents: 0.5 }),
+      fusee.PayloadMismatch,
+    );
+  });
+
+  await t.test("a closing step worker gives its attempt back with the details", async () => {
+    const run = await client.start(bill, "slow", { customer: "slow", cents: 1 });
+    await until(() => begun.length);
+    await worker.close();
+    const next = StepWorker.start({ url, pool: "node", steps: [render] });
+    t.after(() => next.close());
+    assert.equal(await run.result(), "slow owes 1");
+    assert.deepEqual(begun, [undefined, "half"]);
+    await next.close();
+  });
+
+  await t.test("a TypeScript workflow calls a Python step", async (t) => {
+    new Program(t, FUSEE, ["work", "python_app", "--pool", "python", "--url", nodeUrl], TESTS);
+    assert.equal(await engine.run(doubling, "a", 21), 42);
+  });
+
+  await t.test("both languages write the same journal", async () => {
+    const value = { text: "é😀\n", numbers: [1, -2.5, 1e-7, 1e21], none: null };
+    const journals = [client, engine].map(async (one) => {
+      const run = await one.start(same, "same", value);
+      await run.signal(go, true);
+      assert.deepEqual(await run.result(), [value, true]);
+      return (await run.journal()).map(({ kind, name, input, outcome }) => [
+        kind,
+        name,
+        kind === "sleep" || input,
+        outcome,
+      ]);
+    });
+    assert.deepEqual(await journals[1], await journals[0]);
+  });
+
+  await t.test("an address without an engine is reported", async () => {
+    const absent = Client.connect({ url: deadUrl, retrySeconds: 0 });
+    await assert.rejects(absent.start(same, "a"), { name: "EngineError", message: /ECONNREFUSED/ });
+    assert.throws(() => Client.connect({ url: "localhost:7118" }), fusee.ConfigError);
+  });
+});

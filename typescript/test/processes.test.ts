@@ -1,0 +1,126 @@
+/** Kills, signals, changed code, and hosts that cannot be started. */
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { ConfigError, DirectoryLocked, Engine, EngineStopped, signal, workflow } from "fusee";
+import { replay } from "fusee/testing";
+import { FUSEE, Program, pending, temporaryDirectory, until } from "./support.js";
+
+const execute = promisify(execFile);
+const shop = (t: TestContext, dir: string, mode: string) =>
+  new Program(t, process.execPath, [fileURLToPath(new URL("shop.js", import.meta.url)), dir, mode]);
+
+/** A process that nobody has reaped counts as ended. */
+async function hasEnded(pid: string): Promise<boolean> {
+  const { stdout } = await execute("ps", ["-o", "stat=", "-p", pid]).catch((error) => {
+    if (error.code !== 1) throw error;
+    return { stdout: "Z" };
+  });
+  return stdout.trim().startsWith("Z");
+}
+
+test("a run survives SIGKILL and SIGTERM with the same key, values and order", async (t) => {
+  const dir = temporaryDirectory(t);
+  const killed = shop(t, dir, "start");
+  const [key, host] = [await killed.line("charging "), await killed.line("host ")];
+  killed.child.kill("SIGKILL");
+  await until(() => hasEnded(host));
+
+  const drained = shop(t, dir, "drain");
+  assert.equal(await drained.line("charging "), key);
+  assert.equal(await drained.line("seen "), await killed.line("seen "));
+  assert.deepEqual(
+    drained.lines.filter((line) => line.startsWith("ran ")),
+    [],
+  );
+  const secondHost = await drained.line("host ");
+  drained.child.kill("SIGTERM");
+  assert.deepEqual(await drained.ended, [null, "SIGTERM"]);
+  assert.ok(drained.lines.includes("drained") && (await hasEnded(secondHost)));
+
+  // The charge has finished in the drain. The step that has seen `closing` runs again.
+  const resumed = shop(t, dir, "resume");
+  assert.deepEqual(await resumed.ended, [0, null]);
+  assert.deepEqual(resumed.lines.map((line) => line.split(" ")[0]).sort(), [
+    "host",
+    "seen",
+    "watching",
+  ]);
+});
+
+test("the host's death fails calls and stops steps; changed code is held, and a patch is not", async (t) => {
+  const dir = join(temporaryDirectory(t), "data");
+  const go = signal("go");
+  const version = (name: string, isChanged: boolean, isPatched = false) =>
+    workflow(name, async (ctx) => {
+      const isNew = isPatched ? ctx.patched("new") : isChanged;
+      await ctx.step(isNew ? "new" : "old", () => 1);
+      await ctx.waitFor(go);
+      return isNew;
+    });
+  let aborted: Promise<unknown> | undefined;
+  const busy = workflow("busy", (ctx) =>
+    ctx.step("busy", async (s) => {
+      aborted ??= once(s.signal, "abort");
+      await aborted;
+    }),
+  );
+  const [changed, patched] = [version("changed", false), version("patched", false)];
+  const first = await Engine.open({ dir, workflows: [changed, patched, busy] });
+  t.after(() => first.close());
+  await assert.rejects(Engine.open({ dir, workflows: [] }), DirectoryLocked);
+  for (const one of [changed, patched]) await pending(await first.start(one, one.name), "go");
+  const result = (await first.start(busy, "busy")).result();
+  await until(() => aborted !== undefined);
+  process.kill(first.hostPid, "SIGKILL");
+  await assert.rejects(result, { name: "EngineStopped", message: /SIGKILL/ });
+  await assert.rejects(first.stopped, EngineStopped);
+  await assert.rejects(first.count(), EngineStopped);
+  await aborted;
+
+  const workflows = [version("changed", true), version("patched", false, true)];
+  const second = await Engine.open({ dir, workflows: [...workflows, busy] });
+  t.after(() => second.close());
+  await second.get("busy").result();
+  await second.start(patched, "fresh");
+  for (const id of ["changed", "patched", "fresh"]) await second.get(id).signal(go);
+  assert.deepEqual(
+    [await second.get("patched").result(), await second.get("fresh").result()],
+    [false, true],
+  );
+  assert.match(
+    await until(async () => (await second.get("changed").describe()).heldText),
+    /processes\.test\.js:\d+/,
+  );
+  await second.close();
+  assert.equal(process.listenerCount("SIGTERM"), 0);
+
+  const exported = `${dir}-export`;
+  await execute(FUSEE, ["export", "--dir", dir, exported]);
+  const report = await replay(exported, { workflows });
+  assert.deepEqual(
+    [report.same, Object.keys(report.different), report.withoutCode],
+    [2, ["changed/1"], ["busy/1"]],
+  );
+});
+
+test("a missing host gives the install command, and another protocol names both versions", async () => {
+  const open = (command: string | string[]) =>
+    Engine.open({ dir: ":memory:", workflows: [], command });
+  await assert.rejects(
+    open("/nowhere/fusee"),
+    (error) => error instanceof ConfigError && /pip install/.test(error.message),
+  );
+  const newer =
+    'console.log(JSON.stringify({ type: "hello", protocol: 2, version: "9" })); process.stdin.resume()';
+  await assert.rejects(open([process.execPath, "-e", newer]), /version 1 .* version 2/);
+  await assert.rejects(
+    open([process.execPath, "-e", 'console.error("no luck"); process.exitCode = 3']),
+    /code 3.*\nno luck/,
+  );
+});

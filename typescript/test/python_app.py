@@ -1,0 +1,46 @@
+"""A Python application for the tests of the client and the step worker. Usage: ... PORT."""
+
+# ruff: noqa: D103
+
+import asyncio
+import sys
+from typing import Any
+
+import fusee
+
+render = fusee.remote_step[dict[str, Any], Any]("render", pool="node", retry=fusee.Retry(2))
+
+
+@fusee.workflow
+async def bill(ctx: fusee.Context, customer: str, cents: int) -> Any:
+    try:
+        return await ctx.step(render, {"customer": customer, "cents": cents})
+    except fusee.StepFailed as error:
+        return error.type
+
+
+@fusee.step(pool="python")
+def double(number: int) -> int:
+    return 2 * number
+
+
+@fusee.step
+def echo(input: Any) -> Any:
+    return input
+
+
+@fusee.workflow
+async def same(ctx: fusee.Context, input: Any) -> Any:
+    value = await ctx.step(echo, input)
+    await ctx.sleep("1ms", name="pause")
+    return [value, await ctx.wait_for("go")]
+
+
+async def main() -> None:
+    address = f"127.0.0.1:{sys.argv[1]}"
+    async with fusee.Engine.open(":memory:", workflows=[bill, same], api=address):
+        await asyncio.Event().wait()
+
+
+if __name__ == "__main__":
+    asyncio.run(main())
