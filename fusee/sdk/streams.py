@@ -15,6 +15,8 @@ from fusee.sdk.current import CURRENT
 from fusee.sdk.messages import type_arguments
 
 if TYPE_CHECKING:
+    from collections.abc import Coroutine
+
     from fusee.sdk.activation import Activation
     from fusee.sdk.current import FullBuffer
 
@@ -51,12 +53,13 @@ class Stream(Generic[T]):
         (annotation,) = type_arguments(self, 1)
         return codec_for(annotation, where=f"item of stream '{self.name}'", limit=ITEM_BYTES_MAX)
 
-    async def write(self, value: T, /) -> None:
-        """Write an item from an async step or from workflow code. The value is copied at once.
+    def write(self, value: T, /) -> Coroutine[Any, Any, None]:
+        """Write an item from an async step or from workflow code: `await stream.write(value)`.
 
-        In a step, this waits only while the log is behind. If the items pass a bound of the run's
-        streams, the step fails with `StreamLimitExceeded`. In workflow code it never suspends, and
-        a value that cannot be written holds the run.
+        The call copies and writes the value. In a step, the `await` then waits while the log is
+        behind. If the items pass a bound of the run's streams, the step fails with
+        `StreamLimitExceeded`. Workflow code never suspends here, and a value that cannot be written
+        holds the run.
 
         Raises:
             EncodeError: In a step, if the value cannot be stored.
@@ -65,8 +68,8 @@ class Stream(Generic[T]):
             ReadOnlyViolation: In a query handler, a validator or a condition's predicate.
             RuntimeError: Outside any step and workflow.
         """
-        if (full := self._write(value)) is not None:
-            await full.wait()
+        # In an `async def`, a forgotten `await` would lose the item, and the run would succeed.
+        return _wait_after_write(self._write(value))
 
     def write_sync(self, value: T, /) -> None:
         """Like `write`, for a plain function. In a step it blocks while the log is behind."""
@@ -80,8 +83,9 @@ class Stream(Generic[T]):
             return None
         if (step := CURRENT.get(None)) is None:
             raise RuntimeError(
-                f"only a step or workflow code can write to stream '{self.name}'; run a step's"
-                " thread or callback with `contextvars.copy_context().run`, or `asyncio.to_thread`"
+                f"only a step or workflow code can write to stream '{self.name}'. In a step, run a"
+                " thread or callback with `contextvars.copy_context().run` or `asyncio.to_thread`."
+                " From the application, send the run a signal, and let its code write"
             )
         return step.write_item(self.name, self.codec.encode(value))
 
@@ -92,6 +96,11 @@ class Stream(Generic[T]):
 
     def __repr__(self) -> str:
         return f"Stream({self.name!r})"
+
+
+async def _wait_after_write(full: FullBuffer | None) -> None:
+    if full is not None:
+        await full.wait()
 
 
 def _write_in_turn(activation: Activation, stream: Stream[T], value: T) -> None:

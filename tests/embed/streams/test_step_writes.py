@@ -132,10 +132,36 @@ async def test_an_item_is_a_copy_and_a_bad_value_raises_in_the_step():
         ]
 
 
+async def forgets_await() -> None:
+    out.write("a")
+    await out.write("b")
+
+
+def forgets_sync() -> None:
+    out.write("a")
+    out.write_sync("b")
+
+
+@fusee.workflow
+async def forgetful(ctx: Context) -> None:
+    out.write("first")
+    await ctx.step(forgets_await)
+    await ctx.step(forgets_sync)
+    out.write("last")
+
+
+@in_loop
+async def test_a_write_without_await_is_reported_and_loses_no_item():
+    async with Engine.open(":memory:", workflows=[forgetful]) as engine:
+        with pytest.warns(RuntimeWarning, match="was never awaited") as warned:
+            written = await entries(await engine.start(forgetful, "a"))
+
+    assert written == ["first", "a", "b", "a", "b", "last"]
+    assert [warning.filename for warning in warned] == [__file__] * 4
+
+
 def test_a_write_outside_any_step_or_workflow_says_who_can_write():
-    with pytest.raises(
-        RuntimeError, match="only a step or workflow code can write to stream 'out'"
-    ):
+    with pytest.raises(RuntimeError, match=r"only a step or workflow code .* 'out'.* a signal"):
         out.write_sync(1)
 
 
