@@ -11,7 +11,7 @@ import msgspec
 from fusee.admin.error_mapping import refusal_of
 from fusee.api.requests import OFFSET_MAX, ReadItemsRequest
 from fusee.base.escapes import escape_json, escape_message
-from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of_refusal
+from fusee.cli.exit_codes import CommandFailed, ExitCode, failure_of, failure_of_refusal
 from fusee.cli.options import NAME, Seconds, output_option, run_argument, run_option
 from fusee.cli.output import JSON, TSV, PayloadCell, print_json, print_note, print_tsv
 from fusee.cli.runs.list import print_files_notes
@@ -75,17 +75,21 @@ def read(
     request, page = resolve_and_ask(target, workflow_id, ordinal, ask)
     if not (page.entries or page.has_more or after):
         _note_missing(target, request)
-    printer = _Printer(output)
+    printer, had_owner = _Printer(output), target.source == "owner"
     try:
         while True:
             printer.print_page(page)
             if page.status or not (page.has_more or follow):
                 break
             if not page.has_more:
-                _check_owner(target)
+                if not had_owner:
+                    _check_owner(target)
                 time.sleep(period_s)  # A request that waited would occupy the admin socket.
             request = request.after_page(page)
-            page = target.call(request)
+            if follow and had_owner:
+                page = _page_across_restart(target, request, period_s, printer)
+            else:
+                page = target.call(request)
     finally:
         printer.end_line()
     print_files_notes(target)
@@ -99,6 +103,30 @@ def _note_missing(target: Target, request: ReadItemsRequest) -> None:
     if request.stream not in names:
         known = ", ".join(sorted(names)[:_NAMES_SHOWN_MAX]) or "none"
         print_note(f"the run has not written to {request.stream!r}; its streams: {known}")
+
+
+def _page_across_restart(
+    target: Target, request: ReadItemsRequest, period_s: float, printer: _Printer
+) -> ItemPage:
+    """Return the next page. If the engine has gone, wait for the next one until the timeout."""
+    deadline, is_noted = time.monotonic() + target.timeout_s, False
+    while True:
+        try:
+            page = target.call(request)
+            if not (page.entries or page.has_more or page.status):
+                _check_owner(target)
+        except Exception as error:
+            failure = error if isinstance(error, CommandFailed) else failure_of(error)
+            is_gone = failure is not None and failure.exit_code == ExitCode.UNAVAILABLE
+            if not is_gone or time.monotonic() >= deadline:
+                raise
+        else:
+            return page
+        if not is_noted:
+            is_noted = True
+            printer.end_line()
+            print_note(f"the engine has stopped; waiting up to {target.timeout_s:g} s for the next")
+        time.sleep(period_s)
 
 
 def _check_owner(target: Target) -> None:

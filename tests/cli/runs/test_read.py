@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from fusee import Engine
+from fusee import Context, Engine, workflow
 from fusee.io.encryption.keys import format_key
 from fusee.server import Server
 from tests.encryption.canaries import KEY
@@ -18,6 +18,13 @@ from tests.support import talk
 from tests.support.aio import in_loop
 from tests.support.clusters import replicas
 from tests.support.talk import DONE, FAIL, new_id, say
+
+
+@workflow
+async def pausing(ctx: Context) -> None:
+    await talk.words.write("a")
+    await ctx.wait_for("go")
+    await talk.words.write("b")
 
 
 @pytest.fixture
@@ -119,6 +126,25 @@ async def test_it_follows_through_a_server(fusee, tmp_path, key):
             Engine.open(server.url, workflows=talk.WORKFLOWS, key=key) as worker,
         ):
             assert await followed(fusee, worker, *options) == (0, "ab\n", "")
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("is_reopened", [True, False])
+def test_it_waits_for_an_application_that_restarts(start_fusee, tmp_path, is_reopened):
+    with Engine.open(tmp_path, workflows=[pausing]) as engine:
+        engine.sync.start(pausing, "a").latest(talk.words)
+        read = "runs", "read", "a", "words", "-f", "--timeout", 60 if is_reopened else 2
+        following = start_fusee(*read, "--dir", tmp_path)
+        assert following.stdout.read(1) == "a"
+    assert "waiting" in following.stderr.readline()
+
+    if is_reopened:
+        with Engine.open(tmp_path, workflows=[pausing]) as engine:
+            engine.sync.get(pausing, "a").signal("go", True)
+            engine.sync.get(pausing, "a").result()
+
+    expected = ("\nb\n", 0) if is_reopened else ("\n", 4)
+    assert (following.stdout.read(), following.wait()) == expected
 
 
 @pytest.mark.real
