@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Annotated, Any
 
 import msgspec
@@ -146,6 +147,11 @@ def encode_headers(headers: object) -> bytes:
 def decode_headers(data: bytes) -> dict[str, str]:
     """Invert `encode_headers`."""
     return msgspec.json.decode(data, type=dict[str, str]) if data else {}
+
+
+def read_only_headers(data: bytes) -> Mapping[str, str]:
+    """Decode headers for the code of a run or a step, where a change would reach nobody."""
+    return MappingProxyType(decode_headers(data))
 
 
 def checked_headers(data: bytes) -> bytes:

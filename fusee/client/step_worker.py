@@ -22,6 +22,7 @@ from contextlib import contextmanager, suppress
 from contextvars import Context
 from functools import partial
 from queue import SimpleQueue
+from types import MappingProxyType
 from typing import TYPE_CHECKING, Any
 
 import msgspec
@@ -60,7 +61,7 @@ from fusee.sdk.current import CURRENT, decode_details, encode_details
 from fusee.telemetry import has_provider
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Generator, Iterable
+    from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 
     from fusee.api.step_documents import Kind
     from fusee.client.step_connection import Answer, GivenAttempt, StepApi
@@ -114,9 +115,9 @@ class _Job(ObservedStep):
         return self.call.step
 
     @property
-    def headers(self) -> dict[str, str]:
+    def headers(self) -> Mapping[str, str]:
         """See `StepContext.headers`."""
-        return dict(self.call.headers)
+        return MappingProxyType(self.call.headers)
 
     @property
     def details(self) -> Any:

@@ -7,7 +7,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol, cast
 
-from fusee.api.run_options import decode_headers
+from fusee.api.run_options import read_only_headers
 from fusee.base.errors import EngineStopped, StepCancelled
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import logger
@@ -15,7 +15,7 @@ from fusee.engine.ops.step import is_lost
 from fusee.sdk.current import FullBuffer, RunningStep, decode_details, encode_details
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
+    from collections.abc import Callable, Iterable, Mapping
 
     from fusee.engine.step_task import StepTask
     from fusee.record.encryption.cipher import Cipher
@@ -168,9 +168,9 @@ class Attempt(ObservedStep):
         return self.task.name
 
     @property
-    def headers(self) -> dict[str, str]:
+    def headers(self) -> Mapping[str, str]:
         """See `StepContext.headers`."""
-        return decode_headers(self.task.started.headers)
+        return read_only_headers(self.task.started.headers)
 
     @property
     def details(self) -> Any:

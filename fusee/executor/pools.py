@@ -405,7 +405,7 @@ class RemoteAttempts:
             task.timeout_s,
             task.call.heartbeat_s,
             self._host.begin_remote(attempt, is_attached=False),
-            attempt.headers,
+            dict(attempt.headers),
         )
         cipher = self._core.table.codec.cipher if self._core.encryption.encrypts else None
         self._change(

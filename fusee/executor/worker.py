@@ -24,7 +24,7 @@ from threading import Lock, Thread, Timer
 from types import ModuleType
 from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple
 
-from fusee.api.run_options import decode_headers
+from fusee.api.run_options import read_only_headers
 from fusee.base.errors import EncodeError
 from fusee.base.exceptions import add_note
 from fusee.executor.attempt import ObservedStep, refused_write
@@ -36,7 +36,7 @@ from fusee.record.failure.recorded import repr_of
 from fusee.sdk.current import CURRENT, decode_details, encode_details
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
 
 MAIN_ALIAS = "__mp_main__"
 """The name of the application's main module in a worker. `multiprocessing` uses the same one."""
@@ -227,9 +227,9 @@ class _WorkerStep(ObservedStep):
         return self._call.name
 
     @property
-    def headers(self) -> dict[str, str]:
+    def headers(self) -> Mapping[str, str]:
         """See `StepContext.headers`."""
-        return decode_headers(self._call.headers)
+        return read_only_headers(self._call.headers)
 
     @property
     def details(self) -> Any:

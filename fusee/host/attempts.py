@@ -127,7 +127,7 @@ class Attempts:
         if task.timeout_s:
             message["timeout"] = task.timeout_s
         if task.started.headers:
-            message["headers"] = attempt.headers
+            message["headers"] = dict(attempt.headers)
         if trace := self.runtime_of().runner.trace_headers() or task.started.trace_context:
             message["trace"] = trace
         return message

@@ -148,7 +148,7 @@ class HostedRun:
             "ordinal": info.ordinal,
             "workflow": info.workflow,
             "version": info.version,
-            "headers": self._context.headers,
+            "headers": dict(self._context.headers),
             "recorded": recorded_draws(self.activation.machine.history),
         }
         if given is not ABSENT:

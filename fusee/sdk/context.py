@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar, cast, overload
 
 import msgspec
 
-from fusee.api.run_options import decode_headers
+from fusee.api.run_options import read_only_headers
 from fusee.base.durations import instant, instant_us, to_us
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import STATUS_TEXT_BYTES_MAX
@@ -734,7 +734,7 @@ class Context:
     @property
     def headers(self) -> Mapping[str, str]:
         """The recorded headers of the run's start, which its steps and children get too."""
-        return decode_headers(self._activation.run_state.facts().headers)
+        return read_only_headers(self._activation.run_state.facts().headers)
 
     @property
     def log(self) -> RunLog:

@@ -15,7 +15,7 @@ from functools import cached_property, partial
 from traceback import format_tb
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
-from fusee.api.run_options import decode_headers
+from fusee.api.run_options import decode_headers, read_only_headers
 from fusee.base.exits import pass_on_exit
 from fusee.base.logging import logger
 from fusee.loop.current_loop import RunningLoop
@@ -174,7 +174,7 @@ class RunBlock:
             run.workflow_id,
             run.ordinal,
             machine.facts.workflow,
-            decode_headers(run.facts().headers),
+            read_only_headers(run.facts().headers),
             machine.replaying,
         )
         self.error: BaseException | None = None
@@ -273,6 +273,11 @@ def _checked(interceptor: object) -> Interceptor:
     if not isinstance(interceptor, Interceptor):
         raise TypeError(
             f"interceptors takes instances of subclasses of fusee.Interceptor, not {interceptor!r}"
+        )
+    if not any(_overrides(interceptor, name) for name in ("start", "run", "step")):
+        raise TypeError(
+            f"{type(interceptor).__qualname__} defines none of the methods `start`, `run` and"
+            " `step`, so Fusee would never call it"
         )
     for name in ("start", "run", "step"):
         method, where = getattr(interceptor, name), f"{type(interceptor).__qualname__}.{name}"

@@ -215,3 +215,34 @@ async def test_a_run_without_headers_stores_no_field_for_them():
 
     assert [record.workflow for record in world.records(Started)][-1] == "echo"
     assert "headers" not in Started.__struct_fields__
+
+
+def refuses_change(headers) -> bool:
+    try:
+        headers["tenant"] = "globex"
+    except TypeError:
+        return headers == {"tenant": "acme"}
+    return False
+
+
+def step_cannot_change() -> bool:
+    return refuses_change(fusee.current_step().headers)
+
+
+@workflow
+async def changing(ctx: Context) -> list[bool]:
+    return [refuses_change(ctx.headers), await ctx.step(step_cannot_change)]
+
+
+@in_loop
+async def test_a_change_of_headers_that_no_step_or_child_would_see_is_refused():
+    refused = []
+
+    class Changing(fusee.Interceptor):
+        def run(self, run):
+            refused.append(refuses_change(run.headers))
+
+    async with Engine.open(":memory:", workflows=[changing], interceptors=[Changing()]) as engine:
+        assert await of(engine, "acme").run(changing, "a") == [True, True]
+
+    assert refused == [True]

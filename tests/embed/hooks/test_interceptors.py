@@ -266,6 +266,11 @@ class Async(Interceptor):
         yield
 
 
+class Misspelt(Interceptor):
+    def on_step(self, step):
+        pass
+
+
 class WithoutArgument(Interceptor):
     def run(self):
         pass
@@ -278,6 +283,7 @@ class WithoutArgument(Interceptor):
         ([Steps], "takes instances of subclasses of fusee.Interceptor"),
         ([Undecorated()], "Undecorated.step is a generator; decorate it"),
         ([Async()], "Async.step is async"),
+        ([Misspelt()], "Misspelt defines none of the methods"),
         ([WithoutArgument()], "WithoutArgument.run must take one argument"),
     ],
 )
