@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from fusee.base.errors import IllegalInWorkflow
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Iterator
     from types import FrameType
 
 _STDLIB = os.path.dirname(os.__file__) + os.sep
@@ -24,29 +24,58 @@ _INSTALLED = (f"{os.sep}site-packages{os.sep}", f"{os.sep}dist-packages{os.sep}"
 
 _TO_A_STEP = "move it into ctx.step(...)"
 _NOT_YOURS = "the run's loop belongs to the engine"
+_DURABLE_AGENTS = {
+    "pydantic_ai": "give the agent FuseeDurability() of fusee.integrations.pydantic_ai",
+    "agents": "pass the agent to durable() of fusee.integrations.openai_agents",
+}
+"""By the package of a framework."""
+
+
+def _callers() -> Iterator[FrameType]:
+    """Yield the frames of the running task, innermost first, without those of Fusee."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None:
+        if not frame.f_code.co_filename.startswith(_FUSEE):
+            yield frame
+        elif frame.f_code.co_qualname == "WorkflowLoop.turn":
+            return  # The rest is the code that started the engine.
+        frame = frame.f_back
 
 
 def user_line() -> str:
     """Return the innermost location in user code as "file.py:41", or "" if there is none.
 
     Frames of installed packages are skipped in favour of the application that called them. If the
-    application is installed too, the innermost installed frame is used.
+    application is installed too, or a package runs the task, the outermost installed frame is used.
     """
     installed = ""
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None:
+    for frame in _callers():
+        path = frame.f_code.co_filename
+        if part := next((part for part in _INSTALLED if part in path), None):
+            installed = f"{path.rpartition(part)[2]}:{frame.f_lineno}"
+        elif not path.startswith((_STDLIB, "<frozen")):
+            return f"{os.path.basename(path)}:{frame.f_lineno}"
+    return installed
+
+
+def _agent_hint() -> str:
+    """Return how to make an agent durable, if its framework has made the running call."""
+    for frame in _callers():
         path = frame.f_code.co_filename
         if any(part in path for part in _INSTALLED):
-            installed = installed or f"{os.path.basename(path)}:{frame.f_lineno}"
-        elif not path.startswith((_STDLIB, _FUSEE, "<frozen")):
-            return f"{os.path.basename(path)}:{frame.f_lineno}"
-        frame = frame.f_back
-    return installed
+            package = frame.f_globals.get("__name__", "").partition(".")[0]
+            if package in _DURABLE_AGENTS:
+                return f". If this is an agent's run, {_DURABLE_AGENTS[package]}"
+        elif not path.startswith((_STDLIB, "<frozen")):
+            break
+    return ""
 
 
 def refuse(what: str, remedy: str = _TO_A_STEP) -> NoReturn:
     """Raise IllegalInWorkflow for `what`, naming the user's line."""
     line = user_line()
+    if remedy == _TO_A_STEP:
+        remedy += _agent_hint()
     raise IllegalInWorkflow(f"{what} in workflow code{f' at {line}' if line else ''}; {remedy}")
 
 
