@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from fusee.base.durations import seconds
 from fusee.base.errors import (
-    StepFailed,
     WorkflowCancelled,
     WorkflowFailed,
     WorkflowTerminated,
@@ -15,7 +14,7 @@ from fusee.base.errors import (
 from fusee.engine.control import timed_out
 from fusee.engine.core import WARNING
 from fusee.record.failure.encode import decode_failure
-from fusee.record.failure.recorded import text_of
+from fusee.record.failure.recorded import summary_of
 from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
@@ -58,10 +57,7 @@ def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
     match Status(closed.status):
         case Status.FAILED:
             error = decode_failure(closed.payload)
-            name = type(error).__name__
-            if isinstance(error, StepFailed) and error.type:
-                name = error.type  # The original class cannot be rebuilt here.
-            raise WorkflowFailed(f"run {key} failed: {name}: {text_of(error)}") from error
+            raise WorkflowFailed(f"run {key} failed: {summary_of(error)}") from error
         case Status.TERMINATED:
             raise WorkflowTerminated(f"run {key} was terminated{why}", closed.reason)
         case Status.CANCELLED:

@@ -10,10 +10,11 @@ from __future__ import annotations
 from contextlib import suppress
 from itertools import groupby
 from types import GetSetDescriptorType, MemberDescriptorType
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 import msgspec
 
+from fusee.base.errors import StepFailed
 from fusee.base.limits import NAME_BYTES_MAX
 from fusee.base.patterns import lazy_pattern
 from fusee.record.codec.plan import class_name, class_of
@@ -242,6 +243,16 @@ def text_of(exc: BaseException) -> str:
         return clean(str(exc))
     except BaseException as bad:
         return f"<no message: {type(exc).__name__}.__str__ raised {type(bad).__name__}>"
+
+
+def summary_of(exc: BaseException) -> str:
+    """Return an error's class and message. For a group, add those of the first error in it."""
+    # The original class of a `StepFailed` could not be rebuilt.
+    name = exc.type if isinstance(exc, StepFailed) and exc.type else type(exc).__name__
+    first = exc
+    while isinstance(first, BaseExceptionGroup):
+        first = cast("BaseExceptionGroup[BaseException]", first).exceptions[0]
+    return f"{name}: {text_of(exc)}" + ("" if first is exc else f"; first: {summary_of(first)}")
 
 
 def repr_of(value: Any) -> str:

@@ -10,11 +10,11 @@ from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, get_args, overloa
 import msgspec
 
 from fusee.api.run_options import RunOptions
-from fusee.base.errors import StepFailed, WorkflowFailed
+from fusee.base.errors import WorkflowFailed
 from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
 from fusee.base.names import check_id, check_name
 from fusee.record.attributes import Attributes, changed
-from fusee.record.failure.recorded import text_of
+from fusee.record.failure.recorded import summary_of
 from fusee.record.kinds import (
     RETENTION_S,
     ChildScheduled,
@@ -223,8 +223,7 @@ class Child(Op[R]):
         failed, error = super()._read(arrival)
         if not arrival.number:
             return failed, error
-        name = error.type if isinstance(error, StepFailed) and error.type else type(error).__name__
-        failure = WorkflowFailed(f"run {self.id}/{arrival.number} failed: {name}: {text_of(error)}")
+        failure = WorkflowFailed(f"run {self.id}/{arrival.number} failed: {summary_of(error)}")
         failure.__cause__ = error
         return True, failure
 
