@@ -1,18 +1,22 @@
 """What a tool changes is recorded or refused, and an approval waits outside of memory."""
 
+import asyncio
 import sqlite3
 import threading
 from contextlib import closing
 from dataclasses import dataclass, field
 from datetime import timedelta
+from functools import partial
 
 import pydantic_ai.capabilities
 import pytest
 from pydantic import BaseModel, SecretStr
 from pydantic_ai import (
+    Agent,
     CustomEvent,
     DeferredToolRequests,
     DeferredToolResults,
+    ModelRetry,
     RunContext,
     Tool,
     ToolCallPart,
@@ -350,3 +354,89 @@ async def test_deferred_requests_and_their_results_are_values_of_queries_and_sig
         await run.signal(decided, requests.build_results(approve_all=True))
 
         assert await world.finish(run.result()) == "got ['done']"
+
+
+class Notebook:
+    def __init__(self):
+        self.notes = []
+
+    def note(self) -> None:
+        self.notes.append("x")
+
+
+@pytest.mark.parametrize(
+    ("kind", "named"),
+    [
+        ("closure", "the variable 'book'"),
+        ("nonlocal", "the variable 'count'"),
+        ("retry", "the variable 'book'"),
+        ("validator", "the variable 'book'"),
+        ("method", "the object whose method it is"),
+        ("partial", "the argument 1 of its partial"),
+    ],
+)
+@in_loop
+async def test_a_change_of_the_workflows_variables_is_refused(kind, named):
+    async def converse(ctx):
+        book, count = Notebook(), 0
+
+        async def add() -> None:
+            nonlocal count
+            count += 1
+
+        def retry() -> None:
+            book.note()
+            raise ModelRetry("again")
+
+        functions = {
+            "closure": lambda: book.notes.append("x"),
+            "nonlocal": add,
+            "retry": retry,
+            "validator": lambda: None,
+            "method": book.note,
+            "partial": partial(Notebook.note, book),
+        }
+        functions["partial"].__name__ = functions["partial"].__qualname__ = "act"
+        validator = (lambda ctx: book.note()) if kind == "validator" else None
+        tool = Tool(functions[kind], name="act", takes_ctx=False, args_validator=validator)
+        await durable(scripted(ACT), tools=[tool]).run("go")
+
+    error, _ = await outcome_of(converse)
+
+    assert isinstance(error, UserError)
+    assert f"changed {named}" in str(error)
+
+
+@in_loop
+async def test_a_tool_may_read_the_workflows_variables_and_change_a_shared_object():
+    client = Notebook()
+
+    async def converse(ctx):
+        cities = ["Oslo"]
+
+        def act() -> str:
+            client.note()
+            return cities[0]
+
+        agent = durable(scripted(ACT), tools=[act], options={"shared": [Notebook]})
+        return (await agent.run("go")).output
+
+    assert (await outcome_of(converse))[0] == "got ['Oslo']"
+
+
+@in_loop
+async def test_the_failure_of_an_agent_that_is_not_durable_names_the_capability():
+    agent = Agent(scripted(ACT), tools=[Tool(lambda: None, name="act")])
+
+    async def converse(ctx):
+        async with asyncio.TaskGroup() as group:
+            group.create_task(agent.run("go"))
+
+    async with started(converse) as (world, run):
+        with pytest.raises(fusee.WorkflowFailed) as failed:
+            await world.finish(run.result())
+
+    assert "first: IllegalInWorkflow: a thread in workflow code at pydantic_ai/" in str(
+        failed.value
+    )
+    assert "give the agent FuseeDurability()" in str(failed.value)

@@ -14,20 +14,18 @@ from __future__ import annotations
 
 import copy
 import dataclasses
-from collections import deque
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import lru_cache
-from types import FunctionType, ModuleType
 from typing import Any, get_type_hints
 
 from pydantic import BaseModel, TypeAdapter
 
 from fusee.integrations.openai_agents.scope import DurabilityError
 from fusee.integrations.openai_agents.values import ANY, adapter_for, dump, load
+from fusee.integrations.watching import is_record, record_fields
 
 _CLASSES_MAX = 256
-_WATCHED_DEPTH_MAX = 8
 _MISSING: Any = object()
 
 
@@ -47,7 +45,7 @@ class ContextState:
         declared = _declared_adapters(cls)
         for name, value in _fields(context).items():
             # Without an annotation, a value must keep the class that it has.
-            is_typed = name not in declared and _is_record(value)
+            is_typed = name not in declared and is_record(value)
             adapter = adapter_for(type(value)) if is_typed else declared.get(name, ANY)
             if adapter is not None:
                 with suppress(ValueError):
@@ -137,34 +135,8 @@ class ContextState:
         return after
 
 
-def fingerprint(value: Any, depth: int = _WATCHED_DEPTH_MAX, *, in_object: bool = False) -> Any:
-    """Return a value that compares differently once a watched value has changed.
-
-    Of an object that is not data, such as a client, it covers the public attributes that hold data.
-    """
-    if isinstance(value, str | bytes | int | float | None):
-        return value if value == value else "nan"  # noqa: PLR0124
-    if depth and isinstance(value, list | tuple | set | frozenset | deque):
-        return [fingerprint(item, depth - 1, in_object=in_object) for item in tuple(value)]
-    if depth and (isinstance(value, dict) or _is_record(value)):
-        items = tuple(value.items() if isinstance(value, dict) else _fields(value).items())
-        return [(key, fingerprint(item, depth - 1, in_object=in_object)) for key, item in items]
-    if depth and not in_object and not isinstance(value, type | FunctionType | ModuleType):
-        # A cached property appears when it is first used, which changes nothing.
-        return id(value), {
-            name: fingerprint(item, depth - 1, in_object=True)
-            for name, item in tuple(getattr(value, "__dict__", {}).items())
-            if not name.startswith("_") and not hasattr(getattr(type(value), name, 0), "__get__")
-        }
-    return id(value)
-
-
-def _is_record(value: Any) -> bool:
-    return isinstance(value, BaseModel) or dataclasses.is_dataclass(type(value))
-
-
 def _has_fields(value: Any) -> bool:
-    return _is_record(value) or (isinstance(value, dict) and all(type(k) is str for k in value))
+    return is_record(value) or (isinstance(value, dict) and all(type(k) is str for k in value))
 
 
 def _is_frozen(value: Any) -> bool:
@@ -176,12 +148,7 @@ def _is_frozen(value: Any) -> bool:
 def _fields(value: Any) -> Mapping[str, Any]:
     if not _has_fields(value):
         return {}
-    if isinstance(value, dict):
-        return value
-    if isinstance(value, BaseModel):
-        return {**vars(value), **(value.model_extra or {})}
-    declared = {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
-    return {**declared, **getattr(value, "__dict__", {})}
+    return value if isinstance(value, dict) else record_fields(value)
 
 
 def _set(owner: Any, name: str, value: Any) -> None:

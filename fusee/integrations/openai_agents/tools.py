@@ -29,13 +29,14 @@ from agents.tool_context import ToolContext
 import fusee
 from fusee.integrations.frameworks import own_error
 from fusee.integrations.openai_agents.scope import DurabilityError, current_scope
-from fusee.integrations.openai_agents.state import ContextState, fingerprint
+from fusee.integrations.openai_agents.state import ContextState
 from fusee.integrations.openai_agents.values import (
     ANY,
     adapter_for,
     dump_output,
     load_output,
 )
+from fusee.integrations.watching import captured, fingerprints, first_change
 
 if TYPE_CHECKING:
     from agents.mcp import MCPServer
@@ -214,7 +215,7 @@ class _ToolStep:
         self._as_json = tool.output_json_schema is not None
         self._takes_context, self._adapter = True, ANY
         self._step: Callable[..., Awaitable[dict[str, Any]]] = _run_tool
-        self._cells: dict[str, Any] = {}
+        self._watched_function: object = None
         if (function := getattr(tool, "__wrapped__", None)) is None:
             return
         with suppress(Exception):  # The SDK accepts more callables than its public function.
@@ -222,10 +223,9 @@ class _ToolStep:
             self._takes_context = schema.takes_context
             if schema.return_annotation is not inspect.Signature.empty:
                 self._adapter = adapter_for(schema.return_annotation)
-        if inspect.isfunction(function) and fusee.current_context():
+        if fusee.current_context() and captured(function):
             # The tool may have been defined in workflow code, and see its variables.
-            names = function.__code__.co_freevars
-            self._cells = dict(zip(names, function.__closure__ or (), strict=True))
+            self._watched_function = function
         if all(hasattr(function, name) for name in _STEP_ATTRIBUTES):
             # Like a decorator, take over the options of `@fusee.step`, but not the signature.
             async def step(arguments: str, context: dict[str, Any]) -> dict[str, Any]:
@@ -260,7 +260,7 @@ class _ToolStep:
                 raise (own := own_error(error)) from own.__cause__
         try:
             state.apply(record.get("context", {}))
-            output = load_output(self._adapter, record)
+            output = load_output(self._adapter, record, scope.agent)
         except ValueError as error:
             raise DurabilityError(
                 f"the recorded result of tool '{name}' no longer fits its types: {error}"
@@ -273,11 +273,12 @@ class _ToolStep:
 
     async def attempt(self, call: _Call, arguments: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Call the tool in the step, on a copy of its context."""
+        agent = current_scope().agent
         context: Any = copy.copy(call.context)
         context._function_tool_arguments = None
-        if not self._takes_context and not self._cells:
+        if not self._takes_context and self._watched_function is None:
             output = await self._invoke(context, arguments)
-            return dump_output(self._adapter, output, as_json=self._as_json)
+            return dump_output(self._adapter, output, agent, as_json=self._as_json)
         context.run_config = current_scope().config
         context.turn_input = list(context.turn_input)
         context.approve_tool = context.reject_tool = self._refuse_decision
@@ -289,14 +290,14 @@ class _ToolStep:
             output = await self._invoke(context, arguments)
         finally:
             after = self._watch(call, context)
-            if changed := next((n for n in before if before[n] != after.get(n)), None):
+            if changed := first_change(before, after):
                 raise DurabilityError(
                     f"tool '{self._name}' changed {changed}, which cannot be recorded and would "
                     "differ after a restart; keep such state in an annotated field of a context "
                     "that is a dataclass or a pydantic model, or keep the object in a global"
                 )
 
-        record = dump_output(self._adapter, output, as_json=self._as_json)
+        record = dump_output(self._adapter, output, agent, as_json=self._as_json)
         if changes := call.state.changes(context.context, fields):
             record["context"] = changes
         if usage.added:
@@ -307,10 +308,9 @@ class _ToolStep:
 
     def _watch(self, call: _Call, context: Any) -> dict[str, Any]:
         watched = call.state.watched(context.context)
-        for name, cell in self._cells.items():
-            with suppress(ValueError):  # The variable has no value yet.
-                watched[f"the variable '{name}' of an enclosing function"] = cell.cell_contents
-        prints = {name: fingerprint(value) for name, value in watched.items()}
+        if self._watched_function is not None:
+            watched |= captured(self._watched_function)
+        prints = fingerprints(watched)
         prints["which object its context is"] = id(context.context)
         prints["the usage without usage.add()"] = _UsageOfAttempt.without_added(context.usage)
         return prints

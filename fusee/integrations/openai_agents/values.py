@@ -13,7 +13,7 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
-from agents import ItemHelpers
+from agents import Agent, ItemHelpers
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
@@ -55,20 +55,27 @@ def load(adapter: TypeAdapter[Any], data: Any) -> Any:
     return adapter.validate_json(json.dumps(data))
 
 
-def dump_output(adapter: TypeAdapter[Any], output: Any, *, as_json: bool) -> dict[str, Any]:
+def dump_output(
+    adapter: TypeAdapter[Any], output: Any, agent: Agent[Any], *, as_json: bool
+) -> dict[str, Any]:
     """Return the record of a tool's output.
 
     Args:
         adapter: The adapter of the tool's return annotation.
         output: What the tool returned.
+        agent: The agent that called the tool. The output may become its final output.
         as_json: Whether the SDK sends the output to the model as JSON, and not as its `str`.
     """
     if type(output) is str:
         return {"output": output}
-    with suppress(ValueError):
-        data = dump(adapter, output)
-        if str(load(adapter, data)) == str(output):
-            return {"value": data}
+    adapters = {"value": adapter}
+    if agent.tool_use_behavior != "run_llm_again":
+        adapters["final"] = _final_adapter(agent)
+    for key, candidate in adapters.items():
+        with suppress(ValueError):
+            data = dump(candidate, output)
+            if str(load(candidate, data)) == str(output):
+                return {key: data}
     if as_json:
         return {"output": to_jsonable_python(output, by_alias=True, serialize_unknown=True)}
     if isinstance(sent := ItemHelpers._convert_tool_output(output), str):
@@ -77,6 +84,13 @@ def dump_output(adapter: TypeAdapter[Any], output: Any, *, as_json: bool) -> dic
     return {"output": to_jsonable_python(output, exclude_none=True)}
 
 
-def load_output(adapter: TypeAdapter[Any], record: dict[str, Any]) -> Any:
+def load_output(adapter: TypeAdapter[Any], record: dict[str, Any], agent: Agent[Any]) -> Any:
     """Return the output of a tool from its record."""
+    if "final" in record:
+        return load(_final_adapter(agent), record["final"])
     return load(adapter, record["value"]) if "value" in record else record["output"]
+
+
+def _final_adapter(agent: Agent[Any]) -> TypeAdapter[Any]:
+    """Return the adapter of an agent's output type, which may be in an `AgentOutputSchema`."""
+    return adapter_for(getattr(agent.output_type, "output_type", agent.output_type))

@@ -27,6 +27,7 @@ from fusee.integrations.pydantic_ai.history import History, Watched
 from fusee.integrations.pydantic_ai.inputs import Input
 from fusee.integrations.pydantic_ai.state import Classes, ContextCopy, Unrecordable, describe
 from fusee.integrations.pydantic_ai.values import CODEC
+from fusee.integrations.watching import captured, fingerprints, first_change
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
@@ -125,6 +126,8 @@ class Backend(durable_exec.RegisteredOperationBackend[Any]):
     ) -> None:
         self.agent = agent
         self.shared = shared
+        self.is_local = fusee.current_context() is not None
+        """Whether workflow code has built the agent, whose tools may then see its variables."""
         self.model_step = step_function(**model)
         self.other_step = step_function(**tools)
         self._tool_options = tools
@@ -211,6 +214,9 @@ class _Call:
         is_call = isinstance(operation.operation_id, durable_exec.ToolsetCallToolId)
         self._step = backend.model_step if self._is_model else backend.other_step
         self._messages: list[Watched] | None = None
+        self._watched_function: object = None
+        if backend.is_local and tool is not None:
+            self._watched_function = tool.function if is_call else tool.args_validator
         if is_call and tool is not None:
             self._step = backend.tool_step(tool)
             if not tool.takes_ctx:
@@ -248,6 +254,7 @@ class _Call:
             copied.context.messages = params.messages
             if model_errors.has_own_retries(copied.context.model):
                 changes["model_settings"] = {**(params.model_settings or {}), "max_retries": 0}
+        before = self._captured()
         try:
             with durable_exec.durable_unit_scope():
                 value = await self._operation.handler(dataclasses.replace(params, **changes))
@@ -255,9 +262,24 @@ class _Call:
             if self._is_model:
                 model_errors.fail_attempt(error)
             raise
+        finally:
+            if before and (changed := first_change(before, self._captured())):
+                raise Unrecordable(
+                    f"The step {self._name!r} changed {changed}. A replay does not call the step "
+                    "again, so the change would be lost after a restart. Return the value instead, "
+                    "or make the change in an async tool with durable=False."
+                )
         usage = copied.finish(self._name)
         result = {"value": self._operation.result_codec.dump(value)}
         # The result of a capability's operation carries its usage already.
         if usage is not None and not isinstance(params, durable_exec.CapabilityOperationParams):
             result["usage"] = CODEC.dump(RunUsage, usage)
         return result
+
+    def _captured(self) -> dict[str, Any]:
+        if self._watched_function is None:
+            return {}
+        held, shared = captured(self._watched_function), self._backend.shared
+        return fingerprints(
+            {name: one for name, one in held.items() if not isinstance(one, shared)}
+        )

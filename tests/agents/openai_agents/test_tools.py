@@ -380,6 +380,21 @@ def test_a_change_of_the_workflows_variables_is_refused():
         converse(code)
 
 
+def test_a_change_of_the_object_of_a_method_is_refused():
+    class Notebook:
+        def __init__(self):
+            self.notes = []
+
+        def note(self) -> None:
+            self.notes.append("x")
+
+    async def code():
+        await Runner.run(assistant(call("note"), "Ok.", tools=[function_tool(Notebook().note)]), "")
+
+    with pytest.raises(DurabilityError, match="the object whose method it is"):
+        converse(code)
+
+
 def test_the_usage_that_a_tool_adds_is_recorded():
     @function_tool
     def consult(wrapper: RunContextWrapper) -> int:
