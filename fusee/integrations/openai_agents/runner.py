@@ -4,11 +4,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
 from collections.abc import Generator, Sequence
 from contextlib import contextmanager, nullcontext
 from datetime import timedelta
 from typing import Any, TypeVar, cast
+from weakref import WeakKeyDictionary
 
 from agents import (
     Agent,
@@ -44,6 +46,11 @@ AgentT = TypeVar("AgentT", bound=Agent[Any])
 AnyLimit = fusee.Limit | fusee.RateLimit
 
 _OPTIONS = "_fusee_options"
+_HANDED_ON = "_fusee_handed_on"
+"""On an agent without options: those that handoffs gave it, by the event loop of the workflow.
+
+Other workflows must not see them, because a replay in another process would not.
+"""
 _NO_RETRIES = ModelSettings(retry=ModelRetrySettings(max_retries=0))
 """Turns off the retries of the SDK and of the provider's client."""
 _HOOKS = tuple(name for name in dir(RunHooks()) if name.startswith("on_"))
@@ -152,6 +159,9 @@ class _Hooks(RunHooks[Any]):
     def _select(self, agent: Agent[Any]) -> None:
         _prepare(agent)
         scope, given = self._scope, self._scope.config.model
+        if agent is not scope.agent and not hasattr(agent, _OPTIONS):
+            handed_on = vars(agent).setdefault(_HANDED_ON, WeakKeyDictionary[object, Options]())
+            handed_on[asyncio.get_running_loop()] = scope.options
         scope.agent, scope.options = agent, getattr(agent, _OPTIONS, scope.options)
         self._model = agent.model
         model = agent.model if given is None else given
@@ -190,7 +200,11 @@ class _Runner(AgentRunner):
 def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> Generator[None]:
     """Replace the arguments of a run in workflow code, and make its scope the current one."""
     outer = CURRENT.get()
-    inherited = dataclasses.replace(outer.options, tokens=None) if outer else None
+    inherited: Options | None
+    if outer is not None:
+        inherited = dataclasses.replace(outer.options, tokens=None)
+    else:  # A conversation goes on with `result.last_agent`.
+        inherited = vars(agent).get(_HANDED_ON, {}).get(asyncio.get_running_loop())
     options: Options | None = getattr(agent, _OPTIONS, inherited)
     if options is None:
         raise DurabilityError(

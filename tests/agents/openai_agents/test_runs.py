@@ -6,6 +6,7 @@ import gc
 import json
 import time
 import weakref
+from typing import Any
 
 import agents
 import pytest
@@ -91,6 +92,21 @@ def test_the_output_has_its_type():
     assert converse(code).result == "Forecast(city='Oslo', degrees=3)"
 
 
+@pytest.mark.parametrize("output_type", [Forecast, agents.AgentOutputSchema(Forecast)])
+def test_a_tool_without_annotation_can_give_the_typed_output(output_type):
+    @function_tool
+    def forecast():
+        return Forecast(city="Oslo", degrees=3)
+
+    fields = {"output_type": output_type, "tool_use_behavior": "stop_on_first_tool"}
+    agent = assistant(call("forecast"), tools=[forecast], **fields)
+
+    async def code():
+        return repr((await Runner.run(agent, "Oslo?")).final_output)
+
+    assert converse(code).result == "Forecast(city='Oslo', degrees=3)"
+
+
 @pytest.mark.parametrize("as_object", [False, True])
 def test_agents_hand_off_in_a_cycle_and_keep_their_identity(as_object):
     turns = (call("weather", city="Oslo"), call("transfer_to_assistant"))
@@ -107,6 +123,42 @@ def test_agents_hand_off_in_a_cycle_and_keep_their_identity(as_object):
 
     assert chat.result is True
     assert chat.steps[1:4] == ["Expert.model", "Expert.tool.weather", "Expert.model"]
+
+
+def test_a_conversation_goes_on_with_the_agent_that_took_over():
+    expert = Agent("Expert", model=scripted("Rain.", "Sun."))
+    agent = Agent("Assistant", model=scripted(call("transfer_to_expert")), handoffs=[expert])
+    tokens = fusee.Stream[str]("tokens")
+    durable(agent, tokens=tokens)
+
+    async def code():
+        result = await Runner.run(agent, "Oslo?")
+        history = [*result.to_input_list(), {"role": "user", "content": "Rome?"}]
+        return (await Runner.run(result.last_agent, history)).final_output
+
+    async def main():
+        async with started(code) as run:
+            return await finished(run), "".join([item.value async for item in run.read(tokens)])
+
+    chat, text = asyncio.run(main())
+
+    assert chat.steps == ["Assistant.model", "Expert.model", "Expert.model"]
+    assert (chat.result, text) == ("Sun.", "Rain.Sun.")
+    with pytest.raises(DurabilityError, match="'Expert' is not durable"):
+        ask(expert)  # Another run does not depend on what this process has run before.
+
+
+def test_a_history_can_be_an_argument_and_a_result():
+    agent = assistant(call("weather", city="Oslo"), "Rain.", tools=[weather])
+
+    async def keep(history: list[Any]) -> list[Any]:
+        return history
+
+    async def code():
+        history = (await Runner.run(agent, "Oslo?")).to_input_list()
+        return await fusee.current_context().step(keep, history) == history
+
+    assert converse(code).result is True
 
 
 def test_an_agent_that_a_handoff_chooses_at_run_time_is_durable():
