@@ -124,3 +124,23 @@ test("a missing host gives the install command, and another protocol names both 
     /code 3.*\nno luck/,
   );
 });
+
+test("an attempt that has waited past the engine's right to act does not begin", async () => {
+  // A real host cannot be made to send such an attempt at will, so a script plays the host.
+  const host = `
+    const send = (message) => console.log(JSON.stringify(message));
+    const event = { type: "begin", id: "a", ordinal: 1, workflow: "late", version: "1" };
+    send({ type: "hello", protocol: 1 });
+    require("node:readline").createInterface(process.stdin).on("line", (line) => {
+      const { type } = JSON.parse(line);
+      if (type === "open") send({ type: "turn", run: 1, now: 0, event });
+      if (type === "commands") send({ type: "attempt", token: 1, run: 1, id: 1, until: 0 });
+      if (type === "finish") send({ type: "opened" });
+      if (type === "close") process.exit(0);
+    });`;
+  let calls = 0;
+  const late = workflow("late", (ctx) => ctx.step("charge", () => calls++));
+  const engine = await Engine.open({ workflows: [late], command: [process.execPath, "-e", host] });
+  await engine.close();
+  assert.equal(calls, 0);
+});
