@@ -26,8 +26,8 @@ _DEPTH_MAX = 8
 def captured(function: Any) -> dict[str, Any]:
     """Return the values that a callable holds, each under the words that an error uses for it."""
     if isinstance(function, functools.partial):
-        given = {**dict(enumerate(function.args, 1)), **function.keywords}
-        held = {f"the argument {name!r} of its partial": value for name, value in given.items()}
+        given = [*enumerate(function.args, 1), *function.keywords.items()]
+        held = {f"the argument {name!r} of its partial": value for name, value in given}
         return held | captured(function.func)
     if inspect.ismethod(function):
         return {"the object whose method it is": function.__self__} | captured(function.__func__)
