@@ -334,6 +334,7 @@ OPTIONS = [
     {"queue": reports.key("anna"), "priority": 5, "queue_timeout": "1h"},
     {"priority": 2, "wait_for_worker": False},
     {"debounce": "1h", "debounce_max": "2h"},
+    {"headers": {"tenant": "acme"}},
     {},
 ]
 
@@ -351,7 +352,7 @@ async def test_every_option_gives_the_request_that_the_engine_would_send(app):
 
     async with Engine.open(":memory:", workflows=[report]) as engine:
         engine.runtime.local.wrap(note, StartRequest)
-        for name, options in zip("abcdef", OPTIONS, strict=True):
+        for name, options in zip("abcdefg", OPTIONS, strict=True):
             given = {"request_id": "mine", **options}
             await app.transact(lambda sql: sql.start(report, name, "anna", **given))  # noqa: B023
             await app.db.relay(engine).drain()
