@@ -59,6 +59,8 @@ def find_page(
     """
     if after:
         ordinal, number = _place_in_chain(table, workflow_id, ordinal, after)
+    elif ordinal is None and not last:
+        ordinal, number = _before_resets(table, workflow_id, _newest(table, workflow_id)), 0
     else:
         ordinal, number = ordinal or _newest(table, workflow_id), 0
     for _ in range(RUNS_MAX):
@@ -200,6 +202,17 @@ def _newest(table: RunTable, workflow_id: str) -> int:
     ordinal = table.peek_last_ordinal(workflow_id)
     if not ordinal:
         raise MissingRun(None)
+    return ordinal
+
+
+def _before_resets(table: RunTable, workflow_id: str, ordinal: int) -> int:
+    """Return the oldest kept run from which only resets and retries lead to this one (IT-9)."""
+    while (
+        ordinal > 1
+        and table.committed_status(workflow_id, ordinal - 1) not in (None, Status.CONTINUED)
+        and _is_chain(table, workflow_id, ordinal - 1, ordinal)
+    ):
+        ordinal -= 1
     return ordinal
 
 

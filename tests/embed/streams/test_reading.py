@@ -229,6 +229,7 @@ async def test_a_retry_tells_a_reader_that_the_failed_step_begins_again(mode, tm
         assert restart == StreamRestart(RUN_OFFSETS, before[-1].position, 1, 2)
         assert await collect(run.read(tokens, after=restart.offset)) == [item]
         assert await collect(retried.read(tokens)) == [item]
+        assert await collect(engine.get(speaker, run.id).read(tokens)) == [*before, restart, item]
         assert values(await collect(run.read(tokens, restarts=False))) == ["a", "half", "half"]
         assert values(await collect(run.read(url))) == [await retried.latest(url)] == ["kept"]
 
