@@ -21,9 +21,9 @@ from typing import Any, get_type_hints
 
 from pydantic import BaseModel, TypeAdapter
 
+from fusee.integrations.fingerprints import is_record, record_fields
 from fusee.integrations.openai_agents.scope import DurabilityError
 from fusee.integrations.openai_agents.values import ANY, adapter_for, dump, load
-from fusee.integrations.watching import is_record, record_fields
 
 _CLASSES_MAX = 256
 _MISSING: Any = object()

@@ -27,6 +27,7 @@ from agents.mcp._logging import get_mcp_server_log_name
 from agents.tool_context import ToolContext
 
 import fusee
+from fusee.integrations.fingerprints import captured, fingerprints, first_change
 from fusee.integrations.frameworks import own_error
 from fusee.integrations.openai_agents.scope import DurabilityError, current_scope
 from fusee.integrations.openai_agents.state import ContextState
@@ -36,7 +37,6 @@ from fusee.integrations.openai_agents.values import (
     dump_output,
     load_output,
 )
-from fusee.integrations.watching import captured, fingerprints, first_change
 
 if TYPE_CHECKING:
     from agents.mcp import MCPServer

@@ -21,13 +21,13 @@ from pydantic_ai.durable_exec import DurabilityEngineSpec, DurableOperation
 from pydantic_ai.toolsets import FunctionToolset
 
 import fusee
+from fusee.integrations.fingerprints import captured, fingerprints, first_change
 from fusee.integrations.frameworks import own_error
 from fusee.integrations.pydantic_ai import model_errors
 from fusee.integrations.pydantic_ai.history import History, Watched
 from fusee.integrations.pydantic_ai.inputs import Input
 from fusee.integrations.pydantic_ai.state import Classes, ContextCopy, Unrecordable, describe
 from fusee.integrations.pydantic_ai.values import CODEC
-from fusee.integrations.watching import captured, fingerprints, first_change
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Sequence
