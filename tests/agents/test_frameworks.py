@@ -12,7 +12,7 @@ import fusee
 from fusee.integrations import frameworks
 
 ROOT = Path(__file__).parents[2]
-INTEGRATIONS = ("frameworks", "pydantic_ai", "openai_agents")
+INTEGRATIONS = ("fingerprints", "frameworks", "pydantic_ai", "openai_agents")
 OWN_MODULES = tuple(f"fusee.integrations.{name}." for name in INTEGRATIONS)
 
 
