@@ -245,4 +245,4 @@ async def test_a_change_of_headers_that_no_step_or_child_would_see_is_refused():
     async with Engine.open(":memory:", workflows=[changing], interceptors=[Changing()]) as engine:
         assert await of(engine, "acme").run(changing, "a") == [True, True]
 
-    assert refused == [True]
+    assert set(refused) == {True}  # Each replay calls the method again.
