@@ -168,7 +168,9 @@ class Relay:
                 if not await self._on_database(self._outbox.has_leased_rows):
                     break
                 await asyncio.sleep(min(self._poll_s, RETRY_S_MIN))
-            await self._publish_queues()
+            # Only this waits for the run store. If that is behind, the earlier names stay.
+            with suppress(errors.Overloaded, errors.RunStoreDamaged):
+                await self._publish_queues()
             await self._prune()
         finally:
             if self._task is None:
