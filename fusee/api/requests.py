@@ -868,6 +868,8 @@ class ListQueuesRequest(Request[list[QueueInfo]], frozen=True, tag="queues"):
 
     hides_data: bool = False
     """Leave out the encrypted reasons, because the caller has no key."""
+    skips_store: bool = False
+    """Leave out `paused` and `control_events`, so that the answer needs no run store (QU-14)."""
 
     traits = Traits(
         changes=False,

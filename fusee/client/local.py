@@ -823,11 +823,15 @@ class LocalDispatcher:
         from fusee.engine.queues.runs import describe_queues
 
         self._check_usable()
-        if self.search is not None:  # Only the store knows the paused runs, and a quorum confirms.
+        if request.skips_store:
+            await self.confirmed()
+        elif self.search is not None:  # Only the store knows paused runs, and a quorum confirms.
             await self._search(lambda search: search.catch_up())
         self._check_usable()
-        queues = describe_queues(self.core)
+        queues = describe_queues(self.core, skips_store=request.skips_store)
         await self.committed(self.core.log.appended)
+        if request.skips_store:
+            return queues
         return await audit.with_changes(self, "queue", queues, hides_data=request.hides_data)
 
     async def _change_queue(self, request: requests.ChangeQueueRequest) -> list[QueueInfo]:

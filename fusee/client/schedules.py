@@ -108,7 +108,8 @@ class ScheduleClient:
         workflow_id = id_of(name)
         _check_definition(put)
         if (queue := put.definition.queue) is not None:
-            known = [info.name for info in await self._caller.call(ListQueuesRequest())]
+            queues = await self._caller.call(ListQueuesRequest(skips_store=True))
+            known = [info.name for info in queues]
             if queue.name not in known:
                 raise unknown_queue(queue.name, known)
         payload = messages.PUT.encode_input(put)

@@ -99,12 +99,13 @@ async def _queues_of_server(
     send: Callable[[Request[Any]], Awaitable[Any]], start: StartRequest
 ) -> list[str] | None:
     """Return the names of the server's queues, or None if no worker may have declared its own."""
-    if not (queues := await send(ListQueuesRequest())):
+    request = ListQueuesRequest(skips_store=True)
+    if not (queues := await send(request)):
         try:
             await send(CheckStartRequest(start.workflow, start.version, None))
         except UnknownWorkflow:
             return None
-        queues = await send(ListQueuesRequest())  # That worker may have connected just now.
+        queues = await send(request)  # That worker may have connected just now.
     return [queue.name for queue in queues]
 
 

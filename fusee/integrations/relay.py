@@ -168,7 +168,7 @@ class Relay:
                 if not await self._on_database(self._outbox.has_leased_rows):
                     break
                 await asyncio.sleep(min(self._poll_s, RETRY_S_MIN))
-            # Only this waits for the run store. If that is behind, the earlier names stay.
+            # The rows are delivered. If the engine cannot name its queues, the earlier names stay.
             with suppress(errors.Overloaded, errors.RunStoreDamaged):
                 await self._publish_queues()
             await self._prune()
@@ -351,8 +351,8 @@ class Relay:
 
     async def _publish_queues(self) -> None:
         await self._own_namespace()
-        names = [queue.name for queue in await self._call(requests.ListQueuesRequest())]
-        await self._on_database(self._outbox.write_queues, names)
+        queues = await self._call(requests.ListQueuesRequest(skips_store=True))
+        await self._on_database(self._outbox.write_queues, [queue.name for queue in queues])
 
     async def _measure_and_wait(self) -> None:
         """Count the rows without a call to the engine, which may be unable to answer."""

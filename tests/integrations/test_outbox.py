@@ -29,6 +29,7 @@ from tests.integrations.apps import (
 )
 from tests.metrics.test_counters import measured, scraped
 from tests.support.aio import in_loop
+from tests.support.locked_store import locked_store
 
 item = Signal[str]("item")
 customer = SearchKey[str]("customer")
@@ -402,6 +403,20 @@ async def test_the_name_of_a_queue_is_checked_against_those_that_a_relay_has_see
     await start("before its deploy", fusee.Queue("exports"))
 
     assert [name for name, *_ in rows_of(app)] == ["by name", "before its deploy"]
+
+
+@with_one_driver
+@in_loop
+async def test_a_drain_publishes_the_queues_while_the_store_cannot_be_written(
+    app, monkeypatch, tmp_path
+):
+    monkeypatch.setattr("fusee.sdk.queues.DEFINED_NAMES", set())  # As in a web tier.
+    async with Engine.open(tmp_path / "engine", workflows=[cart, report]) as engine:
+        with locked_store(tmp_path / "engine"):
+            await app.db.relay(engine).drain()
+
+    with pytest.raises(fusee.UnknownQueue, match=r"known: reports"):
+        await app.transact(lambda sql: sql.start(cart, "unknown", "unknown", queue="exports"))
 
 
 @in_loop

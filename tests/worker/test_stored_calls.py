@@ -13,6 +13,7 @@ from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest
 from fusee.offline.key_usage import read_key_usage
 from tests.server.scripted import with_manual_time
 from tests.support.aio import spin
+from tests.support.locked_store import locked_store
 from tests.worker.deployment import deployed, in_time, pass_time, until
 from tests.worker.test_shards import never_done
 
@@ -337,3 +338,19 @@ async def test_a_worker_without_queues_shows_that_a_queue_is_unknown(tmp_path):
 
         with pytest.raises(fusee.UnknownQueue, match="known: none"):
             await later.start(never_done, "run")
+
+
+@with_manual_time
+async def test_a_queue_is_checked_while_the_store_cannot_be_written(tmp_path, monkeypatch):
+    async with deployed(tmp_path) as site:
+        (worker,) = await site.workers(1, ship)
+        later = (await site.join()).options(wait_for_worker=False)
+        monkeypatch.setattr("fusee.sdk.queues.DEFINED_NAMES", set())  # As in a web tier.
+        with locked_store(tmp_path / "data"):
+            await in_time(worker.run(ship, "not in the store"))
+
+            run = await later.options(queue="orders").start(ship, "by name")
+            with pytest.raises(fusee.UnknownQueue, match=r"known: orders"):
+                await later.options(queue="exports").start(ship, "unknown")
+
+            await in_time(run.result())

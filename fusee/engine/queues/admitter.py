@@ -215,9 +215,14 @@ class Admitter:
         self._save()
         self._host.note_settings()
 
-    def describe(self) -> list[QueueInfo]:
-        """Return all queues, sorted by name. Raises `RunStoreDamaged`."""
-        return [self._info(name) for name in sorted(self.queues)]
+    def describe(self, *, skips_store: bool) -> list[QueueInfo]:
+        """Return all queues, sorted by name. Raises `RunStoreDamaged`.
+
+        With `skips_store`, no paused runs are counted.
+        """
+        if self._damage is not None:  # An empty list would make every name look unknown.
+            raise RunStoreDamaged(str(self._damage))
+        return [self._info(name, skips_store) for name in sorted(self.queues)]
 
     def usage(self) -> dict[str, QueueUsage]:
         """Return the figures of each queue that need neither a scan nor the store."""
@@ -230,7 +235,7 @@ class Admitter:
             usage[name] = QueueUsage(*bounds, *counts, queue.waited_us / 1e6)
         return usage
 
-    def _info(self, name: str) -> QueueInfo:
+    def _info(self, name: str, skips_store: bool) -> QueueInfo:
         queue, settings = self.queues[name], self._settings[name]
         rule = queue.rule
         in_memory = (self._core.table.remembered(workflow_id) for workflow_id, _ in queue.slots)
@@ -247,7 +252,7 @@ class Admitter:
             queue.waiting,
             len(queue.slots) - len(queue.granted),
             sum(isinstance(run, RunState) and run.held is not None for run in in_memory),
-            0 if self._stored is None else self._stored.count_paused(name),
+            0 if skips_store or self._stored is None else self._stored.count_paused(name),
             queue.admitted,
             queue.waited_us / 1e6,
         )

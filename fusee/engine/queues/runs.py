@@ -292,10 +292,10 @@ def begin_queues(core: Core, rules: Sequence[QueueRule] | None, defaults: Defaul
     runs.admitter.declare(rules or ())
 
 
-def describe_queues(core: Core) -> list[QueueInfo]:
+def describe_queues(core: Core, *, skips_store: bool = False) -> list[QueueInfo]:
     """Return the queues of an engine or a server that leads. Raises `RunStoreDamaged`."""
     admitter = _admitter_of(core)
-    return [] if admitter is None else admitter.describe()
+    return [] if admitter is None else admitter.describe(skips_store=skips_store)
 
 
 def change_queue(core: Core, verb: str, bounds: QueueRule, request_id: str) -> None:

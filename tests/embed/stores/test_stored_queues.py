@@ -13,8 +13,10 @@ from fusee import Context, Engine, Queue, Signal
 from fusee.engine.queues.admitter import Admitter
 from fusee.engine.queues.runs import QueuedRuns
 from fusee.engine.residency.park import RunParker
+from fusee.engine.run_table import QUEUES_ID
 from fusee.runtime.store_sync.eviction import EvictionScanner
 from tests.support.aio import in_loop, spin
+from tests.support.locked_store import locked_store
 
 LINE = Queue("line", concurrency=1)
 go = Signal[None]("go")
@@ -208,3 +210,30 @@ async def test_a_backlog_goes_on_after_a_restart_at_which_no_run_had_a_slot(tmp_
         await engine.get(task, "second").result("20s")
 
     assert order[-1] == "second"
+
+
+@in_loop
+async def test_a_schedule_with_a_queue_is_put_while_the_store_cannot_be_written(tmp_path):
+    async with Engine.open(tmp_path, workflows=[task]) as engine:
+        daily = fusee.Every("1d")
+        with locked_store(tmp_path):
+            await engine.run(task, "not in the store")
+
+            await engine.schedules.options(queue=LINE).put("daily", daily, task)
+            with pytest.raises(fusee.UnknownQueue, match=r"known: line"):
+                await engine.schedules.options(queue="lien").put("misspelt", daily, task)
+
+        assert [row.name for row in await engine.schedules.list()] == ["daily"]
+
+
+@in_loop
+async def test_a_queue_that_could_not_be_loaded_does_not_look_unknown(tmp_path):
+    async with Engine.open(tmp_path, workflows=[task]) as engine:
+        await engine.run(task, "first")
+        await leave_memory(engine)
+    with closing(sqlite3.connect(tmp_path / "runs.db")) as connection, connection:
+        connection.execute("UPDATE runs SET version = 'damaged' WHERE id = ?", (QUEUES_ID,))
+
+    async with Engine.open(tmp_path, workflows=[task]) as engine:
+        with pytest.raises(fusee.RunStoreDamaged):
+            await engine.schedules.options(queue=LINE).put("daily", fusee.Every("1d"), task)
