@@ -310,6 +310,7 @@ class Coordinator:
             log.committed_op,
             session.stamp,
             self._publish_state(self.reign, session),
+            knows_hosts=True,
         )
         session.transport.write(encode_hello(welcome))
         return True

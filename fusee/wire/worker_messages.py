@@ -185,6 +185,8 @@ class WorkerWelcome(Message, frozen=True, tag="worker_welcome"):
     stamp: int
     """The value for the first `Heartbeat.stamp`."""
     state: ServerState
+    knows_hosts: bool = False
+    """The server reads `WorkerHello.is_host`."""
 
 
 class SessionEnd(Message, frozen=True, tag="end"):

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
 
     from fusee.io.host.environment import Environment
     from fusee.wire.worker_messages import Blocked, ToServer, ToWorker, WorkerHello, WorkerWelcome
+    from fusee.worker.socket_holder import SocketHolder
     from fusee.worker.transport import Connection, Connector
 
 LOGGER = logger("fusee.worker")
@@ -83,12 +84,15 @@ class _Stream:
         self.decoder = worker_decoder()
         self.closed: asyncio.Future[None] = loop.create_future()
         self.on_event: Callable[[], object] = lambda: None
+        self.holder: SocketHolder | None = None
 
     def data_received(self, data: bytes) -> None:
         self.decoder.feed(data)
         self.on_event()
 
     def connection_lost(self, exc: Exception | None) -> None:
+        if self.holder is not None:
+            self.holder.linger()
         if not self.closed.done():
             self.closed.set_result(None)
             self.on_event()
@@ -101,6 +105,8 @@ def _close_after_ack(stream: _Stream, number: int) -> None:
                 if type(message) is Grant:  # It has crossed the worker's `Leave`.
                     stream.connection.write(encode_packets([Released(message.leases)]))
                 elif type(message) is HeartbeatAck and message.number >= number:
+                    if stream.holder is not None:
+                        stream.holder.release()
                     stream.connection.close()
                     return
     except BadFrame:
@@ -124,6 +130,7 @@ class ServerLink:
         """Called with the lease period, in seconds, when a session begins."""
         self._connector = connector
         self._hello = encode_hello(hello)
+        self._is_hosted_worker = hello.is_host and hello.takes_shards
         self._random = environment.random
         self._loop = asyncio.get_running_loop()
         self._next_address = 0
@@ -344,6 +351,10 @@ class ServerLink:
                 " worked with. If its directory was replaced or restored, restart this process."
                 " Otherwise, list only the servers of one group in the URL"
             )
+        if self._is_hosted_worker and not answer.knows_hosts and not stream.closed.done():
+            from fusee.worker.socket_holder import hold_socket  # Only a host needs it.
+
+            stream.holder = hold_socket(stream.connection, answer.lease_ms / 1000)
         self.group_id, stream.welcome = answer.group_id, answer
         self.clock.correct(answer.now_us, asked_ns)
 
