@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta, Raw
 
-from fusee.base.durations import LATEST_US
+from fusee.base.durations import LATEST_US, seconds
 from fusee.base.errors import DecodeError, StepFailed
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
@@ -44,6 +44,8 @@ class StepCall(msgspec.Struct, omit_defaults=True):
     trace: dict[str, str] = {}
     headers: dict[str, str] = {}
     """The headers of the step's run."""
+    hosted: bool = False
+    """Whether the workflow is in the program of a host, which may know the tags of an SDK."""
 
 
 class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True):
@@ -53,10 +55,14 @@ class StepFailure(msgspec.Struct, omit_defaults=True, forbid_unknown_fields=True
     type: str | None = None
     traceback: str | None = None
     non_retryable: bool | None = None
-    retry_after: Annotated[float, Meta(ge=0, le=LATEST_US / 1e6)] | None = None
+    retry_after: Annotated[float, Meta(ge=0, le=LATEST_US / 1e6)] | str | None = None
     cause: "StepFailure | None" = None
     exception: Raw = ABSENT
     """From a step worker in Python: the exception as Fusee records it."""
+
+    def __post_init__(self) -> None:
+        if isinstance(self.retry_after, str):
+            self.retry_after = seconds(self.retry_after)
 
     def error(self) -> Exception:
         """Return the exception that the workflow gets. Raises `DecodeError`."""

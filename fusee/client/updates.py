@@ -18,7 +18,7 @@ from fusee.client.results import outcome_of
 from fusee.engine.update_index import UpdateStage
 from fusee.record.codec.payload import codec_for
 from fusee.record.failure.encode import decode_failure
-from fusee.record.failure.recorded import text_of
+from fusee.record.failure.recorded import summary_of
 
 if TYPE_CHECKING:
     from fusee.api.requests import Caller, StartRequest, UpdateRequest
@@ -56,9 +56,7 @@ def result_of(workflow_id: str, name: str, reply: UpdateReply) -> bytes:
     if reply.stage is UpdateStage.REFUSED:
         raise decode_failure(reply.payload)
     cause = _cause_of(f"{workflow_id}/{reply.ordinal}", reply)
-    raise UpdateFailed(
-        f"update {name!r} failed: {type(cause).__name__}: {text_of(cause)}"
-    ) from cause
+    raise UpdateFailed(f"update {name!r} failed: {summary_of(cause)}") from cause
 
 
 def _cause_of(run_key: str, reply: UpdateReply) -> BaseException:

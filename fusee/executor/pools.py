@@ -91,6 +91,9 @@ _read_result = msgspec.json.Decoder(StepResult).decode
 class RemoteHost(Protocol):
     """What the attempts of pools use of the `StepRunner`."""
 
+    is_hosted: bool
+    """Whether the workflows are in the program of `fusee host`."""
+
     def may_begin(self) -> bool:
         """See `StepRunner.may_begin`."""
         ...
@@ -406,6 +409,7 @@ class RemoteAttempts:
             task.call.heartbeat_s,
             self._host.begin_remote(attempt, is_attached=False),
             dict(attempt.headers),
+            self._host.is_hosted,
         )
         cipher = self._core.table.codec.cipher if self._core.encryption.encrypts else None
         self._change(

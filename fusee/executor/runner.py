@@ -123,7 +123,7 @@ class StepRunner:
         self._remote: RemoteAttempts | None = None
         """Made for the first step of a pool."""
         self._has_pools, self._entropy = environment.has_pools, environment.entropy
-        self._clock = environment.clock
+        self._clock, self.is_hosted = environment.clock, environment.is_host
         self._attempts: dict[StepTask, Attempt] = {}  # In the order in which they began.
         self.in_flight = self._attempts.keys()
         """A live view of the attempts whose function has started and not ended."""

@@ -12,7 +12,7 @@ from fusee.base.errors import RetriesExhausted, StepFailed
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.host.messages import Error, RetryFields
 from fusee.record.codec.payload import codec_for
-from fusee.record.failure.recorded import TRACEBACK_MARK, text_of
+from fusee.record.failure.recorded import STACK_MARK, TRACEBACK_MARK, text_of
 from fusee.sdk.limits import Limit, RateLimit
 from fusee.sdk.ops.search import SearchKey
 from fusee.sdk.queues import Queue
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from fusee.host.messages import LimitFields, QueueFields
     from fusee.sdk.ops.search import SearchChange
 
-_STACK, _DATA = "Stack: ", "Data: "
+_DATA = "Data: "
 _ANY = codec_for(Any, where="the value")
 
 
@@ -57,7 +57,7 @@ def exception_of(error: Error, depth: int = 1) -> StepFailed:
     exception = StepFailed(error.message, error.type)
     # Unlike attributes, notes reach the command, the UI and the HTTP API.
     if error.stack:
-        exception.add_note(_STACK + error.stack)
+        exception.add_note(STACK_MARK + error.stack)
     if error.data:
         exception.add_note(_DATA + bytes(error.data).decode(errors="replace"))
     if error.cause is not None and depth < ERROR_CHAIN_MAX:
@@ -71,8 +71,8 @@ def error_of(exception: BaseException, depth: int = 1) -> Error:
     kind: str = vars(exception)["type"] if is_foreign else type(exception).__name__
     error = Error(kind.rpartition(":")[2], text_of(exception))
     for note in getattr(exception, "__notes__", ()):
-        if note.startswith(_STACK):
-            error.stack = note.removeprefix(_STACK)
+        if note.startswith(STACK_MARK):
+            error.stack = note.removeprefix(STACK_MARK)
         elif note.startswith(TRACEBACK_MARK) and "/fusee/host/" not in note:
             error.stack = error.stack or note.removeprefix(TRACEBACK_MARK)  # Of a step worker.
         elif note.startswith(_DATA):

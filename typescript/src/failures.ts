@@ -1,5 +1,6 @@
 /** The recorded form of an error, and the copy that code gets from it. */
 
+import { types } from "node:util";
 import * as errors from "./errors.js";
 import { decode, encode, type Json, parseJson } from "./values.js";
 
@@ -26,6 +27,8 @@ const CAUSES_MAX = 8;
 const MEMBERS_MAX = 20;
 const TEXT_MAX = 16_384;
 const FIELDS_MAX = 65_536;
+/** Precedes the fields of an error in the traceback of the step protocol, which has no other place. */
+const DATA_MARK = "\nData: ";
 const CREDENTIAL = /auth|cookie|credential|key$|passw|secret|token/i;
 
 const builtIn = [
@@ -58,7 +61,16 @@ const shortened = (text: unknown): string => String(text).slice(0, TEXT_MAX).toW
 
 /** Returns the recorded form of anything that code has thrown. */
 export function failureOf(thrown: unknown, depth = 0): Failure {
-  if (!(thrown instanceof Error)) return { type: "Error", message: shortened(describe(thrown)) };
+  try {
+    // Under a test runner such as Jest, Node's own errors have the `Error` of another realm.
+    if (thrown instanceof Error || types.isNativeError(thrown)) return recorded(thrown, depth);
+    return { type: "Error", message: shortened(describe(thrown)) };
+  } catch {
+    return { type: "Error", message: "an error whose name, message or cause cannot be read" };
+  }
+}
+
+function recorded(thrown: Error, depth: number): Failure {
   const known = [...registered].find(([, one]) => one === thrown.constructor)?.[0];
   const type = known ?? (shortened(thrown.name) || "Error");
   const data = fieldsOf(thrown, known !== undefined);
@@ -89,11 +101,12 @@ function describe(thrown: unknown): string {
 function fieldsOf(error: Error, isRegistered: boolean): Record<string, Json> {
   const fields: Record<string, Json> = {};
   let room = FIELDS_MAX;
-  for (const [name, value] of Object.entries(error)) {
+  for (const name of Object.keys(error)) {
     if (["name", "message", "stack", "cause", "__proto__"].includes(name)) continue;
-    const isScalar = typeof value !== "object" || value === null;
-    if (!isRegistered && (!isScalar || CREDENTIAL.test(name))) continue;
     try {
+      const value: unknown = Reflect.get(error, name);
+      const isScalar = typeof value !== "object" || value === null;
+      if (!isRegistered && (!isScalar || CREDENTIAL.test(name))) continue;
       const json = encode(value);
       const size = JSON.stringify(json).length;
       if (size > room) continue;
@@ -106,8 +119,28 @@ function fieldsOf(error: Error, isRegistered: boolean): Record<string, Json> {
   return fields;
 }
 
+/** Returns an error's stack and fields as one text, from which `errorOf` takes them again. */
+export function tracebackOf({ stack, data }: Failure): string | undefined {
+  return data === undefined ? stack : (stack ?? "") + DATA_MARK + JSON.stringify(data);
+}
+
+function withoutTraceback(failure: Failure): Failure {
+  const at = failure.data === undefined ? (failure.stack?.lastIndexOf(`${DATA_MARK}{`) ?? -1) : -1;
+  const data = at < 0 ? undefined : dataOf(failure.stack?.slice(at + DATA_MARK.length));
+  return data ? { ...failure, stack: failure.stack?.slice(0, at), data } : failure;
+}
+
+function dataOf(text: string | undefined): Json | undefined {
+  try {
+    return text === undefined ? undefined : (parseJson(text) as Json);
+  } catch {
+    return undefined; // The engine has shortened the text, or Python code has written it.
+  }
+}
+
 /** Returns a copy of a recorded error. It does not call the constructor of the error's class. */
-export function errorOf({ type, message, stack, data, cause }: Failure): Error {
+export function errorOf(failure: Failure): Error {
+  const { type, message, stack, data, cause } = withoutTraceback(failure);
   const error = new Error(message, cause ? { cause: errorOf(cause) } : undefined);
   const errorClass = registered.get(type) ?? standard.get(type);
   if (errorClass) Object.setPrototypeOf(error, errorClass.prototype);
@@ -136,17 +169,11 @@ export function errorOfApi({ type, message }: Failure, cause?: FailureInfo | nul
 function failureOfInfo({ type, message, notes = [], cause }: FailureInfo): Failure {
   const note = (prefix: string) =>
     notes.find((one) => one.startsWith(prefix))?.slice(prefix.length);
-  let data: Json | undefined;
-  try {
-    data = parseJson(note("Data: ") ?? "null") as Json;
-  } catch {
-    // The engine has shortened the note, or Python code has written it.
-  }
   return {
     type,
     message,
     stack: note("Stack: "),
-    data,
+    data: dataOf(note("Data: ")),
     cause: cause ? failureOfInfo(cause) : undefined,
   };
 }

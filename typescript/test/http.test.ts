@@ -17,7 +17,7 @@ import {
   stream,
   workflow,
 } from "fusee";
-import { all, FUSEE, freePort, Program, ROOT, until } from "./support.js";
+import { all, causeOf, FUSEE, freePort, Program, ROOT, until } from "./support.js";
 
 const TESTS = fileURLToPath(new URL("typescript/test", ROOT));
 const bill = pythonWorkflow<{ customer: string; cents: number }, unknown>("bill");
@@ -32,6 +32,16 @@ const same = workflow("same", async (ctx, input: unknown) => {
 const double = remoteStep<number, number>("double", { pool: "python" });
 const doubling = workflow("doubling", (ctx, number: number) => ctx.step(double, number));
 
+class Declined extends Error {
+  readonly codes = new Set([51]);
+}
+fusee.registerError(Declined);
+const declined = new Declined("no funds", { cause: Object.assign(new Error(), { code: "E1" }) });
+const pay = step("pay", (cents: number) => (cents ? Promise.reject(declined) : undefined), {
+  pool: "bank",
+});
+const paying = workflow("paying", async (ctx, cents: number) => [await ctx.step(pay, cents)]);
+
 test("TypeScript beside a Python application", async (t) => {
   const [pythonPort, nodePort, deadPort] = [await freePort(), await freePort(), await freePort()];
   const [url, nodeUrl, deadUrl] = [pythonPort, nodePort, deadPort].map(
@@ -40,7 +50,7 @@ test("TypeScript beside a Python application", async (t) => {
   new Program(t, join(dirname(FUSEE), "python"), ["python_app.py", String(pythonPort)], TESTS);
   const engine = await Engine.open({
     dir: ":memory:",
-    workflows: [same, doubling],
+    workflows: [same, doubling, paying],
     settings: { api: `127.0.0.1:${nodePort}` },
   });
   t.after(() => engine.close());
@@ -52,12 +62,13 @@ test("TypeScript beside a Python application", async (t) => {
     "render",
     async ({ customer, cents }: { customer: string; cents: number }, s) => {
       if (customer === "nobody") throw new fusee.NonRetryable("no customer");
+      if (customer === "void") return;
       if (customer === "function") return () => {};
       if (customer === "slow") {
         s.heartbeat("half");
         if (begun.push(s.details) === 1) await sleep(1e6, null, { signal: s.signal });
       } else if (s.attempt === 1) {
-        throw new fusee.RetryAfter("1ms");
+        throw new fusee.RetryAfter("1 millisecond");
       }
       await s.write(progress, "formatted");
       return `${customer} owes ${cents}`;
@@ -81,6 +92,7 @@ test("TypeScript beside a Python application", async (t) => {
     );
     assert.equal(await run.result(), "Ada owes 5");
     assert.equal(await client.run(bill, "b", { customer: "nobody", cents: 5 }), "NonRetryable");
+    assert.equal(await client.run(bill, "v", { customer: "void", cents: 5 }), null);
     assert.equal(await client.run(bill, "c", { customer: "function", cents: 5 }), "EncodeError");
     await assert.rejects(
       client.start(bill, "d", { customer: "Ada", cents: 0.5 }),
@@ -102,6 +114,18 @@ test("TypeScript beside a Python application", async (t) => {
   await t.test("a TypeScript workflow calls a Python step", async (t) => {
     new Program(t, FUSEE, ["work", "python_app", "--pool", "python", "--url", nodeUrl], TESTS);
     assert.equal(await engine.run(doubling, "a", 21), 42);
+  });
+
+  await t.test("a remote step's undefined and its error come back equal", async (t) => {
+    const bank = StepWorker.start({ url: nodeUrl, pool: "bank", steps: [pay] });
+    t.after(() => bank.close());
+    assert.deepEqual(await engine.run(paying, "free", 0), [undefined]);
+    const error = await causeOf(engine.run(paying, "dear", 1));
+    assert.ok(error instanceof Declined);
+    assert.deepEqual(
+      [error.stack, error.codes, { ...(error.cause as Error) }],
+      [declined.stack, declined.codes, { code: "E1" }],
+    );
   });
 
   await t.test("both languages write the same journal", async () => {

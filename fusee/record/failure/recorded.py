@@ -25,6 +25,8 @@ if TYPE_CHECKING:
 
 TRACEBACK_MARK = "Recorded traceback (most recent call last):\n"
 """The start of the note that replaces the original `__traceback__`."""
+STACK_MARK = "Stack: "
+"""The start of the note that holds the stack of an error from the program of a host."""
 RAISED_AGAIN = "Raised again (most recent call last):\n"
 """In a recorded traceback, this precedes the frames of the code that received the exception."""
 TEXT_MARK = "Recorded message: "

@@ -18,11 +18,13 @@ from starlette.responses import Response
 from starlette.routing import Route
 
 from fusee.api.requests import CodeTypesRequest
-from fusee.base.errors import FuseeError
+from fusee.base.errors import FuseeError, QueryFailed, UpdateFailed, UpdateRejected
 from fusee.base.logging import logger
 from fusee.base.names import check_id
 from fusee.client.actor import acting_as
-from fusee.record.failure.recorded import text_of
+from fusee.record.failure.encode import encode_failure
+from fusee.record.failure.recorded import STACK_MARK, FailureInfo, text_of
+from fusee.record.failure.report import FailureReader
 from fusee.web.api import PREFIX
 from fusee.web.api.openapi import openapi_document
 from fusee.web.api.route import IDEMPOTENCY_HEADER, ApiCall
@@ -140,7 +142,19 @@ async def _answer(target: WebTarget, jobs: BulkJobs, route: ApiRoute, request: R
             message = "this is a bug in Fusee; please report the traceback in the server's log"
         if status in (429, 503):
             headers["Retry-After"] = _RETRY_AFTER_S
-        return _error(status, type(error).__name__, message, headers)
+        return _error(status, type(error).__name__, message, headers, _cause_of(error))
+
+
+def _cause_of(error: Exception) -> FailureInfo | None:
+    """Return the error of a handler or a validator in a host's program, for its SDK to rebuild."""
+    cause = error.__cause__
+    if cause is None or not isinstance(error, (QueryFailed, UpdateFailed, UpdateRejected)):
+        return None
+    for one in (cause, cause.__cause__):  # The host wraps the error of a query or a validator.
+        notes: list[object] = getattr(one, "__notes__", [])
+        if one is not None and any(str(note).startswith(STACK_MARK) for note in notes):
+            return FailureReader().read(encode_failure(one.with_traceback(None)))
+    return None
 
 
 async def _while_connected(request: Request, work: Awaitable[object]) -> object:
@@ -248,9 +262,11 @@ def _refusal(denied: AccessDenied) -> Response:
     return _error(denied.status, type(denied).__name__, str(denied), {})
 
 
-def _error(status: int, kind: str, message: str, headers: dict[str, str]) -> Response:
+def _error(
+    status: int, kind: str, message: str, headers: dict[str, str], cause: FailureInfo | None = None
+) -> Response:
     text = message.encode(errors="backslashreplace").decode()
-    return _json(status, ErrorResponse(ErrorDetail(kind, text)), headers)
+    return _json(status, ErrorResponse(ErrorDetail(kind, text), cause), headers)
 
 
 def _json(status: int, document: object, headers: dict[str, str]) -> Response:

@@ -80,10 +80,14 @@ class ErrorDetail(msgspec.Struct, frozen=True):
     message: str
 
 
-class ErrorResponse(msgspec.Struct, frozen=True):
-    """The body of every response with a status of 400 or above."""
+class ErrorResponse(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The body of every response with a status of 400 or above.
+
+    `cause` is the error of a handler or a validator that is not written in Python.
+    """
 
     error: ErrorDetail
+    cause: FailureInfo | None = None
 
 
 class ResultResponse(msgspec.Struct, frozen=True, omit_defaults=True):

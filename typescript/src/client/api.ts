@@ -2,7 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 import { EngineError, PayloadTooLarge } from "../errors.js";
-import { errorOfApi } from "../failures.js";
+import { errorOfApi, type FailureInfo } from "../failures.js";
 import { parseJson } from "../values.js";
 import { bodyOf, type Request, type Response, type Transport } from "./transport.js";
 
@@ -12,6 +12,11 @@ export interface Call {
   /** Makes the call safe to repeat. A POST without one gets a new key. */
   key?: string | undefined;
   signal?: AbortSignal | undefined;
+}
+
+interface ErrorAnswer {
+  error?: { type?: string; message: string };
+  cause?: FailureInfo;
 }
 
 /** A template for a path, which percent-encodes the names in it. */
@@ -81,9 +86,9 @@ function requestOf(
 /** Returns the JSON of a successful answer, or throws the engine's error. */
 export function jsonOf({ status, body }: Response): unknown {
   if (status < 300 && typeof body === "object") return body;
-  const error = (body as { error?: { type?: string; message: string } } | null)?.error;
+  const { error, cause } = (body ?? {}) as ErrorAnswer;
   if (status === 413) throw new PayloadTooLarge(error?.message ?? "the request is too large");
-  if (error?.type) throw errorOfApi({ type: error.type, message: error.message });
+  if (error?.type) throw errorOfApi({ type: error.type, message: error.message }, cause);
   const said = JSON.stringify(body).slice(0, 200);
   throw new EngineError(`the answer with status ${status} is not from Fusee: ${said}`);
 }

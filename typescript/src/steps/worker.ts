@@ -6,8 +6,9 @@ import { jsonOf } from "../client/api.js";
 import { type HttpOptions, HttpTransport } from "../client/transport.js";
 import { deferred } from "../deferred.js";
 import { type AnyStep, nameOf } from "../definitions.js";
-import { ConfigError, PayloadError, StepCancelled } from "../errors.js";
-import { type Failure, failureOf } from "../failures.js";
+import { ConfigError, StepCancelled } from "../errors.js";
+import { type Failure, failureOf, tracebackOf } from "../failures.js";
+import { durationOf } from "../options.js";
 import { check } from "../schema.js";
 import { drainOnSignal } from "../shutdown.js";
 import { decode, encode, type Json } from "../values.js";
@@ -28,6 +29,7 @@ interface Call extends AttemptCall {
   step: string;
   input?: Json;
   arguments?: Json;
+  hosted?: boolean;
 }
 
 interface Answer {
@@ -151,7 +153,7 @@ export class StepWorker {
     const { code, schema } = this.#steps.get(call.step) as Required<AnyStep>;
     const done = attempt
       .run((s) => code(check(schema, decode(call.arguments ?? call.input), "input") as never, s))
-      .then((outcome) => this.#finish(token, attempt, outcome, written))
+      .then((outcome) => this.#finish(token, attempt, forCaller(outcome, call), written))
       .catch(this.#ending.reject)
       .finally(() => {
         this.#running.delete(token);
@@ -215,31 +217,33 @@ export class StepWorker {
 
 function ignore(): void {}
 
+/** Python reads null as the None that a function without a result returns. */
+function forCaller(outcome: Outcome, { hosted }: Call): Outcome {
+  return "value" in outcome && !hosted ? { value: outcome.value ?? null } : outcome;
+}
+
 function fieldsOf(outcome: Outcome): object {
-  // Python reads null as the None that a function without a result returns.
-  if ("value" in outcome) return { value: encode(outcome.value ?? null, "result") };
+  if ("value" in outcome) return { value: encode(outcome.value, "result") };
   const { thrown, nonRetryable, retryAfter } = outcome;
   const failure = remoteFailure(failureOf(thrown));
   return {
-    failure: { ...failure, non_retryable: nonRetryable, retry_after: secondsOf(retryAfter) },
+    failure: { ...failure, non_retryable: nonRetryable, retry_after: delayOf(retryAfter) },
   };
 }
 
-function remoteFailure({ type, message, stack, cause }: Failure): object {
-  return { type, message, traceback: stack, cause: cause && remoteFailure(cause) };
+function remoteFailure(failure: Failure): object {
+  const { type, message, cause } = failure;
+  return { type, message, traceback: tracebackOf(failure), cause: cause && remoteFailure(cause) };
 }
 
 const SECONDS: Record<string, number> = { ms: 0.001, s: 1, m: 60, h: 3600, d: 86_400, w: 604_800 };
 const COMPACT_PART = /(\d+(?:\.\d+)?) *(ms|[smhdw]) */g;
 
-/** The step protocol takes seconds, and the engine's parser of durations is not at hand here. */
-function secondsOf(duration: string | undefined): number | undefined {
+/** Returns the compact form as seconds, because older engines take no text. */
+function delayOf(duration: string | undefined): number | string | undefined {
   if (duration === undefined) return undefined;
-  if (typeof duration !== "string" || duration.replace(COMPACT_PART, "") !== "") {
-    throw new PayloadError(
-      `on a step worker, RetryAfter needs a text such as "1m30s", not ${duration}`,
-    );
-  }
+  const text = durationOf(duration, "RetryAfter");
+  if (text.replace(COMPACT_PART, "") !== "") return text;
   return [...duration.matchAll(COMPACT_PART)].reduce(
     (sum, [, count, unit]) => sum + Number(count) * (SECONDS[unit as string] as number),
     0,
