@@ -134,6 +134,7 @@ class Wait(Operation, tag="wait"):
 
     name: str
     timeout: Duration | None = None
+    schema: int | None = None
 
 
 class AwaitCompletion(Operation, tag="completion"):
@@ -153,6 +154,8 @@ class StartChild(Operation, tag="child"):
     input: Raw = NO_VALUE
     options: Any = None
     existing: bool = False
+    version: str | None = None
+    """That of the definition which the code has passed, unlike the option."""
 
 
 class ChildStarted(Operation, tag="child_started"):
@@ -240,6 +243,7 @@ class OnSignal(Command, tag="on_signal"):
     """Registers the handler of a signal."""
 
     name: str
+    schema: int | None = None
 
 
 class OnQuery(Command, tag="on_query"):
@@ -269,7 +273,7 @@ class Handled(Command, tag="handled"):
 
 
 class Answer(Command, tag="answer"):
-    """The result of a query or a validator."""
+    """The result of a query, a validator or a check."""
 
     value: Raw = NO_VALUE
     error: Error | None = None
@@ -323,6 +327,7 @@ class Open(Message, tag="open"):
     config: str | None = None
     settings: dict[str, Any] = {}
     workflows: list[WorkflowFields] | None = None
+    checked: list[int] = []
     limits: list[LimitFields] = []
     queues: list[QueueFields] = []
     skip_time: bool = False
@@ -340,6 +345,7 @@ class Commands(Message, tag="commands"):
 
     run: int
     commands: list[AnyCommand] = []
+    hold: str = ""
 
 
 class Stray(Message, tag="stray"):

@@ -11,6 +11,7 @@ from fusee.base.durations import instant
 from fusee.base.names import check_name
 from fusee.host import messages
 from fusee.host.attempts import OPERATION, hosted_start, hosted_step
+from fusee.host.checks import checked_signal
 from fusee.host.values import ABSENT, arguments_of, limit_of, retry_of, search_changes, value_of
 from fusee.sdk.queues import with_queue
 from fusee.sdk.step import NO_OPTIONS, make_options, remote_step, spec_of
@@ -19,8 +20,10 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.host.attempts import Closures
+    from fusee.host.checks import Exchange
     from fusee.sdk.activation import Activation
     from fusee.sdk.context import Context
+    from fusee.sdk.messages import Signal
     from fusee.sdk.op import Op
     from fusee.sdk.ops.children import Child
     from fusee.sdk.step import StepSpec
@@ -43,13 +46,25 @@ class Operations:
         context: Context,
         activation: Activation,
         closures: Closures,
-        workflow_named: Callable[[str], Workflow[Any, Any]],
+        workflow_named: Callable[[str, str | None], Workflow[Any, Any]],
+        exchange: Exchange,
     ) -> None:
         self._context = context
         self._activation = activation
         self._closures = closures
         self._workflow_named = workflow_named
         self._children: dict[int, Child[Any]] = {}
+        self._exchange = exchange
+        self._signals: dict[tuple[str, int], Signal[Any]] = {}
+
+    def signal_of(self, command: messages.Wait | messages.OnSignal) -> Any:
+        """Return the name of a signal, or if it has a schema, a `Signal` that checks its values."""
+        if command.schema is None:
+            return command.name
+        key = command.name, command.schema
+        if key not in self._signals:  # The engine remembers by codec which signals were refused.
+            self._signals[key] = checked_signal(self._exchange, *key)
+        return self._signals[key]
 
     def call(self, command: messages.Operation) -> Op[Any]:
         """Return the handle of an operation. Raises what the same call raises in Python."""
@@ -67,7 +82,8 @@ class Operations:
             case messages.Sleep():
                 return context.sleep(command.duration, name=command.name)
             case messages.Wait():
-                return context.wait_for(command.name, timeout=command.timeout, default=ABSENT)
+                signal = self.signal_of(command)
+                return context.wait_for(signal, timeout=command.timeout, default=ABSENT)
             case messages.StartChild():
                 child = self._children[command.id] = self._child(command)
                 return child
@@ -106,7 +122,7 @@ class Operations:
             given = context._child_options  # pyright: ignore[reportPrivateUsage]
             keyed = msgspec.structs.replace(given, run=with_queue(given.run, None, key=key))
             context._child_options = keyed  # pyright: ignore[reportPrivateUsage]
-        workflow = self._workflow_named(command.workflow)
+        workflow = self._workflow_named(command.workflow, command.version)
         if command.existing:
             return context.get_child(workflow, command.workflow_id)
         return context.child(workflow, command.workflow_id, *arguments_of(command.input))

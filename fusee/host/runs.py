@@ -60,7 +60,10 @@ class Runs:
     """The runs whose code the program has loaded."""
 
     def __init__(
-        self, pipe: Pipe, attempts: Attempts, workflow_named: Callable[[str], Workflow[Any, Any]]
+        self,
+        pipe: Pipe,
+        attempts: Attempts,
+        workflow_named: Callable[[str, str | None], Workflow[Any, Any]],
     ) -> None:
         self.pipe = pipe
         self.attempts = attempts
@@ -85,7 +88,7 @@ class Runs:
 
 
 class _HandlerError(Exception):
-    """The error of a query's handler. Its caller sees only the `repr`."""
+    """The error of a query's handler. The engine puts its `repr` into the message."""
 
     def __repr__(self) -> str:
         return str(self)
@@ -102,7 +105,7 @@ class HostedRun:
         self._number = next(runs.numbers)
         self._closures: Closures | None = Closures(runs.attempts, self._number)
         self._operations: Operations | None = Operations(
-            context, activation, self._closures, runs.workflow_named
+            context, activation, self._closures, runs.workflow_named, self._check
         )
         self._patches = TurnPatches(activation.machine.history)
         self._pending: dict[int, Op[Any]] = {}
@@ -213,8 +216,8 @@ class HostedRun:
         match self._exchange({"type": kind, "name": name, "value": raw_of(value)}):
             case [messages.Answer(error=messages.Error() as error)]:
                 if kind == "validate":
-                    raise Reject(error.message)
-                raise _HandlerError(f"{error.type}: {error.message}")
+                    raise Reject(error.message) from exception_of(error)
+                raise _HandlerError(f"{error.type}: {error.message}") from exception_of(error)
             case [messages.Answer() as answer]:
                 return value_of(answer.value)
             case _:
@@ -238,13 +241,25 @@ class HostedRun:
         else:
             self._hold("has got", "an outcome out of turn; `fusee runs retry` continues it")
             return []
+        answer = self._answer(place)
+        if answer.hold:
+            self._site = ""
+            self._hold("has made", answer.hold)
+        return answer.commands
+
+    def _check(self, event: Event) -> list[messages.AnyCommand]:
+        """Exchange an event that is no part of the code's turns."""
+        turn = {"type": "turn", "run": self._number, "event": event}
+        return self._answer(self._pipe.ask(self._number, turn)).commands
+
+    def _answer(self, place: list[messages.Commands]) -> messages.Commands:
         # Any code of the program may be blocking it, so the wait must not count against this run.
         watch = self._core.watch
         watched, watch.run = watch.run, None
         answer = self._pipe.answer(place)
         watch.number += 1
         watch.run = watched
-        return answer.commands
+        return answer
 
     def _ask(self, event: Event) -> list[messages.Commands]:
         activation = self.activation
@@ -363,7 +378,8 @@ class HostedRun:
     def _register(self, command: messages.OnSignal | messages.OnQuery | messages.OnUpdate) -> None:
         context, name, self._has_handlers = self._context, command.name, True
         if isinstance(command, messages.OnSignal):
-            context.on_signal(name)(partial(self._on_signal, name))
+            assert self._operations is not None, "an evicted run takes no turn"
+            context.on_signal(self._operations.signal_of(command))(partial(self._on_signal, name))
         elif isinstance(command, messages.OnQuery):
             context.on_query(name)(partial(self._read, "query", name))
         else:

@@ -71,7 +71,7 @@ async def _serve(input_fd: int, output_fd: int) -> None:
             await Session(pipe, attempts, opening).run()
             last: dict[str, Any] = {"type": "closed"}
         else:
-            _, workflows = define(pipe, attempts, opening.workflows or ())
+            _, workflows = define(pipe, attempts, opening)
             last = _replay(Path(opening.replay), workflows, _config_of(opening))
     except (FuseeError, OSError, ValueError, TypeError) as error:
         pipe.fail(type(error).__name__, text_of(error))
@@ -138,7 +138,7 @@ class Session:
 
         self._pipe = pipe
         self._attempts = attempts
-        self._runs, workflows = define(pipe, attempts, opening.workflows or ())
+        self._runs, workflows = define(pipe, attempts, opening)
         self._clock = SkippingClock() if opening.skip_time else None
         self._progress = OpenProgress()
         self._engine = self._create_engine(opening, workflows)

@@ -2,27 +2,47 @@
 
 from __future__ import annotations
 
-from functools import cached_property
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
 from msgspec import UNSET
 
+from fusee.base.errors import DecodeError, PayloadMismatch
+from fusee.host.checks import checked
 from fusee.host.messages import WorkflowFields
 from fusee.host.runs import HostedRun, Runs
-from fusee.host.values import ABSENT, queue_of
+from fusee.host.values import ABSENT, arguments_of, queue_of, raw_of
 from fusee.record.codec.signature import CallSignature
 from fusee.record.kinds import RETENTION_S
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
-    from collections.abc import Mapping, Sequence
+    from collections.abc import Callable, Mapping, Sequence
+
+    from msgspec import Raw
 
     from fusee.host.attempts import Attempts
+    from fusee.host.messages import AnyCommand, Open
     from fusee.host.pipe import Pipe
 
 
 class _OptionalInput(CallSignature):
     """The signature of a workflow that may be started with or without its one input."""
+
+    check_input: Callable[[Raw | None], Raw] | None = None
+    """Set if the workflow has a schema."""
+
+    def check_json(self, data: bytes) -> bytes:
+        """See `CallSignature.check_json`. Each start from outside a workflow comes through here."""
+        payload = super().check_json(data)
+        if self.check_input is None:
+            return payload
+        args, kwargs = self.decode_call(payload)
+        given = [raw_of(one) for one in (*args, *kwargs.values()) if one is not ABSENT]
+        try:
+            return self.check(arguments_of(self.check_input(given[0] if given else None)), {})
+        except DecodeError as error:
+            raise PayloadMismatch(f"{self.where}: {error}") from None
 
     def _place(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
         return [placed for placed in super()._place(args, kwargs) if placed[1] is not ABSENT]
@@ -31,35 +51,46 @@ class _OptionalInput(CallSignature):
 class HostedWorkflow(Workflow[Any, Any]):
     """A workflow whose code is in the program."""
 
-    def __init__(self, runs: Runs, fields: WorkflowFields) -> None:
+    def __init__(self, runs: Runs, fields: WorkflowFields, schema: int | None = None) -> None:
         async def run(ctx: Any, input: Any = ABSENT) -> Any:
             return await HostedRun(runs, ctx).run(input)
 
         retention = RETENTION_S if fields.retention is UNSET else fields.retention
         queue = None if fields.queue is None else queue_of(fields.queue)
         function: Any = run
+        exchange = partial(_outside_runs, runs.pipe)
+        self._check_input = None if schema is None else partial(checked, exchange, schema)
         super().__init__(function, fields.name, fields.version, (), retention, queue)
 
     @cached_property
     def signature(self) -> CallSignature:
         """See `Workflow.signature`."""
-        return _OptionalInput(self.fn, skip_first=True, name=self.name)
+        signature = _OptionalInput(self.fn, skip_first=True, name=self.name)
+        signature.check_input = self._check_input
+        return signature
 
     def hold_reason(self, error: BaseException) -> str:
         """Return a reason if the program has asked for a hold."""
         return f"hold_on:{vars(error)['type']}" if vars(error).get("holds") else ""
 
 
-def define(
-    pipe: Pipe, attempts: Attempts, declared: Sequence[WorkflowFields]
-) -> tuple[Runs, list[Workflow[Any, Any]]]:
+def _outside_runs(pipe: Pipe, event: dict[str, Any]) -> list[AnyCommand]:
+    return pipe.answer(pipe.ask(0, {"type": "turn", "run": 0, "event": event})).commands
+
+
+def define(pipe: Pipe, attempts: Attempts, opening: Open) -> tuple[Runs, list[Workflow[Any, Any]]]:
     """Return the table of loaded runs, and the workflows that add to it."""
 
-    def named(name: str) -> Workflow[Any, Any]:
+    def named(name: str, version: str | None) -> Workflow[Any, Any]:
         """Return the workflow of a child. Only other workers may have its code."""
-        return by_name.get(name) or HostedWorkflow(runs, WorkflowFields(name))
+        known = by_name.get(name) if version is None else by_version.get((name, version))
+        return known or HostedWorkflow(runs, WorkflowFields(name, version or "1"))
 
     runs = Runs(pipe, attempts, named)
-    workflows: list[Workflow[Any, Any]] = [HostedWorkflow(runs, fields) for fields in declared]
+    workflows: list[Workflow[Any, Any]] = [
+        HostedWorkflow(runs, fields, index if index in opening.checked else None)
+        for index, fields in enumerate(opening.workflows or ())
+    ]
+    by_version = {(workflow.name, workflow.version): workflow for workflow in workflows}
     by_name = {workflow.name: workflow for workflow in workflows}
     return runs, workflows

@@ -1,7 +1,10 @@
 /** Checks of input with a Standard Schema, the interface that zod, valibot and others share. */
 
+import { isDeepStrictEqual } from "node:util";
 import { PayloadMismatch } from "./errors.js";
 import { segment } from "./values.js";
+
+const ISSUES_MAX = 20;
 
 interface Issue {
   readonly message: string;
@@ -32,5 +35,37 @@ export function check<T>(schema: Schema<T> | undefined, value: unknown, where: s
     const field = keys.map((key) => segment(typeof key === "symbol" ? String(key) : key));
     return `${where}${field.join("")}: ${message}`;
   });
-  throw new PayloadMismatch(lines.join("; "));
+  throw new PayloadMismatch(lines.slice(0, ISSUES_MAX).join("; "));
+}
+
+/** Like `check` for a value that has arrived, where a message without a value has `null`. */
+export function checkReceived<T>(schema: Schema<T> | undefined, value: unknown, where: string): T {
+  try {
+    return check(schema, value, where);
+  } catch (error) {
+    if (value !== null || !accepts(schema, undefined)) throw error;
+    return check(schema, undefined, where);
+  }
+}
+
+/**
+ * Checks a value, and returns the form in which to store it. The run applies the schema to that.
+ *
+ * This is the schema's result, so that a default is drawn only once. If the schema would change or
+ * refuse its own result, it is the value itself.
+ */
+export function storable(schema: Schema<unknown> | undefined, value: unknown, where: string) {
+  if (schema === undefined) return value;
+  const result = check(schema, value, where);
+  const isStable = accepts(schema, result) && isDeepStrictEqual(check(schema, result, ""), result);
+  return isStable ? result : value;
+}
+
+function accepts(schema: Schema<unknown> | undefined, value: unknown): boolean {
+  try {
+    check(schema, value, "");
+    return true;
+  } catch {
+    return false;
+  }
 }

@@ -7,7 +7,7 @@
  * no user data can be mistaken for one.
  */
 
-import { DecodeError, EncodeError } from "./errors.js";
+import { DecodeError, EncodeError, PayloadTooLarge } from "./errors.js";
 
 /** What `JSON.parse` can return. */
 export type Json = null | boolean | number | string | Json[] | { [key: string]: Json };
@@ -19,13 +19,23 @@ const DEPTH_MAX = 60;
 /** From here on, JavaScript prints a number with an exponent, which Python reads as a float. */
 const EXPONENT_FROM = 1e21;
 
+/** Twice what the engine stores. A far larger value would not even fit in a message to the host. */
+const CHARACTERS_MAX = 8 * 1024 * 1024;
+
+/** At most the length of the JSON of what the present `encode` has seen. */
+let characters = 0;
+
 const tag = (...parts: Json[]): Json => ({ [TAG]: parts });
 
 /** Returns a copy of a value as JSON. Throws an `EncodeError` with the path of a refused field. */
 export function encode(value: unknown, where = "value"): Json {
   try {
+    characters = 0;
     return lower(value, [], 0);
   } catch (error) {
+    if (error instanceof TooLarge) {
+      throw new PayloadTooLarge(`${where} has more than 4 MiB; store large data elsewhere`);
+    }
     if (!(error instanceof Refusal)) throw error;
     throw new EncodeError(`cannot store ${where}${error.path}: ${error.message}`);
   }
@@ -35,7 +45,15 @@ class Refusal extends Error {
   path = "";
 }
 
+class TooLarge extends Error {}
+
+function count(length: number): void {
+  characters += length;
+  if (characters > CHARACTERS_MAX) throw new TooLarge();
+}
+
 function lower(value: unknown, parents: object[], depth: number): Json {
+  count(typeof value === "string" ? value.length + 2 : 2);
   switch (typeof value) {
     case "boolean":
       return value;
@@ -100,6 +118,7 @@ function lowerObject(value: object, parents: object[], depth: number): Json {
   }
   if (prototype === Uint8Array.prototype || prototype === Buffer.prototype) {
     const name = prototype === Buffer.prototype ? "buffer" : "bytes";
+    count((value as Uint8Array).length);
     return tag(name, Buffer.from(value as Uint8Array).toString("base64"));
   }
   if (prototype === Set.prototype) {

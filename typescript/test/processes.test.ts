@@ -109,6 +109,35 @@ test("the host's death fails calls and stops steps; changed code is held, and a 
   );
 });
 
+test("an unhandled rejection holds only its run, unless it is not of workflow code", async (t) => {
+  const script = `
+    import { Engine, signal, workflow } from ${JSON.stringify(import.meta.resolve("fusee"))};
+    const go = signal("go");
+    const order = workflow("order", async (ctx, isBuggy) => {
+      await Promise.race([ctx.waitFor(go), ctx.step("quick", () => 1)]);
+      void (async () => { if (isBuggy) throw new RangeError("a bug"); })();
+      await ctx.waitFor(go, { timeout: "1ms" });
+      return "done";
+    });
+    const engine = await Engine.open({ dir: ":memory:", workflows: [order] });
+    const runs = await Promise.all([false, true].map((one) => engine.start(order, "o" + one, one)));
+    console.log("result", await runs[0].result());
+    let held;
+    while (!(held = (await runs[1].describe()).heldText));
+    console.log("held", held);
+    await runs[1].retry();
+    while (!(await runs[1].describe()).heldText);
+    void Promise.reject(new Error("of the application"));`;
+  const { code, stdout, stderr } = await execute(
+    process.execPath,
+    ["--input-type=module", "-e", script],
+    { signal: t.signal },
+  ).catch((error) => error);
+  assert.match(stdout, /^result done\nheld .*unhandled rejection \(RangeError: a bug at .*:6:/);
+  assert.equal(stderr.match(/an earlier waitFor of signal go/g).length, 1);
+  assert.deepEqual([code, /Error: of the application/.test(stderr)], [1, true]);
+});
+
 test("a missing host gives the install command, and another protocol names both versions", async () => {
   const open = (command: string | string[]) =>
     Engine.open({ dir: ":memory:", workflows: [], command });

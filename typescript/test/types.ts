@@ -43,6 +43,7 @@ const shop = workflow("shop", async (ctx, order: { cents: number }) => {
   is<boolean | undefined>()(await ctx.waitFor(review, { timeout: "1d" }));
   is<{ sku: string }>()(await ctx.waitFor(checked));
   is<void>()(await ctx.child(idle, "a"));
+  is<boolean | number>()(await ctx.race(() => [ctx.waitFor(review), ctx.step(ping)]));
   ctx.onSignal(review, (value) => is<boolean>()(value));
   ctx.onUpdate(add, { validate: (item) => is<string>()(item.sku), handle: async () => 1 });
   // @ts-expect-error: the helper notices a wrong type.

@@ -18,6 +18,9 @@ const any = workflow(
   (ctx, input: unknown) => (codes.get(ctx.id) as Code<unknown>)(ctx, input),
   { holdOn: [SyntaxError] },
 );
+const builds = ["blue", "green"].map((version) =>
+  workflow("build", async () => version, { version }),
+);
 const go = signal<unknown>("go");
 const state = query<void, unknown>("state");
 const tokens = stream<unknown>("tokens");
@@ -26,7 +29,7 @@ const never = (s: fusee.StepContext) => sleep(1e6, null, { signal: s.signal });
 let engine: TestEngine;
 before(async () => {
   engine = await TestEngine.open({
-    workflows: [any],
+    workflows: [any, ...builds],
     queues: [{ name: "single", concurrency: 1 }],
   });
 });
@@ -248,6 +251,103 @@ test("an aborted wait leaves the signal to the next one", async () => {
   assert.equal(await run.result(), "kept");
 });
 
+test("the losers of ctx.race take no signal, and a cancellation reaches the racers", async () => {
+  const other = signal<unknown>("other");
+  const begin = signal("begin");
+  const run = await start(async (ctx) => {
+    const seen: unknown[] = [];
+    ctx.onQuery(state, () => seen);
+    const helper = async () => {
+      await ctx.step("first", () => 1);
+      return ctx.waitFor(go);
+    };
+    seen.push(await ctx.race(() => [helper(), ctx.sleep("1h").then(() => "idle")]));
+    await ctx.waitFor(begin); // Both signals are buffered after this.
+    for (;;) seen.push(await ctx.race(() => [ctx.waitFor(go), ctx.waitFor(other)]));
+  });
+  await pending(run, "go");
+  await engine.skip("1h");
+  await run.signal(other, 1);
+  await run.signal(go, 2);
+  await run.signal(go, 3);
+  await run.signal(begin);
+  await until(async () => ((await run.query(state)) as unknown[]).length === 4);
+  await run.cancel();
+  await assert.rejects(run.result(), fusee.WorkflowCancelled);
+  assert.deepEqual(await run.query(state), ["idle", 1, 2, 3]);
+});
+
+test("the error of a query, a validator or an update is the cause of the caller's", async () => {
+  const thrown = new SoldOut(new Map([["tea", 0]]), { cause: new RangeError("empty") });
+  const fail = () => {
+    throw thrown;
+  };
+  const [refused, failing] = [update<void, void>("refused"), update<void, void>("failing")];
+  const run = await start((ctx) => {
+    ctx.onQuery(state, fail);
+    ctx.onUpdate(refused, { validate: fail, handle() {} });
+    ctx.onUpdate(failing, { handle: fail });
+    return ctx.waitFor(go);
+  });
+  for (const [call, name] of [
+    [() => run.query(state), "QueryFailed"],
+    [() => run.update(refused), "UpdateRejected"],
+    [() => run.update(failing, undefined, { updateId: "u" }), "UpdateFailed"],
+    [() => run.getUpdate(failing, "u").result(), "UpdateFailed"],
+  ] as const) {
+    const { cause, ...error } = (await call().catch(({ name, message, cause }) => ({
+      name,
+      message,
+      cause,
+    }))) as Error;
+    assert.equal(error.name, name);
+    assert.doesNotMatch(error.message, /StepFailed/);
+    assert.ok(cause instanceof SoldOut && cause.cause instanceof RangeError, name);
+    assert.deepEqual([cause.stack, cause.left], [thrown.stack, thrown.left]);
+  }
+  await run.terminate();
+});
+
+test("a huge value or an unreadable error fails only its operation", async () => {
+  const huge = Buffer.alloc(70e6);
+  const unreadable = Object.defineProperty(new Error(), "message", { get: () => assert.fail() });
+  const echo = step("echo", (input: unknown) => input);
+  const grow = update<void, unknown>("grow");
+  const run = await start(async (ctx) => {
+    ctx.onQuery(state, () => huge);
+    ctx.onUpdate(grow, { handle: () => huge });
+    const calls = [
+      async () => ctx.step(echo, huge),
+      () => ctx.step("result", () => huge),
+      () => ctx.step("error", () => Promise.reject(new RangeError("a".repeat(70e6)))),
+    ];
+    const names = await Promise.all(calls.map((call) => call().catch((error) => error.name)));
+    await ctx.waitFor(go);
+    assert.deepEqual(names, ["PayloadTooLarge", "PayloadTooLarge", "RangeError"]);
+    throw unreadable;
+  });
+  await assert.rejects(run.query(state), { name: "QueryFailed", message: /4 MiB/ });
+  await assert.rejects(run.update(grow), { name: "UpdateFailed", message: /4 MiB/ });
+  await run.signal(go, 1);
+  assert.match((await causeOf(run.result())).message, /cannot be read/);
+});
+
+test("a child gets the version of its definition, and the tree and the counts show it", async () => {
+  const run = await start((ctx) => Promise.all(builds.map((one) => ctx.child(one, one.version))));
+  assert.deepEqual(await run.result(), ["blue", "green"]);
+  const { branches } = await run.tree();
+  assert.deepEqual(
+    branches.map(({ depth, run }) => [depth, run?.version]),
+    [
+      [0, "1"],
+      [1, "blue"],
+      [1, "green"],
+    ],
+  );
+  const groups = await engine.countGroups("workflow = 'build' GROUP BY status");
+  assert.deepEqual(groups, new Map([["completed", 2]]));
+});
+
 test("handlers take signals and updates, and a validator rejects without a trace", async () => {
   const add = update<number, number>("add");
   const run = await start(async (ctx) => {
@@ -464,24 +564,14 @@ test("a schedule starts runs with its input", async () => {
   });
   const { isPaused, input } = await engine.schedules.describe("nightly");
   assert.deepEqual([isPaused, JSON.parse(input)], [true, { input: 7 }]);
+  const times = await engine.schedules.next("nightly", 2);
+  assert.deepEqual(
+    times.map((time) => time.getUTCHours()),
+    [2, 2],
+  );
   assert.match(String(await engine.schedules.trigger("nightly")), /nightly/);
   await engine.schedules.delete("nightly");
   assert.deepEqual(await engine.schedules.list(), []);
-});
-
-test("a schema checks input before it is sent", async () => {
-  const validate = (value: unknown) =>
-    typeof value === "string"
-      ? { value: value.trim() }
-      : { issues: [{ message: "no text", path: ["a", { key: 0 }] }] };
-  const checked = signal("go", { schema: { "~standard": { validate } } });
-  const run = await start((ctx) => ctx.waitFor(checked));
-  await assert.rejects(run.signal(checked, 1 as never), {
-    name: "PayloadMismatch",
-    message: /\.a\[0\]: no text/,
-  });
-  await run.signal(checked, " a ");
-  assert.equal(await run.result(), "a");
 });
 
 test("code that awaits something else than ctx is held, with its line", async () => {

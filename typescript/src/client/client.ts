@@ -149,6 +149,13 @@ export class Client {
     return (await this.#api.call<{ total: number }>("GET", "/count", { query: { query } })).total;
   }
 
+  /** Returns the counts of a query with `GROUP BY`, by the value of that field. */
+  async countGroups(query: string): Promise<Map<string | null, number>> {
+    type Answer = { groups: { value: string | null; count: number }[] };
+    const { groups } = await this.#api.call<Answer>("GET", "/count", { query: { query } });
+    return new Map(groups.map(({ value, count }) => [value, count]));
+  }
+
   /** Gives a `ctx.awaitCompletion` its result. */
   async complete(token: string, value: unknown): Promise<void> {
     await this.#api.call("POST", path`/completions/${token}`, { body: encode(value) });

@@ -47,6 +47,12 @@ export interface RunInfo extends RunFields {
   closeReason: string | null;
 }
 
+/** Linked runs in depth-first order. `isCut` says that there were too many to list. */
+export interface RunTree {
+  branches: { depth: number; id: string; ordinal: number | null; run: RunInfo | null }[];
+  isCut: boolean;
+}
+
 /** An operation that a run waits for. */
 export interface PendingOperation {
   position: number;

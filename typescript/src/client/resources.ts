@@ -3,12 +3,13 @@
 import { type Arguments, nameOf, type WorkflowRef } from "../definitions.js";
 import {
   type Duration,
+  durationOf,
   type Limit,
   type QueueSettings,
   type RunOptions,
   wireOptions,
 } from "../options.js";
-import { check } from "../schema.js";
+import { check, storable } from "../schema.js";
 import { encode } from "../values.js";
 import { type Api, path } from "./api.js";
 import type { LimitInfo, QueueInfo, ScheduleInfo, ScheduleSummary } from "./reports.js";
@@ -16,7 +17,8 @@ import type { LimitInfo, QueueInfo, ScheduleInfo, ScheduleSummary } from "./repo
 /** Returns the fields of a request that name a workflow and give its checked input. */
 export function startOf(workflow: WorkflowRef<never, unknown>, given: unknown): object {
   const name = nameOf(workflow, "workflow");
-  const value = check(workflow.schema, given, "input");
+  // Python code has no schema to apply, so it gets the result of this one.
+  const value = (workflow.hasNamedArguments ? check : storable)(workflow.schema, given, "input");
   if (value === undefined) return { workflow: name };
   const input = encode(value, "input");
   return { workflow: name, input: workflow.hasNamedArguments ? input : { input } };
@@ -69,6 +71,7 @@ export class Schedules extends Resource {
     workflow: WorkflowRef<Input, unknown>,
     ...[input, options]: Arguments<NoInfer<Input>, ScheduleOptions>
   ): Promise<boolean> {
+    if (options?.jitter !== undefined) durationOf(options.jitter, "jitter"); // A retry's is a number.
     const body = { ...wireOptions({ when, ...options }), ...startOf(workflow, input) };
     return (await this.api.call<{ created: boolean }>("PUT", path`/schedules/${name}`, { body }))
       .created;
@@ -80,6 +83,13 @@ export class Schedules extends Resource {
 
   describe(name: string): Promise<ScheduleInfo> {
     return this.send("GET", name);
+  }
+
+  /** Returns the next times of a schedule, without jitter. */
+  async next(name: string, count?: number): Promise<Date[]> {
+    const route = path`/schedules/${name}/next`;
+    const { times } = await this.api.call<{ times: string[] }>("GET", route, { query: { count } });
+    return times.map((time) => new Date(time));
   }
 
   async pause(name: string, reason?: string): Promise<void> {

@@ -11,10 +11,10 @@ import {
 } from "../definitions.js";
 import { errorOfApi, type Failure, type FailureInfo } from "../failures.js";
 import { wireOptions } from "../options.js";
-import { check, type Schema } from "../schema.js";
+import { type Schema, storable } from "../schema.js";
 import { decode, encode, type Json } from "../values.js";
 import { type Api, path } from "./api.js";
-import type { JournalEntry, ResetResult, RunInfo, RunStatus } from "./reports.js";
+import type { JournalEntry, ResetResult, RunInfo, RunStatus, RunTree } from "./reports.js";
 
 /** Ends the caller's wait, as with `AbortSignal.timeout(5000)`. The run is not affected. */
 export interface Abortable {
@@ -67,7 +67,7 @@ export function messageOf(
   given: readonly unknown[],
 ): Json | undefined {
   const where = `the input of ${kind} ${name}`;
-  const value = check(schema, given[0], where);
+  const value = storable(schema, given[0], where);
   return given.length === 0 && value === undefined ? undefined : encode(value, where);
 }
 
@@ -118,7 +118,8 @@ export class Run<Output = unknown> {
     ...rest: Arguments<NoInfer<Input>, Abortable>
   ): Promise<Result> {
     const route = this.#path + path`/queries/${nameOf(query, "query")}`;
-    const call = { query: { run: this.ordinal }, body: messageOf(query, rest), ...rest[1] };
+    const { signal } = rest[1] ?? {};
+    const call = { query: { run: this.ordinal }, body: messageOf(query, rest), signal };
     return decode((await this.#api.call<{ result: Json }>("POST", route, call)).result) as Result;
   }
 
@@ -146,8 +147,13 @@ export class Run<Output = unknown> {
         signal: rest[1]?.signal,
       },
     );
-    const results = route + path`/results/${accepted.update_id}`;
-    const query = { run: accepted.ordinal, wait: WAIT };
+    return new Run(this.#api, this.id, accepted.ordinal).getUpdate(update, accepted.update_id);
+  }
+
+  /** Returns the handle of an update that was sent earlier. This sends nothing. */
+  getUpdate<Result>(update: Update<never, Result>, updateId: string): AcceptedUpdate<Result> {
+    const results = this.#path + path`/updates/${nameOf(update, "update")}/results/${updateId}`;
+    const query = { run: this.ordinal, wait: WAIT };
     const result = async ({ signal }: Abortable = {}): Promise<Result> => {
       for (;;) {
         try {
@@ -158,7 +164,7 @@ export class Run<Output = unknown> {
         }
       }
     };
-    return { updateId: accepted.update_id, result };
+    return { updateId, result };
   }
 
   /** Yields the events of a stream, each once and in order, until the run ends. */
@@ -202,6 +208,11 @@ export class Run<Output = unknown> {
     const route = `${this.#path}/journal`;
     const call = { query: { run: this.ordinal } };
     return (await this.#api.report<{ entries: JournalEntry[] }>("GET", route, call)).entries;
+  }
+
+  /** Returns the run with the runs that are linked to it, such as its children. */
+  tree(): Promise<RunTree> {
+    return this.#api.report("GET", `${this.#path}/tree`, { query: { run: this.ordinal } });
   }
 
   /** Asks the run to stop. Its code can clean up. */

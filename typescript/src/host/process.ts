@@ -81,6 +81,7 @@ export class HostProcess {
   /** Ends the host as a crash would, and has `ended` report the error. */
   kill(error: Error): void {
     this.#child.kill("SIGKILL");
+    this.#child.stdin.destroy(); // Behind a launcher such as `uv run`, the signal misses the host.
     this.#ended.resolve(error);
   }
 

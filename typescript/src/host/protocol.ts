@@ -24,7 +24,15 @@ export type Event =
   | { type: "cancel"; reason?: string }
   | { type: "signal" | "update"; name: string; value?: Json; handler: number }
   | { type: "cancel_handler"; handler: number; reason?: string }
-  | { type: "query" | "validate"; name: string; value?: Json };
+  | { type: "query" | "validate"; name: string; value?: Json }
+  | Check;
+
+/** Asks whether a value fits the schema of a workflow or, in a run, of a signal. */
+export interface Check {
+  type: "check";
+  schema: number;
+  value?: Json;
+}
 
 export interface Turn {
   type: "turn";

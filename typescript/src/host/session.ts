@@ -3,14 +3,16 @@
 import { deferred } from "../deferred.js";
 import { type AnyWorkflow, nameOf } from "../definitions.js";
 import { ConfigError, EngineStopped } from "../errors.js";
-import { errorOfApi, failureOf } from "../failures.js";
+import { errorOfApi } from "../failures.js";
 import { wireOptions } from "../options.js";
+import { storable } from "../schema.js";
+import { decode, encode } from "../values.js";
 import { Context } from "../workflow/context.js";
-import { Execution } from "../workflow/execution.js";
+import { type Answer, answerOf, Execution } from "../workflow/execution.js";
 import { Attempts } from "./attempts.js";
 import { Calls } from "./calls.js";
-import { HostProcess, settled } from "./process.js";
-import { type Incoming, type Outgoing, PROTOCOL, type Replayed, type Turn } from "./protocol.js";
+import { HostProcess } from "./process.js";
+import { type Check, type Incoming, PROTOCOL, type Replayed, type Turn } from "./protocol.js";
 
 /** How the program finds the host. */
 export interface HostOptions {
@@ -54,8 +56,9 @@ export class Session {
       const { retention, queue } = one.options;
       return wireOptions({ name, version: one.version, retention, queue });
     });
+    const checked = workflows?.flatMap((one, index) => (one.schema ? [index] : []));
     // The copy makes options that have no JSON form fail here, before a process is started.
-    this.#open = JSON.parse(JSON.stringify({ ...open, workflows: declared }));
+    this.#open = JSON.parse(JSON.stringify({ ...open, workflows: declared, checked }));
     this.host = new HostProcess(command, (messages) => {
       for (const message of messages) this.#inbox.push(message);
       this.#handling ??= this.#handleInbox();
@@ -67,17 +70,9 @@ export class Session {
     try {
       do {
         await null; // The caller stores this promise first.
-        let hasBegunAttempts = false;
         for (const message of this.#inbox.splice(0)) {
-          if (message.type !== "turn") {
-            hasBegunAttempts ||= message.type === "attempt";
-            this.#handle(message);
-          } else if (!this.#hasEnded) {
-            // Only workflow code may run during a turn, or a step's use of `ctx` could go unseen.
-            if (hasBegunAttempts) await settled();
-            hasBegunAttempts = false;
-            await this.#turn(message);
-          }
+          if (message.type !== "turn") this.#handle(message);
+          else if (!this.#hasEnded) await this.#turn(message);
         }
       } while (this.#inbox.length > 0);
     } catch (cause) {
@@ -135,14 +130,30 @@ export class Session {
       const execution = new Execution(workflow, event, stray, (own) => new Context(own));
       this.#executions.set(run, execution);
     }
-    const answer = (commands: Outgoing[]) => this.host.send({ type: "commands", run, commands });
-    const commands = (await this.#executions.get(run)?.takeTurn(turn)) ?? [];
+    const send = (answer: Answer) => {
+      this.host.send({ type: "commands", run, ...answer });
+      // An older host ignores `hold`, but holds the run for this.
+      if (answer.hold) this.host.send({ type: "stray", run, site: answer.hold });
+    };
+    const answer =
+      event.type === "check" && run === 0
+        ? this.#checkStart(event)
+        : ((await this.#executions.get(run)?.takeTurn(turn)) ?? { commands: [] });
     try {
-      answer(commands);
-    } catch (error) {
-      answer([{ type: "fail", error: failureOf(error), hold: true }]);
+      send(answer);
+    } catch {
+      this.#executions.get(run)?.evict();
+      send({ commands: [], hold: "values of over 64 MiB in one turn; make fewer calls at a time" });
     }
     this.host.flush();
+  }
+
+  #checkStart({ schema, value }: Check): Answer {
+    return answerOf(() => {
+      const workflow = [...this.#workflows.values()][schema];
+      const input = storable(workflow?.schema, decode(value), "input");
+      return input === undefined ? undefined : encode(input, "input");
+    });
   }
 
   async #end(exitError: Error | undefined): Promise<void> {

@@ -24,10 +24,10 @@ import {
   wireOptions,
   wireStepOptions,
 } from "../options.js";
-import { check } from "../schema.js";
+import { check, checkReceived } from "../schema.js";
 import type { StepContext } from "../steps/attempt.js";
 import { encode, type Json } from "../values.js";
-import { type Execution, type Handler, type StepCode, TIMED_OUT } from "./execution.js";
+import { type Execution, type StepCode, TIMED_OUT } from "./execution.js";
 
 /** Cancels one operation, such as the loser of a race. Abort the signal from workflow code only. */
 export interface Cancellable {
@@ -96,9 +96,14 @@ function mapped<T>(promise: Promise<unknown>, map: (value: unknown) => T): Promi
 
 function nothing(): void {}
 
+/** The workflows for which the log has warned of a second wait. Some have one on purpose. */
+const warned = new WeakSet<object>();
+
 /** The first argument of a workflow. `Input` is the workflow's input, for `continueAsNew`. */
 export class Context<Input = never> {
   readonly #execution: Execution;
+  /** By the name of a signal, the newest wait for it and the event of its turn. */
+  #waits: Map<string, { id: number | undefined; turn: object }> | undefined;
 
   constructor(execution: Execution) {
     this.#execution = execution;
@@ -211,9 +216,45 @@ export class Context<Input = never> {
     options: Cancellable & { timeout?: Duration } = {},
   ): Promise<unknown> {
     const name = nameOf(signal, "signal");
-    const command = { ...wireOptions({ timeout: options.timeout }), type: "wait", name };
-    const { promise } = this.#execution.operation(command, options.signal);
-    return mapped(promise, (value) => (value === TIMED_OUT ? undefined : value));
+    const [execution, where] = [this.#execution, `the input of signal ${name}`];
+    const command = {
+      ...wireOptions({ timeout: options.timeout }),
+      type: "wait",
+      name,
+      schema: execution.numberOf(signal.schema, where),
+    };
+    const wait = execution.operation(command, options.signal);
+    this.#noteWait(name, wait.id);
+    return mapped(wait.promise, (value) =>
+      value === TIMED_OUT ? undefined : execution.received(signal.schema, value, where),
+    );
+  }
+
+  /** Warns of a wait behind one of an earlier turn, which has usually lost a `Promise.race`. */
+  #noteWait(name: string, id: number | undefined): void {
+    const { turn, workflow } = this.#execution;
+    this.#waits ??= new Map();
+    const earlier = this.#waits.get(name);
+    this.#waits.set(name, { id, turn: turn.event });
+    if (!earlier || earlier.turn === turn.event || !this.#execution.isPending(earlier.id)) return;
+    if (turn.replaying || warned.has(workflow)) return;
+    warned.add(workflow);
+    this.log.warn(
+      `an earlier waitFor of signal ${name} is still pending, and takes the next value; if it has` +
+        " lost a Promise.race, that value is lost: use ctx.race or the option timeout",
+    );
+  }
+
+  /**
+   * Like `Promise.race`, but it cancels the losers, so that a wait that has lost takes no signal.
+   *
+   * The losers are the pending operations that `begin` and its helpers have called.
+   */
+  race<Racers extends readonly unknown[]>(begin: () => Racers): Promise<Awaited<Racers[number]>> {
+    if (typeof begin !== "function") {
+      throw new TypeError("race needs a function, as in ctx.race(() => [ctx.sleep(time), ...])");
+    }
+    return this.#execution.race(begin) as Promise<Awaited<Racers[number]>>;
   }
 
   /** Waits until a predicate of the run's state holds. Returns `false` if the timeout passes first. */
@@ -239,8 +280,12 @@ export class Context<Input = never> {
   /** Calls a handler for each value of a signal. The handler may be async and use `ctx`. */
   onSignal<Value>(signal: Signal<Value>, handle: (value: Value) => unknown): void {
     const name = nameOf(signal, "signal");
-    this.#execution.command({ type: "on_signal", name });
-    this.#execution.handlers.signal.set(name, handle as Handler);
+    const [execution, where] = [this.#execution, `the input of signal ${name}`];
+    const { schema } = signal;
+    execution.command({ type: "on_signal", name, schema: execution.numberOf(schema, where) });
+    execution.handlers.signal.set(name, (value) =>
+      handle(execution.received(schema, value, where) as Value),
+    );
   }
 
   /** Answers a query. Register the handler before the first `await`. It must not change anything. */
@@ -250,7 +295,9 @@ export class Context<Input = never> {
   ): void {
     const name = nameOf(query, "query");
     this.#execution.command({ type: "on_query", name });
-    this.#execution.handlers.query.set(name, handle as Handler);
+    this.#execution.handlers.query.set(name, (value) =>
+      handle(checkReceived(query.schema, value, `the input of query ${name}`) as QueryInput),
+    );
   }
 
   /** Handles an update. The handler may be async and use `ctx`. */
@@ -260,9 +307,16 @@ export class Context<Input = never> {
   ): void {
     const name = nameOf(update, "update");
     if (typeof handle !== "function") throw new TypeError("onUpdate needs { handle }");
-    this.#execution.command({ type: "on_update", name, validates: validate !== undefined });
-    this.#execution.handlers.update.set(name, handle as Handler);
-    this.#execution.handlers.validate.set(name, (validate ?? nothing) as Handler);
+    const [execution, where] = [this.#execution, `the input of update ${name}`];
+    const { schema } = update;
+    execution.command({ type: "on_update", name, validates: !!(validate || schema) });
+    execution.handlers.update.set(name, (value) =>
+      handle(execution.received(schema, value, where) as UpdateInput),
+    );
+    execution.handlers.validate.set(name, (value) => {
+      const input = checkReceived(schema, value, where) as UpdateInput;
+      return validate?.(input);
+    });
   }
 
   /** Leaves further updates to the next run, before `continueAsNew`. */
@@ -295,10 +349,15 @@ export class Context<Input = never> {
     ...[given, { signal, ...options } = {}]: Arguments<NoInfer<ChildInput>, ChildOptions>
   ): Child<Output> {
     const name = nameOf(workflow, "workflow");
+    const { schema, version } = workflow;
+    if ((options.version ?? version) === version) {
+      this.#execution.checkSent(schema, given, `the input of ${name}`);
+    }
     const wait = this.#execution.operation(
       {
         type: "child",
         workflow: name,
+        version,
         workflow_id: textOf(id, "an ID"),
         input: inputOf(given, name),
         options: wireOptions(options),
@@ -328,6 +387,7 @@ export class Context<Input = never> {
   #signalTo(target: object): ExternalRun["signal"] {
     return (signal, ...rest) => {
       const name = nameOf(signal, "signal");
+      this.#execution.checkSent(signal.schema, rest[0], `the input of signal ${name}`);
       const value = rest.length === 0 ? null : encode(rest[0], `the input of signal ${name}`);
       return this.#perform({ type: "send", name, value, ...target });
     };
@@ -344,6 +404,10 @@ export class Context<Input = never> {
 
   /** Ends this run and begins the next with an empty journal. The workflow must return the result. */
   continueAsNew(...[input, options = {}]: Arguments<Input, { version?: string }>): never {
+    const { schema, version } = this.#execution.workflow;
+    if ((options.version ?? version) === version) {
+      this.#execution.checkSent(schema, input, "the input of the next run");
+    }
     const command = {
       ...wireOptions(options),
       type: "continue",
@@ -370,18 +434,12 @@ export class Context<Input = never> {
 
   /** Returns `false` for a run that passed this place before the patch existed, and else `true`. */
   patched(id: string): boolean {
-    return this.#patch(id, undefined);
+    return this.#execution.patched(textOf(id, "an ID"));
   }
 
   /** Takes the place of `patched` once no open run needs the old branch. */
   patchRetired(id: string): void {
-    this.#patch(id, true);
-  }
-
-  #patch(id: string, retired: true | undefined): boolean {
-    const value = this.#execution.turn.patches?.includes(id) ?? true;
-    this.#execution.command({ type: "patched", name: textOf(id, "an ID"), value, retired });
-    return value;
+    this.#execution.patched(textOf(id, "an ID"), true);
   }
 
   /** Sets search attributes. `null` removes one. */

@@ -7,16 +7,18 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
+import { isDeepStrictEqual } from "node:util";
 import { type Deferred, deferred } from "../deferred.js";
 import type { AnyWorkflow } from "../definitions.js";
 import { CancelledError, CodeError, ReadOnlyViolation } from "../errors.js";
 import { errorOf, failureOf } from "../failures.js";
 import { settled } from "../host/process.js";
 import type { Begin, Event, Outgoing, Turn } from "../host/protocol.js";
+import { checkReceived, type Schema } from "../schema.js";
 import type { StepContext } from "../steps/attempt.js";
-import { decode, encode } from "../values.js";
+import { decode, encode, type Json } from "../values.js";
 import type { Context } from "./context.js";
-import { ignoreDeliveredRejections, noteDelivered } from "./rejections.js";
+import { isolated, noteDelivered } from "./rejections.js";
 import { callSite } from "./site.js";
 
 export type StepCode = (input: unknown, s: StepContext) => unknown;
@@ -25,16 +27,54 @@ export type Handler = (value: unknown) => unknown;
 /** The result of a wait whose timeout has passed. */
 export const TIMED_OUT = Symbol("timed out");
 
-/** A scope is the code that one cancellation reaches: the workflow's own, a handler or a shield. */
+/** The patch that marks where a schema has changed or refused a value in workflow code. */
+const SCHEMA_PATCH = "fusee-schema";
+
+/** The answer to a turn. `hold` says what the code has made that it cannot go on with. */
+export interface Answer {
+  commands: Outgoing[];
+  hold?: string;
+}
+
+/** Returns the answer to an event that only reads: a function's result, or its error. */
+export function answerOf(read: () => Json | undefined): Answer {
+  try {
+    return { commands: [{ type: "answer", value: read() }] };
+  } catch (thrown) {
+    return { commands: [{ type: "answer", error: failureOf(thrown) }] };
+  }
+}
+
+/**
+ * A scope is the code that one cancellation reaches: the workflow's own, a handler, a shield or a
+ * race. Only a race has a parent, whose cancellation reaches it too.
+ */
 class Scope {
   readonly waits = new Set<Wait>();
-  cancellation: CancelledError | undefined;
+  #cancellation: CancelledError | undefined;
 
-  constructor(readonly execution: Execution) {}
+  constructor(
+    readonly execution: Execution,
+    readonly parent?: Scope,
+  ) {}
+
+  get cancellation(): CancelledError | undefined {
+    return this.#cancellation ?? this.parent?.cancellation;
+  }
+
+  add(wait: Wait): void {
+    this.waits.add(wait);
+    this.parent?.add(wait);
+  }
+
+  delete(wait: Wait): void {
+    this.waits.delete(wait);
+    this.parent?.delete(wait);
+  }
 
   cancel(reason: string | undefined): void {
-    this.cancellation = new CancelledError(reason || "the run was cancelled");
-    for (const wait of [...this.waits]) wait.cancel(this.cancellation);
+    this.#cancellation = new CancelledError(reason || "the run was cancelled");
+    for (const wait of [...this.waits]) wait.cancel(this.#cancellation);
   }
 
   /** Returns whether code has ended with this scope's cancellation, as opposed to a failure. */
@@ -53,7 +93,7 @@ export interface Wait extends Deferred<unknown> {
   cancel(error: CancelledError): void;
 }
 
-/** Node tracks promises for this only from the first handler or shield on. */
+/** Node tracks promises for this only from the first handler, shield or race on. */
 const scopes = new AsyncLocalStorage<Scope>();
 
 export class Execution {
@@ -68,7 +108,7 @@ export class Execution {
   /** The command that `continueAsNew` has made. The workflow must return it. */
   continuation: Outgoing | undefined;
 
-  readonly #workflow: AnyWorkflow;
+  readonly workflow: AnyWorkflow;
   readonly #stray: (site: string) => void;
   readonly #context: Context<unknown>;
   readonly #main = new Scope(this);
@@ -77,6 +117,8 @@ export class Execution {
   readonly #codes = new Map<number, StepCode>();
   readonly #conditions = new Map<Wait, () => unknown>();
   readonly #drawn = { now: 0, random: 0, uuid: 0 };
+  /** The schemas of the signals that the code reads, by their number for the host. */
+  #schemas: { schema: Schema<unknown>; where: string }[] | undefined;
   #controller: AbortController | undefined;
   /** The commands of the open turn. Undefined between turns. */
   #commands: Outgoing[] | undefined;
@@ -85,7 +127,6 @@ export class Execution {
   #shields = 0;
   #isReadOnly = false;
   #isDead = false;
-  #hasRejected = false;
 
   constructor(
     workflow: AnyWorkflow,
@@ -93,17 +134,37 @@ export class Execution {
     stray: (site: string) => void,
     contextOf: (execution: Execution) => Context<unknown>,
   ) {
-    this.#workflow = workflow;
+    this.workflow = workflow;
     this.#stray = stray;
     this.#context = contextOf(this);
   }
 
   /** Applies an event, lets the code run until all of it waits, and returns its commands. */
-  async takeTurn(turn: Turn): Promise<Outgoing[]> {
+  takeTurn(turn: Turn): Answer | Promise<Answer> {
     const { event } = turn;
+    if (event.type === "check") {
+      const { schema, where = "" } = this.#schemas?.[event.schema] ?? {};
+      return answerOf(() => void checkReceived(schema, decode(event.value), where));
+    }
     this.turn = turn;
-    if (event.type === "query" || event.type === "validate") return [this.#answer(event)];
     const commands: Outgoing[] = [];
+    if (event.type === "query" || event.type === "validate") {
+      return isolated(
+        async () => void commands.push(...this.#answer(event).commands),
+        (unhandled) => ({
+          commands: unhandled.length
+            ? [{ type: "answer", error: failureOf(unhandled[0]) }]
+            : commands,
+        }),
+      );
+    }
+    return isolated(
+      () => this.#runTurn(event, commands),
+      (unhandled) => (unhandled.length ? this.#holdFor(unhandled[0]) : { commands }),
+    );
+  }
+
+  async #runTurn(event: Event, commands: Outgoing[]): Promise<void> {
     this.#commands = commands;
     this.#apply(event);
     do await settled();
@@ -113,13 +174,24 @@ export class Execution {
       this.#end = undefined;
     }
     this.#commands = undefined;
-    if (this.#hasRejected) ignoreDeliveredRejections();
-    return commands;
+  }
+
+  #holdFor(thrown: unknown): Answer {
+    this.#isDead = true;
+    const { type, message, stack } = failureOf(thrown);
+    const advice = "await the async function that has thrown it, or catch its errors";
+    const error = (stack?.includes(message) ? stack : `${type}: ${message}`).split("\n", 3);
+    const text = error.map((line) => line.trim()).join(" ");
+    return { commands: [], hold: `an unhandled rejection (${text}); ${advice}` };
   }
 
   /** Drops the code. Its promises never settle, so its `finally` blocks do not run. */
   evict(): void {
     this.#isDead = true;
+  }
+
+  isPending(id: number | undefined): boolean {
+    return id !== undefined && this.#operations.has(id);
   }
 
   /** Returns the function of a pending step. */
@@ -157,10 +229,11 @@ export class Execution {
   }
 
   async #runWorkflow(): Promise<void> {
-    const { code, options } = this.#workflow;
+    const { code, options, schema } = this.workflow;
     let end: Outgoing;
     try {
-      const result = await code(this.#context, decode(this.begin.input));
+      const input = decode(this.begin.input);
+      const result = await code(this.#context, this.received(schema, input, "input"));
       if (this.continuation && result !== this.continuation) {
         throw new CodeError("return the result of the call: `return ctx.continueAsNew(...)`");
       }
@@ -171,7 +244,7 @@ export class Execution {
         ? { type: "cancelled" }
         : { type: "fail", error: failureOf(thrown), hold };
     }
-    if (this.#isInTurn(`the end of the workflow ${this.#workflow.name}`)) this.#end = end;
+    if (this.#isInTurn(`the end of the workflow ${this.workflow.name}`)) this.#end = end;
   }
 
   async #runHandler({
@@ -196,12 +269,52 @@ export class Execution {
     }
   }
 
-  #answer({ type, name, value }: Extract<Event, { type: "query" | "validate" }>): Outgoing {
-    try {
+  #answer({ type, name, value }: Extract<Event, { type: "query" | "validate" }>): Answer {
+    return answerOf(() => {
       const result = this.readOnly(() => this.handlers[type].get(name)?.(decode(value ?? null)));
-      return { type: "answer", value: type === "query" ? encode(result, "result") : null };
-    } catch (thrown) {
-      return { type: "answer", error: failureOf(thrown) };
+      return type === "query" ? encode(result, "result") : null;
+    });
+  }
+
+  /** Returns the answer about a patch, which the host records. */
+  patched(name: string, retired?: true): boolean {
+    const value = this.turn.patches?.includes(name) ?? true;
+    this.command({ type: "patched", name, value, retired });
+    return value;
+  }
+
+  /** Returns the number under which the host has the values of a signal checked. */
+  numberOf(schema: Schema<unknown> | undefined, where: string): number | undefined {
+    if (schema === undefined) return undefined;
+    this.#schemas ??= [];
+    const known = this.#schemas.findIndex((one) => one.schema === schema && one.where === where);
+    return known >= 0 ? known : this.#schemas.push({ schema, where }) - 1;
+  }
+
+  /**
+   * Returns what a schema makes of a value that the run has got, or throws its refusal.
+   *
+   * Either counts as a patch, so a run that took the value before the schema did replays as it ran.
+   */
+  received(schema: Schema<unknown> | undefined, value: unknown, where: string): unknown {
+    if (schema === undefined) return value;
+    let result: unknown;
+    try {
+      result = checkReceived(schema, value, where);
+    } catch (error) {
+      if (this.patched(SCHEMA_PATCH)) throw error;
+      return value;
+    }
+    const isSame = isDeepStrictEqual(result ?? null, value ?? null);
+    return isSame || this.patched(SCHEMA_PATCH) ? result : value;
+  }
+
+  /** Throws if a schema refuses a value for another run. That run applies the schema itself. */
+  checkSent(schema: Schema<unknown> | undefined, value: unknown, where: string): void {
+    try {
+      checkReceived(schema, value, where);
+    } catch (error) {
+      if (this.patched(SCHEMA_PATCH)) throw error;
     }
   }
 
@@ -288,18 +401,17 @@ export class Execution {
   }
 
   #wait(signal: AbortSignal | undefined, forget: () => void): Wait {
-    const { waits } = this.#scope();
+    const scope = this.#scope();
     const { promise, resolve, reject } = deferred<unknown>();
     const abort = () =>
       wait.cancel(new CancelledError("the operation was aborted", { cause: signal?.reason }));
     const ending = (settle: (outcome: unknown) => void) => (outcome: unknown) => {
-      waits.delete(wait);
+      scope.delete(wait);
       signal?.removeEventListener("abort", abort);
       forget();
       settle(outcome);
     };
     const fail = ending((error) => {
-      this.#hasRejected = true;
       noteDelivered(error);
       reject(error);
     });
@@ -309,7 +421,7 @@ export class Execution {
       reject: fail,
       cancel: fail,
     };
-    waits.add(wait);
+    scope.add(wait);
     signal?.addEventListener("abort", abort);
     return wait;
   }
@@ -330,11 +442,22 @@ export class Execution {
       .run(new Scope(this), async () => code())
       .then((value) => {
         if (outer.cancellation === earlier) return value;
-        this.#hasRejected = true;
         noteDelivered(outer.cancellation);
         throw outer.cancellation;
       })
       .finally(() => this.#shields--)
+      .then(result.resolve, result.reject);
+    return result.promise;
+  }
+
+  /** Settles as the first of the promises does, and cancels what `begin` still has pending then. */
+  race(begin: () => Iterable<unknown>): Promise<unknown> {
+    const result = deferred<unknown>();
+    if (!this.mayAct()) return result.promise;
+    const scope = new Scope(this, this.#scope());
+    scopes
+      .run(scope, async () => Promise.race(begin()))
+      .finally(() => scope.cancel("the operation has lost a race"))
       .then(result.resolve, result.reject);
     return result.promise;
   }

@@ -1,33 +1,49 @@
 /**
- * Keeps the error of an operation from ending the process as an unhandled rejection.
+ * Keeps a rejection that workflow code leaves unhandled from ending the process.
  *
- * Workflow code may call an async helper and await it later, or never. If a failed step or a
- * cancellation rejects that helper, Node would end the process, and again after each replay. So a
- * listener exists from such a turn until Node has reported its rejections.
+ * Node would end it, and again after each replay. It reports such rejections at the end of each
+ * callback, so a turn gets a callback of its own, and what Node reports there belongs to its run.
  */
 
+import { setImmediate } from "node:timers"; // The fake timers of a test replace the global one.
+
 const delivered = new WeakSet<object>();
-let isListening = false;
 
 /** Notes an error that workflow code gets from an operation. */
 export function noteDelivered(error: unknown): void {
   if (error instanceof Error) delivered.add(error);
 }
 
-/** Ignores noted errors among the unhandled rejections of the present turn. */
-export function ignoreDeliveredRejections(): void {
-  if (isListening) return;
-  isListening = true;
-  process.prependListener("unhandledRejection", onRejection);
-  setImmediate(() => {
-    process.off("unhandledRejection", onRejection);
-    isListening = false;
-  });
+/** Code may await a helper later or never, and a failed step or a cancellation is no bug in it. */
+function isDelivered(reason: unknown): boolean {
+  const errors = reason instanceof AggregateError ? reason.errors : [(reason as Error)?.cause];
+  return [reason, ...errors].some((error) => delivered.has(error));
 }
 
-function onRejection(reason: unknown): void {
-  const errors = reason instanceof AggregateError ? reason.errors : [(reason as Error)?.cause];
-  if ([reason, ...errors].some((error) => delivered.has(error))) return;
-  // Without this listener, Node would report the rejection. A new one is reported in its place.
-  if (process.listenerCount("unhandledRejection") === 1) setImmediate(() => Promise.reject(reason));
+/**
+ * Calls `code`, which may await only microtasks and ticks, and then `after`.
+ *
+ * `after` gets the unhandled rejections for which Node would have ended the process.
+ */
+export function isolated<T>(
+  code: () => Promise<void>,
+  after: (unhandled: unknown[]) => T,
+): Promise<T> {
+  const unhandled: unknown[] = [];
+  const onRejection = (reason: unknown) => {
+    // An application that listens itself has decided what such a rejection means.
+    if (process.listenerCount("unhandledRejection") > 1 || isDelivered(reason)) return;
+    unhandled.push(reason);
+  };
+  return new Promise((resolve, reject) => {
+    // Node runs these two with no other callback between them.
+    setImmediate(() => {
+      process.prependListener("unhandledRejection", onRejection);
+      code().catch(reject);
+    });
+    setImmediate(() => {
+      process.off("unhandledRejection", onRejection);
+      resolve(after(unhandled));
+    });
+  });
 }
