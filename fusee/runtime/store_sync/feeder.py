@@ -164,7 +164,7 @@ class StoreFeeder:
             core,
             store,
             stored,
-            self._feed_all,
+            self._feed_for_search,
             self._start_short_job,
             wake,
             parts.runnable,
@@ -214,6 +214,11 @@ class StoreFeeder:
         if batches:
             self.store.feed(batches)
             self._fed_op = batches[-1].op
+
+    def _feed_for_search(self) -> None:
+        if self._fed_op < self._known_op() and not self._is_closed:
+            self.eviction.schedule()  # The next tick will find nothing to feed.
+        self._feed_all()
 
     def _feed_all(self) -> None:
         known_op = self._known_op()

@@ -12,6 +12,7 @@ from fusee.engine.residency.park import LOADING_MAX
 from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import open_memory_backend
+from fusee.runtime.tick_scheduler import DELAY_S
 from fusee.sdk.registry import Registry
 from tests.support.aio import in_loop
 from tests.support.held_writes import SlowDisk
@@ -23,6 +24,11 @@ word: Signal[str] = Signal[str]("word")
 @workflow
 async def listens(ctx: Context) -> str:
     return await ctx.wait_for(word)
+
+
+@workflow
+async def returns(ctx: Context) -> None:
+    return None
 
 
 IMPATIENT = Environment(park_after_s=0.0)
@@ -42,6 +48,18 @@ async def test_a_run_that_was_only_described_leaves_memory_again() -> None:
         await run.describe()
         assert engine.runtime.core.table.open_runs()
         await is_left(engine)
+
+
+@in_loop
+async def test_a_run_leaves_memory_though_a_search_has_fed_the_store() -> None:
+    registry = Registry([listens, returns])
+    async with Engine(open_memory_backend, registry, environment=IMPATIENT) as engine:
+        await engine.run(returns, "first")
+        await asyncio.sleep(2 * DELAY_S)  # The scan for that run ends.
+        await engine.start(listens, "a")
+        assert await engine.count() == 2
+        async with asyncio.timeout(300):
+            await is_left(engine)
 
 
 def runs_in_memory() -> list[RunState]:
