@@ -12,16 +12,16 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from bench.__main__ import new_parser, run
 from bench.agent_loops import FRAMEWORKS
 from bench.agents import TURNS, TURNS_QUICK, Samples, trial
-from bench.deployment import ROOT, BenchmarkError
-from bench.engines.__main__ import install_all
+from bench.deployment import BenchmarkError
 from bench.engines.catalog import CONTENDERS, DBOS_AGENTS_SDK, Contender
+from bench.engines.command import main
 from bench.engines.queues import FUSEE, NAMES
 from bench.rows import Limit, Row, progress
 from bench.stats import p50
 
+ENGINES = [replace(one, sdk=one.sdk and DBOS_AGENTS_SDK) for one in CONTENDERS if one.name in NAMES]
 PAIRS = 5
 
 
@@ -51,17 +51,11 @@ def ratio_row(framework: str, fusee: Row, *dbos: Row) -> Row:
     return Row(f"{framework}_added", text, f"{ratio:.2f}", {"ratio": ratio}, limits)
 
 
-def measure(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> list[Row]:
+def measure(
+    options: argparse.Namespace, engines: list[Contender], place: Path, facts: dict[str, Any]
+) -> list[Row]:
     """Return, for each framework, what each engine adds and, if both were measured, the ratio."""
-    cache = options.cache.resolve()
-    engines = [
-        replace(one, sdk=one.sdk and DBOS_AGENTS_SDK)
-        for one in CONTENDERS
-        if one.name in (options.only or NAMES)
-    ]
-    if install_all(engines, cache, may_install=True):
-        raise BenchmarkError("an engine could not be installed")
-    place.chmod(0o711)  # Under root, PostgreSQL runs as another user.
+    cache = options.cache
     pairs, turns = (1, TURNS_QUICK) if options.quick else (PAIRS, TURNS)
     rows: list[Row] = []
     for framework in FRAMEWORKS:
@@ -80,8 +74,4 @@ def measure(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> 
 
 
 if __name__ == "__main__":
-    parser = new_parser("bench.engines.agents", __doc__, list(NAMES))
-    parser.add_argument(
-        "--cache", type=Path, default=ROOT / ".fusee-engines", help="install the engines here"
-    )
-    sys.exit(run(parser.parse_args(), measure))
+    sys.exit(main("bench.engines.agents", __doc__, ENGINES, measure))

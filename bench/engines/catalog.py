@@ -27,7 +27,7 @@ class Contender:
     durability: str
     """Where a step's result is before the next step starts."""
     sdk: Component | None = None
-    """The virtual environment of its trials. Fusee runs in the current one."""
+    """The virtual environment of its trials, or its npm package. Fusee is this repository's."""
     server: Component | None = None
     nodes: int = 1
 
@@ -61,6 +61,8 @@ DBOS_AGENTS_SDK = Component(
 ABSURD_SDK = _sdk("absurd-sdk", "absurd-sdk==0.5.1", "absurdctl==0.5.1", _PSYCOPG)
 RESTATE_SDK = _sdk("restate-sdk", "restate-sdk==1.3.0", "hypercorn==0.18.0")
 TEMPORAL_SDK = _sdk("temporal-sdk", "temporalio==1.35.0")
+DBOS_NODE_SDK = Component("dbos-node-sdk", "npm", ("@dbos-inc/dbos-sdk@5.3.0",))
+RESTATE_NODE_SDK = Component("restate-node-sdk", "npm", ("@restatedev/restate-sdk@1.17.2",))
 POSTGRESQL = Component("postgresql", "conda-forge", ("postgresql=18.6",))
 TEMPORAL = Component("temporal", "conda-forge", ("temporalio-cli=1.7.0",))
 # Restate's platform packages hold only the programs. Its wrapper packages add install telemetry.
@@ -94,3 +96,11 @@ CONTENDERS = (
     Contender("fusee-replicated", "Fusee, three replicas", _IN_QUORUM, nodes=3),
     Contender("restate-cluster", "Restate, three nodes", _IN_QUORUM, RESTATE_SDK, RESTATE, nodes=3),
 )
+
+TYPESCRIPT_CONTENDERS = (
+    Contender("fusee-python", "Fusee in Python", "its log, flushed"),
+    Contender("fusee-typescript", "Fusee", "its log, flushed"),
+    Contender("dbos-typescript", "DBOS", _IN_POSTGRESQL, DBOS_NODE_SDK, POSTGRESQL),
+    Contender("restate-typescript", "Restate", "its log, flushed", RESTATE_NODE_SDK, RESTATE),
+)
+"""The TypeScript SDKs, whose drivers are in `typescript/bench/`, and Python for comparison."""

@@ -13,14 +13,14 @@ import tempfile
 from pathlib import Path
 from typing import Any
 
-from bench.__main__ import new_parser, run
 from bench.deployment import ROOT, BenchmarkError
-from bench.engines.__main__ import install_all
 from bench.engines.catalog import CONTENDERS, Contender
+from bench.engines.command import main
 from bench.rows import Limit, Row, progress
 from bench.stats import p50
 
 NAMES = FUSEE, *_ = "fusee-local", "dbos-sqlite", "dbos-postgresql"
+ENGINES = [one for one in CONTENDERS if one.name in NAMES]
 RUNS, RUNS_QUICK = 1_000, 200
 TRIALS = 3
 
@@ -42,13 +42,11 @@ def rate_row(engine: Contender, rates: list[float]) -> Row:
     return Row(engine.name, f"Queued runs a second: {engine.title}", text, {"rate": p50(rates)})
 
 
-def measure(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> list[Row]:
+def measure(
+    options: argparse.Namespace, engines: list[Contender], place: Path, facts: dict[str, Any]
+) -> list[Row]:
     """Return each engine's rate and, if both were measured, Fusee's over that of DBOS."""
-    cache = options.cache.resolve()
-    engines = [one for one in CONTENDERS if one.name in (options.only or NAMES)]
-    if install_all(engines, cache, may_install=True):
-        raise BenchmarkError("an engine could not be installed")
-    place.chmod(0o711)  # Under root, PostgreSQL runs as another user.
+    cache = options.cache
     runs, trials = (RUNS_QUICK, 1) if options.quick else (RUNS, TRIALS)
     rates: dict[Contender, list[float]] = {engine: [] for engine in engines}
     for _ in range(trials):
@@ -65,8 +63,4 @@ def measure(options: argparse.Namespace, place: Path, facts: dict[str, Any]) -> 
 
 
 if __name__ == "__main__":
-    parser = new_parser("bench.engines.queues", __doc__, list(NAMES))
-    parser.add_argument(
-        "--cache", type=Path, default=ROOT / ".fusee-engines", help="install the engines here"
-    )
-    sys.exit(run(parser.parse_args(), measure))
+    sys.exit(main("bench.engines.queues", __doc__, ENGINES, measure))

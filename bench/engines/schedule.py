@@ -85,15 +85,24 @@ class TrialRunner:
     def __call__(self, contender: Contender, window_s: float, seed: int, timeout_s: float) -> Trial:
         sdk = contender.sdk
         python = self._cache / sdk.name / "bin" / "python" if sdk else sys.executable
+        arguments = (contender.name, self._cache, window_s, seed)
+        command = [python, "-m", "bench.engines.trial", *arguments]
+        return Trial(*self.run(command, Samples, timeout_s))
+
+    def run(
+        self, command: Sequence[object], kind: type[T], timeout_s: float
+    ) -> tuple[T, float, float]:
+        """Run a command that writes `RESULT_FILE` in its working directory.
+
+        Return that result, the disk floor in µs, and the share of the CPUs that others used.
+        """
         floor_ns, share = self._floor_ns(), CpuShare()
         with tempfile.TemporaryDirectory(dir=self._place, prefix=".fusee-bench-") as name:
             directory = Path(name)
-            arguments = (contender.name, directory, self._cache, window_s, seed)
-            command = [str(python), "-m", "bench.engines.trial", *map(str, arguments)]
-            _run_process_group(command, directory, timeout_s)
-            samples = msgspec.json.decode((directory / RESULT_FILE).read_bytes(), type=Samples)
+            _run_process_group(list(map(str, command)), directory, timeout_s)
+            result = msgspec.json.decode((directory / RESULT_FILE).read_bytes(), type=kind)
         foreign_cpu = share.foreign()
-        return Trial(samples, p50(floor_ns + self._floor_ns()) / 1000, foreign_cpu)
+        return result, p50(floor_ns + self._floor_ns()) / 1000, foreign_cpu
 
     def _floor_ns(self) -> list[int]:
         with (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import pwd
 import secrets
@@ -12,8 +13,10 @@ from collections.abc import Awaitable, Callable, Generator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from time import monotonic
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
+from bench.engines.catalog import RESTATE_PLATFORM
+from bench.engines.network import keep_only_loopback
 from cluster.local.ports import free_ports
 
 T = TypeVar("T")
@@ -147,3 +150,72 @@ def _unprivileged_account(home: Path) -> dict[str, Any]:
         os.chown(path, nobody.pw_uid, nobody.pw_gid)
     home.parent.chmod(0o711)
     return {"user": nobody.pw_uid, "group": nobody.pw_gid, "extra_groups": []}
+
+
+RESTATE_CONFIG = """\
+cluster-name = "bench"
+node-name = "{name}"
+base-dir = {directory}
+listen-mode = "tcp"
+bind-ip = "{host}"
+bind-port = {port}
+advertised-host = "{host}"
+auto-provision = {provisions}
+default-num-partitions = 1
+default-replication = {copies}
+disable-telemetry = true
+log-filter = "warn"
+metadata-client.addresses = {peers}
+admin.bind-address = "{host}:{admin_port}"
+admin.disable-web-ui = true
+ingress.bind-address = "{host}:{ingress_port}"
+log-server.rocksdb-disable-wal-fsync = false
+"""
+
+
+class RestateNode(NamedTuple):
+    """The ports of a node of Restate."""
+
+    port: int
+    admin_port: int
+    ingress_port: int
+
+
+def start_restate(servers: Servers, nodes: int) -> RestateNode:
+    """Start a new Restate cluster, and return its first node, which may not answer yet.
+
+    Restate flushes its log by default. With three nodes, two flush a record before it counts.
+    One partition replaces the default of 24: on a small machine it is faster and takes less memory.
+    """
+    try:
+        keep_only_loopback()
+    except OSError as error:
+        raise ServerError(
+            f"cannot create a network namespace ({error}), without which Restate would check for "
+            "updates; allow user namespaces, or run as root"
+        ) from error
+    members = [RestateNode(*free_ports(3)) for _ in range(nodes)]
+    peers = [f"http://{HOST}:{member.port}" for member in members]
+    for number, member in enumerate(members):
+        name = f"node-{number}"
+        config = servers.directory / f"{name}.toml"
+        text = RESTATE_CONFIG.format(
+            name=name, directory=json.dumps(str(servers.directory / name)), host=HOST,
+            peers=json.dumps(peers), provisions=json.dumps(number == 0), copies=nodes // 2 + 1,
+            **member._asdict(),
+        )  # fmt: skip
+        config.write_text(text)
+        server = _restate_program(servers, "restate-server")
+        servers.start(name, [server, "--no-logo", "--config-file", config])
+    return members[0]
+
+
+async def restate_settings(servers: Servers, node: RestateNode) -> dict[str, str]:
+    """Return the version of a running Restate, and what it reports about its logs."""
+    server, control = (_restate_program(servers, name) for name in ("restate-server", "restatectl"))
+    logs = await run_tool(control, "--address", f"http://{HOST}:{node.port}", "logs", "list")
+    return {"server": await run_tool(server, "--version"), "logs": logs}
+
+
+def _restate_program(servers: Servers, name: str) -> Path:
+    return servers.cache / f"restate/node_modules/@restatedev/{name}-{RESTATE_PLATFORM}/bin/{name}"

@@ -1,6 +1,6 @@
-"""One trial: start an engine on a new directory, run the phases, and write `result.json` there.
+"""One trial: start an engine in the working directory, run the phases, and write `result.json`.
 
-python -m bench.engines.trial NAME DIRECTORY CACHE WINDOW_S SEED
+python -m bench.engines.trial NAME CACHE WINDOW_S SEED
 """
 
 from __future__ import annotations
@@ -12,11 +12,13 @@ import os
 import resource
 import sys
 import traceback
+from collections.abc import Awaitable, Callable
 from contextlib import closing
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
 from time import perf_counter
-from typing import Literal, NoReturn
+from typing import Any, Literal, NoReturn
 
 from bench.engines import usage
 from bench.engines.drivers import Driver
@@ -54,7 +56,7 @@ async def settle() -> None:
             return
 
 
-async def measure(name: str, servers: Servers, window_s: float, seed: int) -> Samples:
+async def measure(name: str, window_s: float, seed: int, servers: Servers) -> Samples:
     """Start the engine and measure it. Each load lasts one window, and the other phases two."""
     module, _, variant = name.partition("-")
     driver: Driver = importlib.import_module(f"bench.engines.drivers.{module}").DRIVER()
@@ -77,13 +79,13 @@ async def measure(name: str, servers: Servers, window_s: float, seed: int) -> Sa
     return Samples(settings, chains, throughputs, latencies_us, perf_counter() - began)
 
 
-async def main(name: str, directory: str, cache: str, window_s: str, seed: str) -> NoReturn:
-    """Run the trial and exit at once: the last load leaves a backlog that need not be drained."""
+async def run_trial(cache: str, phases: Callable[[Servers], Awaitable[Any]]) -> NoReturn:
+    """Save the dataclass that `phases` returns, and exit at once, without draining any backlog."""
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     try:
-        with closing(Servers(Path(directory), Path(cache))) as servers:
-            samples = await measure(name, servers, float(window_s), int(seed))
+        with closing(Servers(Path.cwd(), Path(cache))) as servers:
+            samples = await phases(servers)
             (servers.directory / RESULT_FILE).write_text(json.dumps(asdict(samples)))
     except Exception:
         traceback.print_exc()
@@ -92,5 +94,11 @@ async def main(name: str, directory: str, cache: str, window_s: str, seed: str) 
     os._exit(0)
 
 
+def main(name: str, cache: str, window_s: str, seed: str) -> None:
+    """Run the trial."""
+    phases = partial(measure, name, float(window_s), int(seed))
+    asyncio.run(run_trial(cache, phases))
+
+
 if __name__ == "__main__":
-    asyncio.run(main(*sys.argv[1:]))
+    main(*sys.argv[1:])

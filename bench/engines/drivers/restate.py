@@ -1,8 +1,5 @@
 """Restate, as one node or three, with its service in this process behind Hypercorn (HTTP/2).
 
-Restate flushes its log by default. With three nodes, a record is flushed on two before it counts.
-One partition replaces the default of 24: on a small machine it is faster and takes less memory.
-
 The SDK stores the order as pydantic's JSON. Each step is given the type of its result, which the
 SDK would otherwise look up in the function's signature at every call.
 """
@@ -20,32 +17,11 @@ import hypercorn
 import hypercorn.asyncio
 import restate
 
-from bench.engines.catalog import RESTATE_PLATFORM
 from bench.engines.drivers import Driver
-from bench.engines.servers import HOST, ServerError, Servers, run_tool
+from bench.engines.servers import HOST, ServerError, Servers, restate_settings, start_restate
 from bench.engines.step import ORDER, count_down_async, pay_async
 from bench.payloads import Order, State
 from cluster.local.ports import free_ports
-
-NODE_CONFIG = """\
-cluster-name = "bench"
-node-name = "{name}"
-base-dir = {directory}
-listen-mode = "tcp"
-bind-ip = "{host}"
-bind-port = {port}
-advertised-host = "{host}"
-auto-provision = {provisions}
-default-num-partitions = 1
-default-replication = {copies}
-disable-telemetry = true
-log-filter = "warn"
-metadata-client.addresses = {peers}
-admin.bind-address = "{host}:{admin_port}"
-admin.disable-web-ui = true
-ingress.bind-address = "{host}:{ingress_port}"
-log-server.rocksdb-disable-wal-fsync = false
-"""
 
 RETURNS_INT, RETURNS_ORDER = restate.RunOptions(type_hint=int), restate.RunOptions(type_hint=Order)
 
@@ -102,32 +78,14 @@ class RestateDriver(Driver):
     """The variants are `single` and `cluster`."""
 
     async def start(self, variant: str, servers: Servers) -> dict[str, str]:
-        nodes, copies = (3, 2) if variant == "cluster" else (1, 1)
-        server, restatectl = (
-            servers.cache / f"restate/node_modules/@restatedev/{name}-{RESTATE_PLATFORM}/bin/{name}"
-            for name in ("restate-server", "restatectl")
-        )
-        ports, admin_ports, ingress_ports = (free_ports(nodes) for _ in range(3))
-        peers = [f"http://{HOST}:{port}" for port in ports]
-        for node in range(nodes):
-            name = f"node-{node}"
-            config = servers.directory / f"{name}.toml"
-            text = NODE_CONFIG.format(
-                name=name, directory=json.dumps(str(servers.directory / name)), host=HOST,
-                port=ports[node], admin_port=admin_ports[node], ingress_port=ingress_ports[node],
-                peers=json.dumps(peers), provisions=json.dumps(node == 0), copies=copies,
-            )  # fmt: skip
-            config.write_text(text)
-            servers.start(name, [server, "--no-logo", "--config-file", config])
-
+        node = start_restate(servers, nodes=3 if variant == "cluster" else 1)
         deployment = {"uri": self._serve()}
         await servers.until_ready(
-            partial(JsonClient(admin_ports[0]).post, "/deployments", deployment)
+            partial(JsonClient(node.admin_port).post, "/deployments", deployment)
         )
-        self._ingress = JsonClient(ingress_ports[0])
+        self._ingress = JsonClient(node.ingress_port)
         await servers.until_ready(partial(self.run, -1, 1))
-        logs = await run_tool(restatectl, "--address", peers[0], "logs", "list")
-        return {"server": await run_tool(server, "--version"), "logs": logs}
+        return await restate_settings(servers, node)
 
     def _serve(self) -> str:
         """Serve the workflows and return their URL."""
