@@ -30,6 +30,7 @@ COMMANDS = {
     "engines": 'make bench-engines ARGS="{}"',
     "queue_rates": "python -m bench.engines.queues {}",
     "agent_times": "python -m bench.engines.agents {}",
+    "typescript": "python -m bench.engines.typescript {}",
     "costs": 'make bench-costs ARGS="{}"',
     "server": 'make bench-server ARGS="{}"',
     "scale": 'make bench ARGS="--only scale {}"',
@@ -102,6 +103,11 @@ def advice(costs: Rows) -> str:
     return f"{table}\n\nThe optimized Python was `{python}`." if python else table
 
 
+def typescript(results: Rows) -> str:
+    """Return the figures of the TypeScript SDKs, and name the version of Node."""
+    return f"{tables.plain_table(results.rows)}\n\nNode was `{results.machine['node']}`."
+
+
 def _of_rows(table: Callable[[Sequence[Row]], str]) -> Callable[[Rows], str]:
     return lambda document: table(document.rows)
 
@@ -138,11 +144,13 @@ PAGES: dict[str, dict[str, tuple[str, Callable[[Any], str]]]] = {
         "streams": ("features", _of_features("stream")),
         "agents": ("features", _of_features("agent")),
         "agent_times": ("agent_times", _of_rows(tables.plain_table)),
+        "typescript": ("typescript", typescript),
     },
     "bench/METHOD.md": {"settings": ("engines", tables.settings_table)},
     "bench/BOUNDS.md": {
         name: (name, _of_rows(tables.bounds_table))
-        for name in ("ratios", "scale", "server", "features", "queue_rates", "agent_times")
+        for name in COMMANDS
+        if name not in ("engines", "costs")
     },
 }
 """By page and section: the results that the section shows, and the function that writes it."""

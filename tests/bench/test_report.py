@@ -30,6 +30,7 @@ MACHINE = {
     "raw_p50_us": 100.0,
     "foreign_cpu_during": 0.0,
     "quick": False,
+    "node": "v20.1.0",
 }
 MISSED = Limit("gain", "", at_least=0.9)
 PAGE = "docs/performance.md"
@@ -49,6 +50,7 @@ ROWS = {
     ],
     "queue_rates": [Row("queue_rate", "over DBOS", "20.0")],
     "agent_times": [Row("pydantic_ai_added", "added to a turn", "0.25")],
+    "typescript": [Row("parked", "parked runs in Node", "1.05")],
     "costs": [
         Row("step_dict_10kb", "", "", {"cpu_us": 1500, "empty_steps": 30}),
         Row("advice_gc_pydantic", "", "", {"gain": 1.07}),
@@ -121,6 +123,7 @@ def test_both_pages_get_the_published_features(tmp_path: Path) -> None:
 
     for row in (*rows, "over DBOS | 20.0", "an agent | 1.40", "added to a turn | 0.25"):
         assert [page for page, text in pages.items() if row in text] == [PAGE, "bench/BOUNDS.md"]
+    assert "parked runs in Node | 1.05 | Node was `v20.1.0`." in pages[PAGE]
     assert "| backup |" not in pages[PAGE]
 
 

@@ -1,0 +1,37 @@
+/**
+ * The Node side of a trial of `bench.engines.typescript`: node trial.js DRIVER SETTINGS
+ *
+ * Each line of the input names a method of the driver and its arguments. The answer is one line.
+ */
+
+import { createInterface } from "node:readline";
+
+const [name, settings] = process.argv.slice(2);
+let stamps = [];
+let lastRun = 0;
+
+/** The step function of every engine. It returns how many steps its run has left. */
+async function countDown(left) {
+  stamps.push(performance.now() / 1000);
+  return left - 1;
+}
+
+const { start } = await import(`./${name}.js`);
+const driver = await start(JSON.parse(settings), countDown);
+
+/** Starts runs at once, and waits for their results. */
+async function burst(runs, steps) {
+  stamps = [];
+  const began = performance.now();
+  const results = Array.from({ length: runs }, () => driver.run(`run-${++lastRun}`, steps));
+  const counts = await Promise.all(results);
+  const seconds = (performance.now() - began) / 1000;
+  return { seconds, stamps, steps: counts.reduce((sum, count) => sum + count) };
+}
+
+const methods = { ...driver, burst };
+for await (const line of createInterface({ input: process.stdin })) {
+  const [method, ...given] = JSON.parse(line);
+  console.log(JSON.stringify(await methods[method](...given)));
+}
+process.exit(0);
