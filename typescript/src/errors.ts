@@ -17,7 +17,7 @@ class NamedError extends Error {
 /** The base of the engine's errors. One without a class of its own has its kind in `name`. */
 export class FuseeError extends NamedError {}
 
-/** The engine cannot serve a call. */
+/** The engine cannot serve a call. `name` may say why, such as `NoQuorum` or `StorageFull`. */
 export class EngineError extends FuseeError {}
 
 /** The engine has closed, or its host has ended. */

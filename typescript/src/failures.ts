@@ -43,6 +43,20 @@ const builtIn = [
 const standard = new Map<string, ErrorClass>(
   [...builtIn, ...Object.values(errors)].map((one) => [one.name, one]),
 );
+/** The kinds of `EngineError` that have no class here, so programs may register these names. */
+const ENGINE_ERRORS = new Set([
+  "AcknowledgedDataLost",
+  "DirectoryRefused",
+  "NoQuorum",
+  "NotInitialised",
+  "NotPrimary",
+  "Overloaded",
+  "RunStoreDamaged",
+  "StorageFull",
+  "UnknownLimit",
+  "UnknownQueue",
+  "UpgradeRequired",
+]);
 const registered = new Map<string, ErrorClass>();
 
 /**
@@ -163,7 +177,9 @@ export function errorOf(failure: Failure): Error {
 /** Returns the error of an engine's answer. */
 export function errorOfApi({ type, message }: Failure, cause?: FailureInfo | null): Error {
   const error = errorOf({ type, message, cause: cause ? failureOfInfo(cause) : undefined });
-  return standard.has(type) ? error : Object.setPrototypeOf(error, errors.FuseeError.prototype);
+  if (standard.has(type)) return error;
+  const base = ENGINE_ERRORS.has(type) ? errors.EngineError : errors.FuseeError;
+  return Object.setPrototypeOf(error, base.prototype);
 }
 
 function failureOfInfo({ type, message, notes = [], cause }: FailureInfo): Failure {

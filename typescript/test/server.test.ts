@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { Engine, signal, workflow } from "fusee";
+import { Engine, EngineError, signal, workflow } from "fusee";
 import { FUSEE, Program, temporaryDirectory, until } from "./support.js";
 
 test("a worker and a client share a server with encryption, and a parked run leaves Node", async (t) => {
@@ -42,6 +42,10 @@ test("a worker and a client share a server with encryption, and a parked run lea
     await run.signal(go, new Date(1));
     assert.deepEqual(await run.result(), [new Date(1), "a/1/1"]);
     assert.equal(loads.length, 2);
+    await assert.rejects(
+      client.queues.pause("missing"),
+      (error) => error instanceof EngineError && error.name === "UnknownQueue",
+    );
   } finally {
     await Promise.all([worker.close(), client.close()]);
   }
