@@ -2,7 +2,7 @@
 # Needs Python 3.11 to 3.15, git and make. Everything is installed below this directory.
 
 .DEFAULT_GOAL := help
-.PHONY: help demo demo-cluster demo-server demo-agent soak test test-all lint types unit test-slow test-evict test-pythons \
+.PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
 	tools ansible-tools
@@ -24,6 +24,8 @@ BENCH := .venv/.bench-$(KEY)
 ANSIBLE := .venv-ansible/.tools-$(KEY)
 DOCS := .venv-docs/.tools-$(KEY)
 NODE_MODULES := typescript/node_modules/.package-lock.json
+SHOP := examples/typescript_shop
+SHOP_MODULES := $(SHOP)/node_modules/.package-lock.json
 BIN := .venv/bin
 export PIP_DISABLE_PIP_VERSION_CHECK := 1
 # Without cached bytecode, each of the thousand processes that the tests start would compile anew.
@@ -48,6 +50,9 @@ demo-server: $(CLUSTER) ## kill and pause workers and their server while they pr
 
 demo-agent: $(AGENT) ## serve a chat with an agent, and kill its server in the middle of an answer; needs no API key
 	@$(BIN)/python -m examples.agent $(ARGS)
+
+demo-typescript: $(CLUSTER) $(SHOP)/dist/main.js ## kill a Fastify shop and its host under load, alone and in a group; needs Node 20 or later
+	@$(BIN)/python -m cluster.local.typescript_demo $(ARGS)
 
 soak: $(PROJECT) ## check for 25 minutes that a group's memory and disk level off under steady load
 	@$(BIN)/python -m cluster.local.soak $(ARGS)
@@ -238,8 +243,10 @@ test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, an
 
 ansible-tools: $(ANSIBLE) # Only install Ansible.
 
-test-typescript: $(DEV) $(NODE_MODULES) ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
+test-typescript: $(DEV) $(SHOP)/dist/main.js ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
+	@cd $(SHOP) && ../../typescript/node_modules/.bin/biome check .
+	@$(BIN)/python -m pytest -q tests/cluster/typescript_demo_checks.py
 
 docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anchor fails
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
@@ -267,7 +274,7 @@ bench-engines: $(BENCH) ## compare with other engines, which it installs and sta
 clean: ## remove everything that the other targets created
 	rm -rf .venv .venv-3.* .venv-floors .venv-agent-floors .venv-conda-* .fusee-bench-* build dist *.egg-info .mypy_cache .ruff_cache .pytest_cache
 	rm -rf .venv-moto .venv-nginx .venv-ansible .venv-docs .fusee-lab .hypothesis .import_linter_cache examples/checkout/run cluster/*/run
-	rm -rf typescript/node_modules typescript/dist typescript/build typescript/*.tgz
+	rm -rf typescript/node_modules typescript/dist typescript/build typescript/*.tgz $(SHOP)/node_modules $(SHOP)/dist
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +
 
 $(PROJECT): pyproject.toml
@@ -305,6 +312,15 @@ $(NODE_MODULES): typescript/package-lock.json
 	@command -v npm > /dev/null || { echo "the TypeScript SDK needs Node 20 or later, with npm"; exit 1; }
 	@echo "environment: typescript/node_modules"
 	@cd typescript && npm ci --loglevel=error
+
+$(SHOP_MODULES): $(SHOP)/package-lock.json | $(NODE_MODULES)
+	@echo "environment: $(SHOP)/node_modules"
+	@cd $(SHOP) && npm ci --loglevel=error
+
+# The shop imports the compiled SDK. The compiler also checks the types of both.
+$(SHOP)/dist/main.js: $(NODE_MODULES) $(SHOP_MODULES) $(wildcard $(SHOP)/src/*.ts typescript/src/*.ts typescript/src/*/*.ts)
+	@cd typescript && npm run --silent build
+	@cd $(SHOP) && npm run --silent build
 
 # Ansible has its own environment, so that `make test` neither waits for it nor depends on it.
 $(ANSIBLE): pyproject.toml

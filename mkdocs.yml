@@ -74,6 +74,7 @@ nav:
           - examples/django_signup/README.md
           - examples/ledger/README.md
           - examples/agent/README.md
+          - examples/typescript_shop/README.md
           - examples/node_step/README.md
       - docs/from-temporal.md
       - docs/from-dbos.md

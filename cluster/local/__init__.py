@@ -17,4 +17,6 @@ server_demo    `make demo-server`: kills and pauses a server and its workers, an
 server         starts a server, and polls its workers
 worker         the program of one worker
 fusee_command  the `fusee` command as a child process
+
+typescript_demo  `make demo-typescript`: kills a Fastify shop and its host, alone and in a group
 """

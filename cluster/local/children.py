@@ -38,11 +38,13 @@ def _end_with_input() -> None:
 class Child:
     """A module that can be started repeatedly, with its output appended to one file."""
 
+    interpreter: tuple[str, ...] = (sys.executable, "-m")
+
     def __init__(
         self, module: str, *arguments: str, log: Path, enter: Sequence[str] = (), **variables: str
     ) -> None:
         """`enter` is a prefix for the command, and `variables` are added to the environment."""
-        self._command = [*enter, sys.executable, "-m", module, *arguments]
+        self._command = [*enter, *self.interpreter, module, *arguments]
         self._environment = os.environ | variables
         self._process: Process | None = None
         self.log = log

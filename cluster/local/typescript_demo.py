@@ -1,0 +1,192 @@
+"""The TypeScript demo: kill a Fastify shop and its host while orders flow, then check the result.
+
+    python -m cluster.local.typescript_demo [--dir DIR] [--only alone] [--rounds 1] [--rate 20]
+
+It runs the shop of examples/typescript_shop alone, and then as a group of three. The demo takes the
+part of a service manager, and starts a shop again when it has ended.
+
+The exit code is 0 if every check passes, 1 if a check or the demo fails, and 130 on Ctrl-C.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import os
+import signal
+import sys
+from contextlib import AsyncExitStack, suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from cluster.local.bootstrap import found
+from cluster.local.children import ROOT, Child
+from cluster.local.demo import DEADLINE_S, ORDERS_BETWEEN_KILLS_S, OWN_PLACE, Timeline, judge, say
+from cluster.local.group import LOOK_S, Group, NotReady, Replica, leaders, payment_service
+from cluster.local.layout import plain_places
+from cluster.local.links import Links
+from cluster.local.load import Customers
+from cluster.local.web import Unreachable, ask
+from examples.checkout.__main__ import DemoBroken, fresh_directory, shown
+from examples.checkout.payment_client import URL_VARIABLE
+from fusee.base.addresses import join_address
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from cluster.local.layout import Place
+
+SHOP = ROOT / "examples/typescript_shop/dist/main.js"
+TARGETS = ("the program", "the host", "the program and the host")
+_END_WITH_PARENT = "process.stdin.on('end', () => process.exit(1)).resume().unref()"
+
+
+class NodeChild(Child):
+    """A Node program, which exits when the demo does."""
+
+    interpreter = ("node", "--import", f"data:text/javascript,{_END_WITH_PARENT}")
+
+
+def create_shop(
+    program: Path, place: Place, places: Sequence[Place], directory: Path, payments: str
+) -> Replica:
+    """Return one shop. Only its environment says whether it is a replica of a group."""
+    variables = {
+        "PORT": str(place.web[1]),
+        URL_VARIABLE: payments,
+        "FUSEE_COMMAND": str(Path(sys.executable).with_name("fusee")),
+        "FUSEE_CONFIG": os.devnull,
+        "FUSEE_DIR": str(place.directory(directory)),
+    }
+    if len(places) > 1:
+        members = ",".join(f"{one.name}={join_address(*one.group)}" for one in places)
+        variables |= {"FUSEE_CLUSTER_ME": place.name, "FUSEE_CLUSTER_REPLICAS": members}
+    process = NodeChild(str(program), log=directory / f"{place.name}.log", enter=(), **variables)
+    return Replica(place, process, place.directory(directory))
+
+
+async def host_of(shop: Replica) -> int:
+    """Wait until a shop answers, and return the process ID of its host."""
+    while shop.process.is_alive:
+        with suppress(Unreachable):
+            return int((await ask(shop.place.web, "GET", "/status"))[1]["hostPid"])
+        await asyncio.sleep(LOOK_S)
+    raise DemoBroken(f"the shop has ended by itself:\n{shop.process.last_words()}")
+
+
+async def kill(shop: Replica, target: str) -> None:
+    """Send SIGKILL to the target, and wait until the shop has ended."""
+    host = await host_of(shop)
+    if "host" in target:
+        os.kill(host, signal.SIGKILL)
+    if "program" in target:
+        shop.process.send(signal.SIGKILL)
+    await shop.process.ended()
+
+
+async def kill_alone(shop: Replica, customers: Customers, target: str) -> str:
+    """Kill a standalone shop and start it again. Return what happened."""
+    await asyncio.sleep(ORDERS_BETWEEN_KILLS_S)
+    waiting = customers.ledger.waiting
+    await kill(shop, target)
+    await shop.process.start()
+    await host_of(shop)
+    return f"killed {target} with {waiting} orders in flight; the shop is back"
+
+
+async def kill_primary(group: Group, customers: Customers, target: str) -> str:
+    """Kill the primary's shop and start it again. Return what happened."""
+    await asyncio.sleep(ORDERS_BETWEEN_KILLS_S)
+    old, waiting = await group.complete(), customers.ledger.waiting
+    await kill(group[old], target)
+    new = await group.until(lambda said: bool(leaders(said)), f"no primary has replaced {old}")
+    await group[old].process.start()
+    await host_of(group[old])
+    return f"killed {target} of {old} with {waiting} orders in flight; {new[0]} took over"
+
+
+async def stop_primary(group: Group) -> str:
+    """Stop the primary's shop as a deploy would. Return what happened."""
+    old = await group.complete()
+    await group[old].process.close()
+    if (code := await group[old].process.ended()) != 0:
+        raise DemoBroken(f"{old} ended with {code} at SIGTERM:\n{group[old].process.last_words()}")
+    return f"SIGTERM for {old}, which drained and handed over to {await group.primary()}"
+
+
+async def run_shops(directory: Path, names: Sequence[str], given: argparse.Namespace) -> bool:
+    """Run one shop or a group under load and faults. Return whether all checks pass."""
+    fresh_directory(directory, ours=False)
+    story, log = Timeline(), directory / "payments.jsonl"
+    places = plain_places(names, has_links=False)
+    is_group = len(places) > 1
+    if is_group:
+        found(places, directory)
+    async with AsyncExitStack() as held:
+        payments = await held.enter_async_context(payment_service(log, places[0].outside))
+        shops = [create_shop(given.shop, one, places, directory, payments) for one in places]
+        for shop in shops:
+            await held.enter_async_context(shop.process)
+            await shop.process.start()
+        for shop in shops:
+            host = await host_of(shop)
+            story.tell(f"{shop.place.name}: Node has pid {shop.process.pid}, and its host {host}")
+        group, customers = Group(shops, Links({}), log), Customers([one.web for one in places])
+        async with customers.ordering(given.rate):
+            for target in TARGETS * given.rounds:
+                if is_group:
+                    story.tell(await kill_primary(group, customers, target))
+                else:
+                    story.tell(await kill_alone(shops[0], customers, target))
+            if is_group:
+                story.tell(await stop_primary(group))
+        story.tell(f"{len(customers.ledger.receipts):,} orders have finished")
+    return judge(customers.ledger, log)
+
+
+async def run(directory: Path, given: argparse.Namespace) -> int:
+    """Run the demo in an empty directory; return the exit code."""
+    task = asyncio.current_task()
+    assert task is not None
+    # `make` and service managers stop a process with SIGTERM.
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
+    say(f"checkout in TypeScript: a Fastify shop and its host, in {shown(directory)}")
+    holds = True
+    async with asyncio.timeout(DEADLINE_S):
+        if given.only != "group":
+            say("\nthe shop alone")
+            holds &= await run_shops(directory / "alone", ["shop"], given)
+        if given.only != "alone":
+            say("\na group of three shops")
+            holds &= await run_shops(directory / "group", ["a", "b", "c"], given)
+    return 0 if holds else 1
+
+
+def main() -> int:
+    """Run the demo; return the exit code."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--dir", type=Path, help="an empty directory to work in")
+    parser.add_argument("--only", choices=("alone", "group"), help="run one of the two parts")
+    parser.add_argument("--rounds", type=int, default=1, help="how often to repeat the kills")
+    parser.add_argument("--rate", type=float, default=20, help="orders per second")
+    parser.add_argument("--shop", type=os.path.abspath, default=SHOP, help="the compiled main.js")
+    given = parser.parse_args()
+    if not given.rate > 0 or given.rounds < 1:
+        parser.error("--rate and --rounds must be positive")
+    try:
+        if not Path(given.shop).exists():
+            raise DemoBroken(f"{given.shop} is missing; `make demo-typescript` builds the shop")
+        directory = fresh_directory(given.dir or OWN_PLACE, ours=given.dir is None)
+        return asyncio.run(run(directory, given))
+    except (KeyboardInterrupt, asyncio.CancelledError):
+        print("\nstopped; all of the demo's processes have ended", file=sys.stderr)
+        return 130
+    except TimeoutError:
+        print(f"\nthe demo did not finish within {DEADLINE_S:g} s", file=sys.stderr)
+    except (DemoBroken, NotReady) as error:
+        print(f"\n{error}", file=sys.stderr)
+    return 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

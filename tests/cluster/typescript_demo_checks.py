@@ -1,0 +1,36 @@
+"""The checks of the TypeScript demo fail for a shop with deliberate bugs.
+
+Only `make test-typescript` runs this file, because it needs the compiled shop.
+"""
+
+import re
+import shutil
+
+import pytest
+
+from cluster.local.typescript_demo import SHOP
+from tests.support.children import run
+
+pytestmark = pytest.mark.real
+BUGS = {
+    # The service rejects or loses 7 % of the calls, and their retries now have other keys.
+    "payments.js": ('"idempotency-key": s.key', '"idempotency-key": crypto.randomUUID()'),
+    "main.js": ("Engine.open({", 'Engine.open({ dir: ":memory:",'),
+}
+
+
+def test_the_demo_finds_double_charges_and_lost_orders(tmp_path):
+    shop = shutil.copytree(SHOP.parent, tmp_path / "dist")
+    for name in ("node_modules", "package.json"):
+        (tmp_path / name).symlink_to(SHOP.parents[1] / name)
+    for name, (right, wrong) in BUGS.items():
+        code = (shop / name).read_text()
+        assert right in code
+        (shop / name).write_text(code.replace(right, wrong))
+
+    options = ("--only", "alone", "--rate", "60", "--shop", str(shop / "main.js"))
+    done = run("cluster.local.typescript_demo", "--dir", str(tmp_path / "run"), *options)
+
+    assert done.returncode == 1, done.stdout + done.stderr
+    for claim in ("no order charged twice", "every acknowledged order finished"):
+        assert re.search(f"{claim} .* VIOLATIONS", done.stdout), done.stdout + done.stderr
