@@ -12,6 +12,7 @@ turn costs one encoding and one copy.
 
 from __future__ import annotations
 
+from struct import Struct
 from typing import TYPE_CHECKING, Annotated
 
 import msgspec
@@ -57,6 +58,7 @@ QUEUED_HEAD = b"\x95\x38"
 """The first bytes of a `Queued` record. Records that do not contain them need not be decoded."""
 
 _ARRAY32 = b"\xdd"
+_array_head = Struct(">cI").pack
 _HEAD_BYTES = len(SECTION_OF_ONE)
 _NO_RECORDS = b"\x90"
 
@@ -119,14 +121,14 @@ def encode_section(groups: Sequence[bytes | memoryview]) -> bytes:
     """Return a shard's section: the groups, in order, as one msgpack array."""
     if len(groups) == 1:
         return SECTION_OF_ONE + groups[0]
-    return b"".join((_ARRAY32, len(groups).to_bytes(4, "big"), *groups))
+    return b"".join([_array_head(_ARRAY32, len(groups)), *groups])
 
 
 def encode_sections(groups: Mapping[ShardId, Sequence[bytes]]) -> list[tuple[ShardId, bytes]]:
     """Return the section of each shard, in ascending order of shard."""
     return [
-        (shard, b"".join((_ARRAY32, len(of_shard).to_bytes(4, "big"), *of_shard)))
-        for shard, of_shard in sorted(groups.items())
+        (shard, b"".join([_array_head(_ARRAY32, len(groups[shard])), *groups[shard]]))
+        for shard in sorted(groups)
     ]
 
 

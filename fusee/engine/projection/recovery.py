@@ -83,7 +83,7 @@ class Recovery:
                 self._marked(group)
             else:
                 run = open_run(group.workflow_id, group.ordinal)
-                records = bytes(group.records)
+                records = b"" + group.records  # It takes half as long as `bytes()`.
                 run.groups.append(records)
                 if dues is not None:
                     dues.note(run, records)

@@ -252,7 +252,8 @@ def _decoder(read: _Read, read_tagged: _Read, plan: Plan, label: str, where: str
     def decode(data: bytes | memoryview) -> Any:
         """Return the value of a payload."""
         try:
-            return read_tagged(data) if may_have_tag(bytes(data)) else read(data or b"null")
+            has_tag = may_have_tag(data if type(data) is bytes else bytes(data))
+            return read_tagged(data) if has_tag else read(data or b"null")
         except BaseException as exc:
             pass_on_exit(exc)
             raise _decode_error(exc, data, plan, label, where) from exc
