@@ -122,8 +122,6 @@ class AttemptHost(Protocol):
 class Attempt(ObservedStep):
     """The executor's state of one `StepTask`, and what `current_step()` returns to its function."""
 
-    started_us = 0
-    """The group time at which the function started."""
     asyncio_task: asyncio.Task[None] | None = None
     """Set once an async function has suspended."""
     has_beaten = False
@@ -140,7 +138,9 @@ class Attempt(ObservedStep):
         self.task = task
         self._host = host
         self.spec: StepSpec = task.call.spec
-        # The runner reads these for every attempt, and a default in the class is slower to read.
+        # The runner uses these for every attempt, and a default in the class would slow that down.
+        self.started_us = 0
+        """The group time at which the function started."""
         self.timed_since_ns: int | None = None
         """When the function was called, if this attempt is a sample of the step duration (MX-5)."""
         self.timer: asyncio.TimerHandle | None = None

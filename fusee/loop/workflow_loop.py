@@ -65,14 +65,10 @@ class WorkflowLoop(IllegalCalls):
     """False in the simulator's subclass, which runs a whole application instead of a workflow."""
     semantics = CURRENT
     """An older run's loop gets other semantics before its first turn."""
-    on_idle: Callable[[], bool] | None = None
-    """Called when no callback is ready. It returns whether it has made one ready."""
     is_run_cancelled = False
     """Whether the code has received a request to cancel the run."""
     shielded: dict[Future[Any], None] | None = None
     """The unfinished work whose `asyncio.shield` was cancelled since this stopped being None."""
-    _polls: Counter[object] | None = None
-    """How often each poller has polled in this turn."""
     _paused_polls: tuple[CallbackHandle, ...] = ()
 
     def __init__(self, host: LoopHost) -> None:
@@ -99,6 +95,11 @@ class WorkflowLoop(IllegalCalls):
         self.evicted_calls_left = EVICTED_CALLS_MAX
         """How many more calls raise `Evicted` before the code counts as an endless loop."""
         self._closed = False
+        # Every turn reads these, and a default in the class is slower to read.
+        self.on_idle: Callable[[], bool] | None = None
+        """Called when no callback is ready. It returns whether it has made one ready."""
+        self._polls: Counter[object] | None = None
+        """How often each poller has polled in this turn."""
 
     @cached_property
     def run_asyncgens(self) -> AsyncGens:

@@ -171,18 +171,12 @@ class Activation:
 
     updates: Updates | None = None
     """The update handlers, once the code has registered one."""
-    signal_handlers: SignalHandlers | None = None
-    """The signal handlers, once the code has registered one."""
-    is_finishing = False
-    """Whether the main task has ended."""
     cleanup: Cleanup | None = None
     """What the run waits for, once its main task has ended after a cancellation or an error."""
     leaves_tasks = False
     """Whether other tasks were unfinished when `ending` was set."""
     cancelled_children = 0
     """How many children the code has cancelled that have not ended yet."""
-    items: PendingItems | None = None
-    """What the present turn has written to streams."""
     context: Context | None = None
     """The `ctx` argument of the code, while the code is in memory."""
     interceptors: InterceptorChain | None = None
@@ -213,6 +207,13 @@ class Activation:
         # Empty, because the application's context variables may differ on replay.
         self._variables = VarContext()
         self._parts: tuple[_Part, ...] = ()
+        # The engine reads these after every turn, and a default in the class is slower to read.
+        self.signal_handlers: SignalHandlers | None = None
+        """The signal handlers, once the code has registered one."""
+        self.is_finishing = False
+        """Whether the main task has ended."""
+        self.items: PendingItems | None = None
+        """What the present turn has written to streams."""
 
     # ------------------------------------------------------------ made on first use
 
