@@ -472,7 +472,7 @@ class Core:
         """Arm the timer of an operation, replacing the one it has."""
         self.disarm_timer(run, position)
         key = TimerKey(due_us, run.shard, run.workflow_id, run.ordinal, position)
-        run.timers[position] = key
+        run.set_timer(key)
         self.timers.add(key)
 
     def disarm_timer(self, run: RunState, position: int) -> None:

@@ -13,7 +13,7 @@ from fusee.engine.control import keep_deadline
 from fusee.engine.core import WARNING
 from fusee.engine.encryption import hold_text_without_data
 from fusee.engine.inbox import clear_inbox, record_inbox
-from fusee.engine.run_state import Hold
+from fusee.engine.run_state import NO_ENTRIES, Hold
 from fusee.journal.history import DamagedJournal
 from fusee.journal.texts import woken_from_outside
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
@@ -65,7 +65,7 @@ def _forget(core: Core, run: RunState) -> None:
         _withdraw_messages(run)
     run.signals = None
     run.control = None
-    run.attempts = {}
+    run.attempts = NO_ENTRIES
     run.finishing = False
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, NoReturn, Protocol
 
 import msgspec
 
@@ -43,6 +43,17 @@ if TYPE_CHECKING:
     from fusee.record.kinds import AttemptFailed, CompletionStarted, Heartbeat, StepWriter
 
 _NO_TICKET = Ticket(0)
+
+
+class _NoEntries(dict[int, Any]):
+    """An empty dict that many runs can share, because it takes no entry."""
+
+    def __setitem__(self, position: int, value: object) -> NoReturn:
+        raise AssertionError("a run needs its own dict first")
+
+
+NO_ENTRIES: dict[int, Any] = _NoEntries()
+"""The `timers` and `attempts` of a run until `set_timer` or `set_failed` makes its own (SP-5)."""
 
 
 class Hold(msgspec.Struct, frozen=True):
@@ -363,19 +374,20 @@ class RunState:
         self.queued = False
         self.viewing = False
         self.finishing = False
-        self.inbox: deque[OpResult | str] = deque()
+        self.inbox: list[OpResult | str] | deque[OpResult | str] = []
+        """What waits for a turn, oldest first. It becomes a deque once items pile up (SP-7)."""
         self.signals: Signals | None = None
         self.in_flight: dict[int, AttemptState] = {}
         """By position, the attempt whose result counts. Results of other attempts are dropped."""
         self.interrupted: set[tuple[int, int]] | None = None
         """Position and number of the attempts of this reign whose results no other primary may
         get: they were asked to stop (LD-6), or have written to streams."""
-        self.attempts: dict[int, AttemptFailed] = {}
+        self.attempts: dict[int, AttemptFailed] = NO_ENTRIES
         self.heartbeats: dict[int, Heartbeat] | None = None
         """By position, the last heartbeat of a step or completion."""
         self.completions: dict[int, CompletionStarted] | None = None
         """By position, the completions whose start function has returned."""
-        self.timers: dict[int, TimerKey] = {}
+        self.timers: dict[int, TimerKey] = NO_ENTRIES
         self.updates: UpdateIndex | None = None
         """Set once a call or a record concerns an update. It outlasts an unloading of the code."""
         self.queries: list[tuple[str, bytes, Callable[[Any], None]]] | tuple[()] = ()
@@ -406,6 +418,18 @@ class RunState:
     def is_parked(self) -> bool:
         """Whether the run's last record is `Parked`."""
         return 0 < self.parked_turns == len(self.groups)
+
+    def set_timer(self, key: TimerKey) -> None:
+        """Put a timer into `timers`."""
+        if self.timers is NO_ENTRIES:
+            self.timers = {}
+        self.timers[key.position] = key
+
+    def set_failed(self, failed: AttemptFailed) -> None:
+        """Put the last failed attempt of a step into `attempts`."""
+        if self.attempts is NO_ENTRIES:
+            self.attempts = {}
+        self.attempts[failed.position] = failed
 
     def turn(self, index: int) -> list[AnyRecord]:
         """Return the records of one item of `groups`, decrypted; see `TurnCodec.decode`."""

@@ -310,8 +310,7 @@ class RunTable:
         run.streams = stored.streams
         run.read_parked()
         if run.is_parked and (due_us := run.parked().due_us):
-            key = TimerKey(due_us, shard, run.workflow_id, ordinal, PARKED_POSITION)
-            run.timers[PARKED_POSITION] = key
+            run.set_timer(TimerKey(due_us, shard, run.workflow_id, ordinal, PARKED_POSITION))
         self._latest[stored.workflow_id] = run
         self.on_recalled(run)
         return run

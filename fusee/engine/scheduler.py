@@ -6,6 +6,7 @@ iteration of the application's loop, and opens the gate when the log commits.
 
 from __future__ import annotations
 
+from collections import deque
 from contextlib import nullcontext
 from functools import partial
 from typing import TYPE_CHECKING
@@ -129,6 +130,8 @@ class RunScheduler:
                 if watch.blocked:
                     _hold_blocking_runs(core)
                 if run.inbox and run.program is not None:
+                    if type(run.inbox) is list:  # A long list is slow to give up its first item.
+                        run.inbox = deque(run.inbox)
                     core.queue(run)
                 if core.crash_guard is not None:
                     core.crash_guard.review(run)

@@ -190,7 +190,8 @@ def _recorded_result(record: Completed) -> OpResult:
 
 def deliver(core: Core, run: RunState, program: Program) -> None:
     """Deliver the next outcome from the inbox, and record that the code has received it."""
-    item = run.inbox.popleft()
+    item = run.inbox[0]
+    del run.inbox[0]
     signals = run.signals
     assert signals is not None
     arrival: OpResult | None
@@ -236,7 +237,7 @@ def deliver(core: Core, run: RunState, program: Program) -> None:
     if machine.mismatch is not None or (program.ending is not None and program.ending.hold):
         # The turn is discarded, but the outcome is kept, so that its step does not run again.
         machine.out.clear()
-        run.inbox.appendleft(arrival)
+        run.inbox.insert(0, arrival)
     _after_turn(core, run, program)
 
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from fusee.base.limits import SHARD_COUNT
 from fusee.engine.run_state import Hold
 from fusee.engine.run_table import RunTable
+from fusee.engine.timers import TimerKey
 from fusee.record.kinds import Continues, Started, Status
 from sim.store.run_log import RunLog
 from tests.engine.test_park import stored_with
@@ -82,3 +84,15 @@ def test_the_hold_reasons_follow_each_change_of_a_run():
     assert table.hold_reasons() == {("stays", 1): "stays", ("reopened", 1): "reopened"}
     table.remove_shards(range(SHARD_COUNT))
     assert table.hold_reasons() == {}
+
+
+def test_the_first_timer_of_a_run_reaches_no_other_run():
+    table = RunTable(SHARD_COUNT)
+    one, other = (table.add(name, Started("w", "1", b"", b"r", 0)) for name in ("one", "other"))
+    key = TimerKey(5, one.shard, "one", one.ordinal, 3)
+
+    one.set_timer(key)
+
+    assert (one.timers, other.timers, one.attempts) == ({3: key}, {}, {})
+    with pytest.raises(AssertionError, match="its own dict"):
+        other.timers[3] = key

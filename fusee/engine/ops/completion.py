@@ -121,7 +121,7 @@ def finish_start(core: Core, run: RunState, ended: OpResult | AttemptFailed) -> 
     position = ended.position
     if isinstance(ended, AttemptFailed):
         core.append(run, [ended])
-        run.attempts[position] = ended
+        run.set_failed(ended)
     elif ended.outcome is not Outcome.VALUE:
         record_outcome(core, run, ended)
         return

@@ -29,6 +29,8 @@ if TYPE_CHECKING:
     from fusee.engine.run_state import RunState
     from fusee.engine.step_task import StepCall, StepTask
 
+_VALUE = Outcome.VALUE
+
 
 class StepHandler(OpHandler):
     """A step runs its function, once for each attempt."""
@@ -37,7 +39,7 @@ class StepHandler(OpHandler):
         """Start the next attempt when it is allowed to, and never inside the current turn."""
         if op.position in run.in_flight:
             return  # An attempt from before the run was unloaded still runs, and its result counts.
-        if op.position in run.attempts:
+        if run.attempts and op.position in run.attempts:
             core.arm_timer(run, op.position, run.attempts[op.position].due_us)
         elif ticket > core.gate.committed and not op.read_only:
             core.gate.when(ticket, start_attempt, (core, run, op))
@@ -106,7 +108,7 @@ def start_attempt(step: tuple[Core, RunState, PendingOp]) -> None:
     attempt = run.in_flight[position] = AttemptState(
         run.workflow_id, run.ordinal, position, op.name, call, 1, call.timeout_s, started, run=run
     )
-    if position in run.attempts:
+    if run.attempts and position in run.attempts:
         failed = run.attempts[position]
         attempt.attempt, attempt.first_started_us = failed.attempt + 1, failed.first_started_us
     if run.heartbeats and position in run.heartbeats:
@@ -204,6 +206,10 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
         if len(ended.payload) >= WEIGHED_BYTES_MIN:
             ended.weight = len(ended.payload)
             core.log.weigh(ended.weight)
+        # Free the arguments before the run's turn (SP-6). After a retry, the thread of an earlier
+        # attempt might still be about to read them.
+        if task.attempt == 1 and ended.outcome is _VALUE:
+            task.call.args, task.call.kwargs = (), {}
         run.inbox.append(ended)
         if not run.queued:
             core.queue(run)
@@ -213,7 +219,7 @@ def schedule_retry(core: Core, run: RunState, failed: AttemptFailed) -> None:
     """Record a failed attempt, so that a crash keeps the count, and arm the timer of the next."""
     core.append(run, [failed])
     core.wake()
-    run.attempts[failed.position] = failed
+    run.set_failed(failed)
     program = run.program
     if program is None or program.machine.replaying:
         return  # The end of the replay arms the retry. If armed twice, it would run twice (J-10).

@@ -105,11 +105,11 @@ def signal_before(
     else:  # Only in the first turn after it was due, so that steady signals cannot hold it up.
         yields = op.kind is OpKind.SLEEP and program.machine.now_us < op.due_us
     if yields or (signals.overtakes < UNREAD_SIGNALS_MAX and _handled(signals, program)):
-        run.inbox.appendleft(arrival)
+        run.inbox.insert(0, arrival)
         found = signal_arrival(core, run, program)
         if found is not None or run.inbox[0] is not arrival or program.machine.mismatch is not None:
             return found
-        run.inbox.popleft()
+        del run.inbox[0]
     signals.overtakes = 0
     return arrival
 
@@ -123,7 +123,7 @@ def signal_for_turn(core: Core, run: RunState, program: Program, name: str) -> O
     if arrival is not None and arrival.position not in program.pending:
         assert run.signals is not None
         if set(_readable(run.signals, program)).difference(_handled(run.signals, program)):
-            run.inbox.appendleft(name)
+            run.inbox.insert(0, name)
     return arrival
 
 
@@ -142,7 +142,8 @@ def signal_arrival(core: Core, run: RunState, program: Program) -> OpResult | No
             # Messages that have piled up keep their order of arrival. The update moves forward,
             # because a signal that moved back could end up behind its wait's timeout (SG-4).
             run.inbox.remove(UPDATE_TURN)
-            run.inbox.extendleft((name, UPDATE_TURN))
+            run.inbox.insert(0, name)
+            run.inbox.insert(0, UPDATE_TURN)
             return None
         if program.continued_at is not None:
             if not signals.withheld:

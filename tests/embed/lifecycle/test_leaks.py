@@ -1,10 +1,12 @@
-"""Finished runs leave nothing in memory once the run store has them."""
+"""Finished steps and runs leave nothing in memory once the run store has them."""
 
 from __future__ import annotations
 
 import _weakrefset
 import asyncio
 import tracemalloc
+import weakref
+from dataclasses import dataclass
 
 import pytest
 
@@ -159,3 +161,30 @@ def test_a_finished_run_found_in_the_log_costs_no_memory():
 
     # The engine itself is in this figure too.
     assert asyncio.run(main()) <= 150
+
+
+@dataclass
+class Parcel:
+    grams: int
+
+
+weighed: list[weakref.ref[Parcel]] = []
+
+
+async def weigh(parcel: Parcel, *, box: Parcel) -> int:
+    weighed[:] = weakref.ref(parcel), weakref.ref(box)
+    return parcel.grams + box.grams
+
+
+@workflow
+async def ship(ctx: Context) -> tuple[int, int]:
+    op = ctx.step(weigh, Parcel(40), box=Parcel(2))
+    return await op, sum(ref() is not None for ref in weighed)
+
+
+def test_the_handle_of_a_step_that_has_returned_keeps_no_arguments():
+    async def main() -> tuple[int, int]:
+        async with Engine.open(":memory:", workflows=[ship]) as engine:
+            return await engine.run(ship, "one")
+
+    assert asyncio.run(main()) == (42, 0)
