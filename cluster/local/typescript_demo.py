@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 
 SHOP = ROOT / "examples/typescript_shop/dist/main.js"
 TARGETS = ("the program", "the host", "the program and the host")
+ORDERS_BETWEEN_KILLS = 10
 _END_WITH_PARENT = "process.stdin.on('end', () => process.exit(1)).resume().unref()"
 
 
@@ -84,9 +85,16 @@ async def kill(shop: Replica, target: str) -> None:
     await shop.process.ended()
 
 
+async def await_orders(customers: Customers) -> None:
+    """Wait until the shop has acknowledged further orders, so that a kill could lose some."""
+    enough = len(customers.ledger.acknowledged) + ORDERS_BETWEEN_KILLS
+    await asyncio.sleep(ORDERS_BETWEEN_KILLS_S)
+    while len(customers.ledger.acknowledged) < enough:  # noqa: ASYNC110
+        await asyncio.sleep(LOOK_S)
+
+
 async def kill_alone(shop: Replica, customers: Customers, target: str) -> str:
     """Kill a standalone shop and start it again. Return what happened."""
-    await asyncio.sleep(ORDERS_BETWEEN_KILLS_S)
     waiting = customers.ledger.waiting
     await kill(shop, target)
     await shop.process.start()
@@ -96,7 +104,6 @@ async def kill_alone(shop: Replica, customers: Customers, target: str) -> str:
 
 async def kill_primary(group: Group, customers: Customers, target: str) -> str:
     """Kill the primary's shop and start it again. Return what happened."""
-    await asyncio.sleep(ORDERS_BETWEEN_KILLS_S)
     old, waiting = await group.complete(), customers.ledger.waiting
     await kill(group[old], target)
     new = await group.until(lambda said: bool(leaders(said)), f"no primary has replaced {old}")
@@ -134,6 +141,7 @@ async def run_shops(directory: Path, names: Sequence[str], given: argparse.Names
         group, customers = Group(shops, Links({}), log), Customers([one.web for one in places])
         async with customers.ordering(given.rate):
             for target in TARGETS * given.rounds:
+                await await_orders(customers)
                 if is_group:
                     story.tell(await kill_primary(group, customers, target))
                 else:

@@ -28,7 +28,7 @@ def test_the_demo_finds_double_charges_and_lost_orders(tmp_path):
         assert right in code
         (shop / name).write_text(code.replace(right, wrong))
 
-    options = ("--only", "alone", "--rate", "60", "--shop", str(shop / "main.js"))
+    options = ("--only", "alone", "--rate", "40", "--shop", str(shop / "main.js"))
     done = run("cluster.local.typescript_demo", "--dir", str(tmp_path / "run"), *options)
 
     assert done.returncode == 1, done.stdout + done.stderr
