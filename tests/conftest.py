@@ -100,6 +100,16 @@ def pytest_timeout_set_timer(settings):
     return result
 
 
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Pause the garbage collector during the imports, whose objects it would scan in vain."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
+
+
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     if config.getoption("server"):
         from tests.support import server_mode

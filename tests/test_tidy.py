@@ -104,12 +104,14 @@ def unannotated(source: str) -> list[str]:
     return found
 
 
-PRODUCT_CLASSES = classes_of(PRODUCT)
+@pytest.fixture(scope="module")
+def product_classes() -> Classes:
+    return classes_of(PRODUCT)
 
 
 @pytest.mark.parametrize("path", PRODUCT, ids=named)
-def test_everything_public_says_what_it_is_for(path: Path) -> None:
-    assert undocumented(path.read_text(), PRODUCT_CLASSES) == []
+def test_everything_public_says_what_it_is_for(path: Path, product_classes: Classes) -> None:
+    assert undocumented(path.read_text(), product_classes) == []
 
 
 @pytest.mark.parametrize("path", PRODUCT, ids=named)
