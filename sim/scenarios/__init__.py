@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import importlib
 import inspect
+from types import ModuleType
 
 from sim.discovery import modules_by_name
 
@@ -27,9 +28,14 @@ def names() -> list[str]:
     return sorted(modules_by_name(__name__, __path__[0]))
 
 
+def load(name: str) -> ModuleType:
+    """Import a scenario, and with it its harness."""
+    return importlib.import_module(modules_by_name(__name__, __path__[0])[name])
+
+
 def run(name: str) -> None:
     """Play one scenario. Raises `ScenarioFailed`, or whatever broke."""
-    module = importlib.import_module(modules_by_name(__name__, __path__[0])[name])
+    module = load(name)
     (parameter,) = inspect.signature(module.play, eval_str=True).parameters.values()
     play = parameter.annotation()
     module.play(play)

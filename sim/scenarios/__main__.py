@@ -10,6 +10,7 @@ closed.
 from __future__ import annotations
 
 import argparse
+import gc
 import sys
 from traceback import print_exc
 
@@ -20,6 +21,17 @@ from sim.command_exit import ended, leave_at_once
 from sim.unsupported import UnsupportedPython
 
 KEPT, BROKEN, USAGE = 0, 1, 2
+
+
+def _load_without_collections(name: str) -> None:
+    """Import a scenario, and keep the garbage collector off the modules, now and at exit."""
+    gc.collect()
+    gc.disable()
+    try:
+        sim.scenarios.load(name)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def main() -> int:
@@ -46,6 +58,7 @@ def main() -> int:
     broken = 0
     for name in given.names or known:
         try:
+            _load_without_collections(name)
             sim.scenarios.run(name)
         except sim.scenarios.ScenarioFailed as failed:
             broken += 1
