@@ -104,7 +104,8 @@ class Worker:
 
     def hangs(self, now_s: float) -> bool:
         """Whether it owes an outcome for too long."""
-        limit_s = self.job.seed_s_max if self._is_ready else START_S_MAX
+        # A campaign at low priority raises the limit of a seed, and its workers start slowly too.
+        limit_s = max(self.job.seed_s_max, 0 if self._is_ready else START_S_MAX)
         return bool(self.expected) and now_s - self.heard_at > limit_s
 
     def kill(self) -> None:
