@@ -36,6 +36,21 @@ JOBS ?= 3
 PYTEST_OPTIONS := -q -n $(JOBS) --dist worksteal
 PYTEST := $(BIN)/python -m pytest $(PYTEST_OPTIONS)
 
+# .ci/optimized-python may have provided a faster build of the default Python. It lacks RWF_DSYNC and
+# pidfd_open, so it runs only the simulator and the tests that concern neither.
+OPTIMIZED := $(wildcard .venv/optimized/bin/python)
+FAST_PYTHON := $(or $(OPTIMIZED),$(BIN)/python)
+FAST_PYTEST := $(FAST_PYTHON) -m pytest $(PYTEST_OPTIONS)
+FAST_TESTS := $(addprefix tests/,across_workers admin api base cli client embed encryption engine \
+	executor journal lint log loop offline record runtime sdk search sim store testing vr wire worker \
+	test_docs.py test_tidy.py)
+ifdef OPTIMIZED
+run_marked = $(FAST_PYTEST) -m '$(1)' $(FAST_TESTS); code=$$?; \
+	$(PYTEST) -m '$(1)' $(FAST_TESTS:%=--ignore %) && exit $$code
+else
+run_marked = $(PYTEST) -m '$(1)'
+endif
+
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' Makefile
 
@@ -75,10 +90,10 @@ types: $(DEV) ## run pyright and mypy in strict mode, on the package and on samp
 tools: $(DEV) # Only install the development tools.
 
 unit: $(DEV)
-	@$(PYTEST) -m 'not slow'
+	@$(call run_marked,not slow)
 
 test-slow: $(DEV) ## run the tests that are marked slow
-	@$(PYTEST) -m slow
+	@$(call run_marked,slow)
 
 # A subset of `make evict` that covers most workflow features.
 EVICTED := hooks/test_headers $(addprefix runs/test_,continue_as_new ends search_attributes starts) \
@@ -87,7 +102,7 @@ EVICTED := hooks/test_headers $(addprefix runs/test_,continue_as_new ends search
 	$(addprefix steps/test_,retries slots steps timeouts)
 
 test-evict: $(DEV)
-	@$(PYTEST) --evict $(EVICTED:%=tests/embed/%.py)
+	@$(FAST_PYTEST) --evict $(EVICTED:%=tests/embed/%.py)
 
 # The tests of the public API that `make test-server` runs on workers.
 SERVED := hooks/test_interceptors $(addprefix runs/test_,delete ends lists reset starts) \
@@ -96,7 +111,7 @@ SERVED := hooks/test_interceptors $(addprefix runs/test_,delete ends lists reset
 	children/test_children control/test_cancel replay/test_nondeterminism
 
 test-server: $(DEV) ## run a part of the tests of the public API in server mode
-	@$(PYTEST) --server -m 'not real and not slow' $(SERVED:%=tests/embed/%.py)
+	@$(FAST_PYTEST) --server -m 'not real and not slow' $(SERVED:%=tests/embed/%.py)
 
 # A subset of `make levels`. Level 1 differs most; level 3 has today's values but none of the later features.
 AT_LEVEL_1 := $(addprefix messages/test_,completions message_targets signal_handlers updates) \
@@ -105,7 +120,7 @@ AT_LEVEL_1 := $(addprefix messages/test_,completions message_targets signal_hand
 	replay/test_patches
 AT_LEVEL_3 := hooks/test_answers children/test_control messages/test_updates_and_continuing runs/test_retry
 AT_LEVEL_4 := control/test_cleanup messages/test_finishing_runs
-at_level = $(PYTEST) --run-level $(1) -m 'not real and not slow' tests/test_run_level_option.py \
+at_level = $(FAST_PYTEST) --run-level $(1) -m 'not real and not slow' tests/test_run_level_option.py \
 	$(AT_LEVEL_$(1):%=tests/embed/%.py)
 
 test-levels: $(DEV) ## run a part of the tests of the public API on runs of earlier format levels
@@ -174,7 +189,7 @@ sim-fresh: $(DEV)
 	@$(BIN)/python -m sim.swarm --level store --seeds fresh --minutes 0.5
 
 SEED_SECONDS ?= 60
-SWARM := $(BIN)/python -m sim.swarm --seed-seconds $(SEED_SECONDS)
+SWARM := $(FAST_PYTHON) -m sim.swarm --seed-seconds $(SEED_SECONDS)
 
 # A range that does not start at 0 continues the seeds that the level's tests in tests/sim run.
 sim-fixed: $(DEV)

@@ -23,7 +23,7 @@ def run_ci(place: Path, failing: str) -> tuple[int, str]:
     scripts = place / ".ci"
     scripts.mkdir()
     shutil.copy(ROOT / ".ci/run", scripts)
-    for name in ("make", "java", "chromium", "nginx", "alerts"):
+    for name in ("make", "java", "chromium", "nginx", "optimized-python", "alerts"):
         (scripts / name).write_text(f"#!/bin/sh\n{MAKE if name == 'make' else ''}")
         (scripts / name).chmod(0o755)
     variables = os.environ | {"PATH": f"{scripts}:{os.environ['PATH']}", "FAILING": failing}
