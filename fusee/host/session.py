@@ -33,7 +33,7 @@ from fusee.runtime.config import MEMORY
 from fusee.runtime.config_loader import load_config
 from fusee.sdk.registry import Registry
 from fusee.telemetry.export import exporting
-from fusee.web import require_installed
+from fusee.web import is_installed
 
 if TYPE_CHECKING:
     from collections.abc import Coroutine
@@ -132,7 +132,11 @@ class Session:
     """One engine, and the program that has opened it."""
 
     def __init__(self, pipe: Pipe, attempts: Attempts, opening: messages.Open) -> None:
-        require_installed()  # The modules below need the extra `web`.
+        if not is_installed():  # The modules below need it.
+            raise ConfigError(
+                "`fusee host` needs Fusee's extra `web`; in a clone of Fusee, run:"
+                " pip install '.[web]'"
+            )
         from fusee.host.calls import Calls
         from fusee.web.target import EngineTarget
 
@@ -214,7 +218,13 @@ class Session:
                 self._pipe.fail("EngineStopped", f"{kind}: {text_of(engine.stopped)}")
         for task in self._tasks:
             task.cancel()
-        await engine.close(self._close.result().drain)
+        drain = self._close.result().drain
+        try:
+            seconds(drain or 0)
+        except ValueError:
+            await engine.close()  # Running steps must not suffer from the mistake.
+            raise
+        await engine.close(drain)
         if self._calls.open:  # The close has failed them, and they are about to say so.
             await asyncio.wait(self._calls.open.values(), timeout=_CHECK_S)
 
@@ -243,7 +253,6 @@ class Session:
                 self._start(self._skip(message))
             case messages.Close():
                 if not self._close.done():
-                    seconds(message.drain or 0)  # Refuse a bad duration before the close begins.
                     self._close.set_result(message)
             case _:
                 self._pipe.refuse("a second `open`")

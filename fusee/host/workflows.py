@@ -44,6 +44,9 @@ class _OptionalInput(CallSignature):
         except DecodeError as error:
             raise PayloadMismatch(f"{self.where}: {error}") from None
 
+    def _mismatch(self, text: str) -> Exception:
+        return PayloadMismatch(f'{text}; {self.where} takes {{"input": VALUE}}')
+
     def _place(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> list[Any]:
         return [placed for placed in super()._place(args, kwargs) if placed[1] is not ABSENT]
 

@@ -65,7 +65,10 @@ export class Engine extends Client {
     if (drain !== undefined) durationOf(drain, "drain");
     if (!this.#isClosing) this.#session.host.send({ type: "close", drain });
     this.#isClosing = true;
-    await this.stopped.catch(() => {}); // Its calls and `stopped` have reported the host's death.
+    // Its calls and `stopped` report the host's death, but only this call knows of a bad `drain`.
+    await this.stopped.catch(({ cause }) => {
+      if (drain !== undefined && cause?.name === "ValueError") throw cause;
+    });
   }
 
   [Symbol.asyncDispose](): Promise<void> {

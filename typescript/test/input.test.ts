@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Engine, query, type Schema, signal, update, workflow } from "fusee";
+import { Engine, pythonWorkflow, query, type Schema, signal, update, workflow } from "fusee";
 import { causeOf, pending, temporaryDirectory, until } from "./support.js";
 
 const schemaOf = <T>(parse: (value: unknown) => T | undefined): Schema<T> => ({
@@ -70,6 +70,8 @@ test("a schema applies once to each input, whoever sends it", async (t) => {
     await assert.rejects(engine.start(checked.till, "bad", bad), mismatch);
     await assert.rejects(engine.start(outside.till, "bad", bad), mismatch);
     await assert.rejects(engine.start(outside.till, "bad", undefined as never), mismatch);
+    const bare = engine.start(pythonWorkflow<{ euros: number }>("till"), "bad", { euros: 1 });
+    await assert.rejects(bare, /takes \{"input": VALUE\}/);
     await assert.rejects(engine.get("bad").describe(), { name: "RunNotFound" });
     const put = engine.schedules.put("bad", { every: "1d" }, outside.till, bad);
     await assert.rejects(put, /input\[0\]: bad/);

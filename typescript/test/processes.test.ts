@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -119,7 +119,11 @@ test("an unhandled rejection holds only its run, unless it is not of workflow co
       await ctx.waitFor(go, { timeout: "1ms" });
       return "done";
     });
-    const engine = await Engine.open({ dir: ":memory:", workflows: [order] });
+    const listener = workflow("listener", (ctx) => {
+      ctx.signal.addEventListener("abort", () => JSON.parse("{"));
+      return ctx.waitFor(go);
+    });
+    const engine = await Engine.open({ dir: ":memory:", workflows: [order, listener] });
     const runs = await Promise.all([false, true].map((one) => engine.start(order, "o" + one, one)));
     console.log("result", await runs[0].result());
     let held;
@@ -127,6 +131,11 @@ test("an unhandled rejection holds only its run, unless it is not of workflow co
     console.log("held", held);
     await runs[1].retry();
     while (!(await runs[1].describe()).heldText);
+    const listening = await engine.start(listener, "listener");
+    await listening.cancel();
+    while (!(held = (await listening.describe()).heldText));
+    console.log(held);
+    await engine.close({ drain: "soon" }).catch((error) => console.log(error.message));
     void Promise.reject(new Error("of the application"));`;
   const { code, stdout, stderr } = await execute(
     process.execPath,
@@ -134,6 +143,7 @@ test("an unhandled rejection holds only its run, unless it is not of workflow co
     { signal: t.signal },
   ).catch((error) => error);
   assert.match(stdout, /^result done\nheld .*unhandled rejection \(RangeError: a bug at .*:6:/);
+  assert.match(stdout, /\(SyntaxError: .*'soon' is not a duration/s);
   assert.equal(stderr.match(/an earlier waitFor of signal go/g).length, 1);
   assert.deepEqual([code, /Error: of the application/.test(stderr)], [1, true]);
 });
@@ -145,6 +155,11 @@ test("a missing host gives the install command, and another protocol names both 
     open("/nowhere/fusee"),
     (error) => error instanceof ConfigError && /pip install/.test(error.message),
   );
+  const withoutWeb = "import sys, fusee.cli.start as s; sys.modules['starlette'] = None; s.main()";
+  await assert.rejects(open([join(dirname(FUSEE), "python"), "-c", withoutWeb]), {
+    name: "ConfigError",
+    message: /`fusee host` needs .* pip install '\.\[web\]'/,
+  });
   const newer =
     'console.log(JSON.stringify({ type: "hello", protocol: 2, version: "9" })); process.stdin.resume()';
   await assert.rejects(open([process.execPath, "-e", newer]), /version 1 .* version 2/);

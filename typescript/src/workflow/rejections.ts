@@ -23,26 +23,32 @@ function isDelivered(reason: unknown): boolean {
 /**
  * Calls `code`, which may await only microtasks and ticks, and then `after`.
  *
- * `after` gets the unhandled rejections for which Node would have ended the process.
+ * `after` gets the errors for which Node would have ended the process.
  */
 export function isolated<T>(
   code: () => Promise<void>,
   after: (unhandled: unknown[]) => T,
 ): Promise<T> {
   const unhandled: unknown[] = [];
+  // An application that listens itself has decided what such an error means.
   const onRejection = (reason: unknown) => {
-    // An application that listens itself has decided what such a rejection means.
     if (process.listenerCount("unhandledRejection") > 1 || isDelivered(reason)) return;
     unhandled.push(reason);
+  };
+  // Node reports the error of an abort listener in this way.
+  const onException = (error: unknown) => {
+    if (process.listenerCount("uncaughtException") === 1) unhandled.push(error);
   };
   return new Promise((resolve, reject) => {
     // Node runs these two with no other callback between them.
     setImmediate(() => {
       process.prependListener("unhandledRejection", onRejection);
+      process.prependListener("uncaughtException", onException);
       code().catch(reject);
     });
     setImmediate(() => {
       process.off("unhandledRejection", onRejection);
+      process.off("uncaughtException", onException);
       resolve(after(unhandled));
     });
   });
