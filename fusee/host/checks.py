@@ -37,8 +37,8 @@ def checked_signal(exchange: Exchange, name: str, schema: int) -> Signal[Any]:
     A replay still gets each recorded signal, because it falls back to `Codec.decode_from`.
     """
 
-    def decode(payload: bytes) -> Any:
-        raw = Raw(payload or b"null")
+    def decode(payload: bytes | memoryview) -> Any:
+        raw = Raw(bytes(payload) or b"null")
         value = value_of(raw)
         checked(exchange, schema, raw)
         return value

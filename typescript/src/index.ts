@@ -12,7 +12,14 @@ export type {
   ScheduleOptions,
   Schedules,
 } from "./client/resources.js";
-export type { Abortable, AcceptedUpdate, ResetOptions, Run, StreamEvent } from "./client/run.js";
+export type {
+  Abortable,
+  AcceptedUpdate,
+  ResetOptions,
+  Run,
+  SentSignal,
+  StreamEvent,
+} from "./client/run.js";
 export type { HttpOptions } from "./client/transport.js";
 export type {
   AnyStep,

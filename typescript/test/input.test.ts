@@ -88,8 +88,10 @@ test("a schema applies once to each input, whoever sends it", async (t) => {
       await assert.rejects(run.update(add, bad), /update add\[0\]: bad/);
       await assert.rejects(run.query(plus, bad), /query plus\[0\]: bad/);
       await run.signal(outside.tip, bad);
-      await run.signal(outside.paid, bad);
-      await run.signal(tip, 2);
+      assert.match(String((await run.signal(outside.paid, bad)).warning), /paid\[0\]: bad/);
+      const once = (value: number) => run.signal(tip, value, { signalId: "once" });
+      assert.deepEqual(await once(2), { inputDiffers: false, warning: null });
+      assert.equal((await once(9)).inputDiffers, true);
       await run.update(add, 3);
       await run.signal(paid, 4);
       await until(async () => (await run.journal()).length === 5);

@@ -7,7 +7,7 @@ import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { Engine, EngineError, signal, workflow } from "fusee";
+import { Engine, EngineError, query, signal, workflow } from "fusee";
 import { FUSEE, Program, temporaryDirectory, until } from "./support.js";
 
 test("a worker and a client share a server with encryption, and a parked run leaves Node", async (t) => {
@@ -15,19 +15,23 @@ test("a worker and a client share a server with encryption, and a parked run lea
   const key = join(dir, "key");
   writeFileSync(key, "ab".repeat(32), { mode: 0o600 });
   const go = signal<Date>("go");
+  const broken = query<void, unknown>("broken");
   const loads: WeakRef<object>[] = [];
   const waiter = workflow("waiter", async (ctx) => {
     const state = { key: await ctx.step("first", (s) => s.key) };
     loads.push(new WeakRef(state));
+    ctx.onQuery(broken, () => JSON.parse("{"));
     return [await ctx.waitFor(go), state.key];
   });
+  const validate = () => ({ issues: [{ message: "refused" }] });
+  const strict = workflow("strict", async () => {}, { schema: { "~standard": { validate } } });
   new Program(t, FUSEE, ["server", "--dir", join(dir, "data")]);
   const options = {
     dir: `fusee+unix://${dir}/data/server.sock`,
     settings: { wait: "ready", encryption_key_file: key },
   };
   const [worker, client] = await Promise.all([
-    Engine.open({ ...options, workflows: [waiter] }),
+    Engine.open({ ...options, workflows: [waiter, strict] }),
     Engine.open(options),
   ]);
   try {
@@ -42,6 +46,11 @@ test("a worker and a client share a server with encryption, and a parked run lea
     await run.signal(go, new Date(1));
     assert.deepEqual(await run.result(), [new Date(1), "a/1/1"]);
     assert.equal(loads.length, 2);
+    await assert.rejects(run.query(broken), ({ cause }) => cause instanceof SyntaxError);
+    await assert.rejects(client.start({ ...strict, schema: undefined }, "b"), {
+      name: "PayloadMismatch",
+      message: /input: refused/,
+    });
     await assert.rejects(
       client.queues.pause("missing"),
       (error) => error instanceof EngineError && error.name === "UnknownQueue",

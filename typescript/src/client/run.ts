@@ -44,6 +44,14 @@ interface StreamPlace {
 /** An item of a stream, or a restart: the step at `position` has begun again, so drop its items. */
 export type StreamEvent<Item> = StreamPlace & ({ type: "item"; value: Item } | { type: "restart" });
 
+/** What has become of a signal. */
+export interface SentSignal {
+  /** True if the run has dropped it, because an earlier signal of its ID had another name or value. */
+  inputDiffers: boolean;
+  /** Why the run leaves it unread for now, if it does. */
+  warning: string | null;
+}
+
 /** An update that the run has accepted. */
 export interface AcceptedUpdate<Output> {
   updateId: string;
@@ -106,10 +114,12 @@ export class Run<Output = unknown> {
   async signal<Value>(
     signal: Signal<Value>,
     ...rest: Arguments<NoInfer<Value>, { signalId?: string }>
-  ): Promise<void> {
+  ): Promise<SentSignal> {
     const route = this.#path + path`/signals/${nameOf(signal, "signal")}`;
     const call = { body: messageOf(signal, rest), key: rest[1]?.signalId };
-    await this.#api.call("POST", route, { ...call, query: { run: this.ordinal } });
+    const query = { run: this.ordinal };
+    const sent = await this.#api.report<SentSignal>("POST", route, { ...call, query });
+    return { inputDiffers: sent.inputDiffers, warning: sent.warning ?? null };
   }
 
   /** Returns the answer of the run's handler. Runs that have ended answer too. */
