@@ -3,17 +3,22 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from typing import TYPE_CHECKING, Any, cast
 from urllib.parse import unquote
 
 from msgspec import Raw
+from starlette.requests import Request
 
+from fusee.base.limits import WEB_BODY_BYTES_MAX
 from fusee.web.api import PREFIX
-from fusee.web.api.app import create_api
-from fusee.web.identity import Identity
+from fusee.web.api.app import answer_route, create_api
+from fusee.web.api.routes import ROUTES
+from fusee.web.bulk_jobs import BulkJobs
+from fusee.web.identity import IDENTITY_KEY, Identity
 
 if TYPE_CHECKING:
-    from starlette.types import Message
+    from starlette.types import Message, Receive, Scope, Send
 
     from fusee.host.messages import Call
     from fusee.host.pipe import Pipe
@@ -23,6 +28,12 @@ if TYPE_CHECKING:
 CALLS_MAX = 100_000
 """How many calls may be open at a time. Most of them wait for a result."""
 _PROGRAM = Identity("application")
+_DIRECT = {
+    one.method: (re.compile(PREFIX + one.path.replace("{id}", "(?P<id>[^/]+)")), one)
+    for one in ROUTES
+    if (one.method, one.path) in (("POST", "/runs"), ("GET", "/runs/{id}/result"))
+}
+"""By method, the routes that each run uses. They skip the guard and Starlette's router."""
 
 
 class _OwnProgram:
@@ -41,7 +52,8 @@ class Calls:
 
     def __init__(self, pipe: Pipe, target: WebTarget) -> None:
         self._pipe = pipe
-        self._app = create_api(target, cast("AccessPolicy", _OwnProgram()))
+        self._target, self._jobs = target, BulkJobs()
+        self._api = create_api(target, cast("AccessPolicy", _OwnProgram()))
         self.open: dict[int, asyncio.Task[None]] = {}
 
     def start(self, call: Call) -> None:
@@ -86,12 +98,23 @@ class Calls:
                 await pipe.wait_for_room()
 
         try:
-            await self._app(_scope_of(call), receive, send)
+            await self._route(_scope_of(call), len(call.body), receive, send)
         except Exception as error:
             if "status" not in reply:
                 self.refuse(call.id, 500, type(error).__name__, str(error))
         if "more" in reply:
             pipe.send({"type": "chunk", "id": call.id, "done": True})
+
+    async def _route(self, scope: Scope, body_bytes: int, receive: Receive, send: Send) -> None:
+        if body_bytes <= WEB_BODY_BYTES_MAX and scope["method"] in _DIRECT:
+            pattern, route = _DIRECT[scope["method"]]
+            if match := pattern.fullmatch(scope["raw_path"].decode()):
+                scope["path_params"], scope[IDENTITY_KEY] = match.groupdict(), _PROGRAM
+                request = Request(scope, receive)
+                response = await answer_route(self._target, self._jobs, route, request)
+                await response(scope, receive, send)
+                return
+        await self._api(scope, receive, send)
 
 
 def _scope_of(call: Call) -> dict[str, Any]:

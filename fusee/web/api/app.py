@@ -55,7 +55,7 @@ def create_api(target: WebTarget, policy: AccessPolicy) -> ASGIApp:
     """Return the application that serves the API's routes below `PREFIX`."""
     jobs = BulkJobs()
     routes = [
-        Route(PREFIX + one.path, partial(_answer, target, jobs, one), methods=[one.method])
+        Route(PREFIX + one.path, partial(answer_route, target, jobs, one), methods=[one.method])
         for one in ROUTES
     ]
     routes.append(Route(f"{PREFIX}/openapi.json", partial(_answer_document, target)))
@@ -68,7 +68,7 @@ def create_api(target: WebTarget, policy: AccessPolicy) -> ASGIApp:
 
     def guarded(route: ApiRoute) -> ASGIApp:
         async def answer(scope: Scope, receive: Receive, send: Send) -> None:
-            response = await _answer(target, jobs, route, Request(scope, receive))
+            response = await answer_route(target, jobs, route, Request(scope, receive))
             await response(scope, receive, send)
 
         return RequestGuard(answer, policy, _refusal, role=None)
@@ -110,7 +110,10 @@ def _encoded_path(scope: Scope) -> str:
     return quote(decoded)
 
 
-async def _answer(target: WebTarget, jobs: BulkJobs, route: ApiRoute, request: Request) -> Response:
+async def answer_route(
+    target: WebTarget, jobs: BulkJobs, route: ApiRoute, request: Request
+) -> Response:
+    """Answer a request that has been routed and has passed the guard."""
     headers: dict[str, str] = {}
     identity = identity_of(request.scope)
     try:
