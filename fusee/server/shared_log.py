@@ -7,8 +7,8 @@ against the table and the uncommitted starts and ends (SV-14).
 
 from __future__ import annotations
 
-from itertools import groupby, pairwise
-from operator import itemgetter, sub
+from itertools import groupby
+from operator import itemgetter
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -233,19 +233,20 @@ class SharedLog:
 
 def _check_tickets(previous: int, message: Append) -> None:
     """Check the numbers and sizes of the tickets, and that each group has a lease."""
-    tickets, shards, encoded = zip(*message.groups, strict=True)
-    if tickets[0] != previous + 1:
-        raise BadGroup(f"ticket {tickets[0]} follows ticket {previous}")
-    if unleased := set(shards) - message.leases.keys():
-        text = f"a group for shard {min(unleased)} has no lease (SV-2)"
-        raise SessionError(EndReason.FENCED, text)
-    if not set(map(sub, tickets[1:], tickets)) <= {0, 1}:
-        before, ticket = next(two for two in pairwise(tickets) if two[1] - two[0] not in (0, 1))
-        raise BadGroup(f"ticket {ticket} follows ticket {before}")
-    if sum(map(len, encoded)) > TICKET_BYTES_MAX:
-        for ticket, together in groupby(message.groups, _ticket_of):
-            if _size_bytes(together) > TICKET_BYTES_MAX:
-                raise BadGroup(f"ticket {ticket} has more than {TICKET_BYTES_MAX:,} bytes")
+    groups, leases, size_bytes = message.groups, message.leases, 0
+    if groups[0][0] != previous + 1:
+        raise BadGroup(f"ticket {groups[0][0]} follows ticket {previous}")
+    for ticket, shard, data in groups:
+        if shard not in leases:
+            raise SessionError(EndReason.FENCED, f"a group for shard {shard} has no lease (SV-2)")
+        if ticket == previous + 1:
+            previous, size_bytes = ticket, len(data)
+        elif ticket == previous:
+            size_bytes += len(data)
+        else:
+            raise BadGroup(f"ticket {ticket} follows ticket {previous}")
+        if size_bytes > TICKET_BYTES_MAX:
+            raise BadGroup(f"ticket {ticket} has more than {TICKET_BYTES_MAX:,} bytes")
 
 
 def _atomic_parts(groups: list[SentGroup]) -> Iterable[Iterable[SentGroup]]:
@@ -254,13 +255,9 @@ def _atomic_parts(groups: list[SentGroup]) -> Iterable[Iterable[SentGroup]]:
     The worker hears only of the commit of the whole message, so one ticket is enough for it. A
     message that is larger than a full batch keeps the worker's tickets, at which batches can end.
     """
-    if _size_bytes(groups) <= BATCH_CLOSE_BYTES:
+    if sum(map(len, map(_data_of, groups))) <= BATCH_CLOSE_BYTES:
         return (groups,)
     return (together for _, together in groupby(groups, _ticket_of))
-
-
-def _size_bytes(groups: Iterable[SentGroup]) -> int:
-    return sum(map(len, map(_data_of, groups)))
 
 
 def _head_after(head: Head, group: Group, records: list[StoredRecord]) -> Head:

@@ -9,7 +9,7 @@ split between two batches.
 from __future__ import annotations
 
 from collections import defaultdict, deque
-from itertools import count, repeat
+from itertools import count
 from typing import TYPE_CHECKING, cast
 
 from fusee.base.ids import OpNumber, ShardId, Ticket
@@ -60,9 +60,10 @@ class Tickets:
         """Add groups of several shards under one ticket."""
         assert groups, "an atomic group must not be empty"
         ticket = self.appended = next(self._numbers)
-        shards, encoded = zip(*groups, strict=True)
-        self.waiting += zip(repeat(ticket), shards, encoded)
-        self.bytes_waiting += sum(map(len, encoded))
+        waiting = self.waiting
+        for shard, group in groups:
+            waiting.append((ticket, shard, group))
+            self.bytes_waiting += len(group)
         return ticket
 
     def hand_on(self) -> tuple[list[tuple[Ticket, ShardId, bytes]], int]:
