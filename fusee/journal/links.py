@@ -6,7 +6,9 @@ each new record, so a message costs the same however many children a run has (OB
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
+
+import msgspec
 
 from fusee.base.limits import CHILD_DEPTH_MAX, OPEN_CHILDREN_MAX
 from fusee.record.kinds import (
@@ -37,7 +39,7 @@ same when a later run of the ID takes over the child."""
 _STOPPING = (ClosePolicy.TERMINATE, ClosePolicy.CANCEL)
 
 
-class ChildLimits(NamedTuple):
+class ChildLimits(msgspec.Struct, frozen=True):
     """The limits on children. They apply only to new starts, so processes may differ in them."""
 
     open_children: int = OPEN_CHILDREN_MAX

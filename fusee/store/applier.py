@@ -15,7 +15,9 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 from operator import attrgetter
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
+
+import msgspec
 
 from fusee.base.errors import AcknowledgedDataLost, EngineStopped, RunStoreDamaged
 from fusee.base.ids import OpNumber
@@ -69,7 +71,7 @@ CLOSE_S_MAX = 10.0
 AppliedCallback = Callable[["BaseException | None"], object]
 
 
-class _TransactionResult(NamedTuple):
+class _TransactionResult(msgspec.Struct, frozen=True):
     """The outcome of a transaction."""
 
     batches: Sequence[Batch]

@@ -8,8 +8,10 @@ to which batch they were maintained. If either is not the store's, they are rebu
 from __future__ import annotations
 
 import sqlite3
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
 from zlib import crc32
+
+import msgspec
 
 from fusee.store import queued_runs, rollups, summaries
 from fusee.store.sqlite_version import STRICT
@@ -20,7 +22,7 @@ if TYPE_CHECKING:
     from fusee.engine.projection.fold import Change, RunRow
 
 
-class DerivedTable(NamedTuple):
+class DerivedTable(msgspec.Struct, frozen=True):
     """One or more tables, and the functions that maintain them inside the store's transactions."""
 
     names: tuple[str, ...]

@@ -21,7 +21,9 @@ the hang before the run is loaded again, and does not count it against the other
 from __future__ import annotations
 
 from itertools import takewhile
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING
+
+import msgspec
 
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import CRASHES_MAX
@@ -56,7 +58,7 @@ _FEW = CRASHES_MAX - 2
 _NAMES_MAX = 3
 
 
-class _Work(NamedTuple):
+class _Work(msgspec.Struct, frozen=True):
     """The interrupted work of a run."""
 
     crashes: int
