@@ -43,6 +43,7 @@ async def main():
         if sys.argv[2:]:
             exec(sys.argv[2])  # A deploy.
             from fusee.api.requests import CodeTypesRequest, JournalPageRequest, ShowRequest
+            from fusee.record.codec import model_snapshots  # As the first pydantic value does.
             from fusee.runtime.admin_target import OwnerTarget
 
             assert [row.id async for row in engine.runs("id = 'first'")] == ["first"]
@@ -127,6 +128,7 @@ FOR_NEITHER = (
     "fusee.lint",
     "fusee.node.group_node",
     "fusee.runtime.backends.replicated",
+    "fusee.runtime.systemd",
     "fusee.sdk.schedules.calendar",
     "fusee.server",
     "fusee.testing",

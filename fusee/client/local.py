@@ -39,7 +39,6 @@ from fusee.client.waiters import fail_in_batches
 from fusee.engine.command_types import ControlResult
 from fusee.engine.commands import complete, delete, restore_pause, start
 from fusee.engine.commands import query as query_command
-from fusee.engine.commands import reset as reset_command
 from fusee.engine.commands import signal as signal_command
 from fusee.engine.commands import update as update_command
 from fusee.engine.commands.control import control
@@ -536,9 +535,11 @@ class LocalDispatcher:
         return result
 
     async def _reset(self, request: requests.ResetRequest) -> ResetResult:
+        from fusee.engine.commands.reset import reset  # A late import (LI-1).
+
         await self.admit()
         result, ticket = await self.call_or_refuse(
-            reset_command.reset,
+            reset,
             self.core,
             request.workflow_id,
             request.ordinal,
@@ -599,11 +600,13 @@ class LocalDispatcher:
         return await self._read_run(request.workflow_id, request.ordinal, read)
 
     async def _retry(self, request: requests.RetryRequest) -> ResetResult:
+        from fusee.engine.commands.reset import retry  # A late import (LI-1).
+
         workflow_id, ordinal, member = request.workflow_id, request.ordinal, request.member
         await self.admit()
         unique, actor = request.id_or_new(self.entropy), self.actor_of(request.by, request.reason)
         result, ticket = await self.call_or_refuse(
-            reset_command.retry, self.core, workflow_id, ordinal, member, unique, actor
+            retry, self.core, workflow_id, ordinal, member, unique, actor
         )
         await self.committed(ticket)
         return await self._with_state(workflow_id, result)

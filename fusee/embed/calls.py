@@ -6,7 +6,6 @@ from typing import TYPE_CHECKING, Any, ParamSpec, Self, TypeVar
 
 from msgspec.structs import replace
 
-from fusee.admin.run_tree import tree_of
 from fusee.api.requests import Caller, CountRunsRequest, DeleteRequest
 from fusee.base.format_levels import call_at_level
 from fusee.base.names import check_id, check_ordinal
@@ -354,6 +353,8 @@ class EngineCalls(StartView, CompletionCalls):
         Raises:
             RunNotFound: There is no such run.
         """
+        from fusee.admin.run_tree import tree_of  # A late import (LI-1).
+
         check_id(workflow_id, what="workflow ID")
         return await tree_of(self._client(), workflow_id, check_ordinal(ordinal))
 

@@ -55,7 +55,6 @@ from fusee.runtime.config import (
     WorkerConfig,
 )
 from fusee.runtime.lifecycle import OpenBackend, Runtime
-from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.limits import Limit, RateLimit
 from fusee.sdk.registry import Registry
 from fusee.sdk.retry import Duration
@@ -69,6 +68,7 @@ if TYPE_CHECKING:
     from fusee.runtime.backends.bootstrap import PendingOpen
     from fusee.runtime.cluster import Cluster
     from fusee.runtime.health import HealthMonitor
+    from fusee.runtime.systemd import SystemdNotifier
     from fusee.sdk.interceptors import Interceptor
     from fusee.sdk.queues import Queue
     from fusee.web.frontend import WebFrontend
@@ -331,6 +331,8 @@ class Engine(OpenableEngine):
             self._state.runtime.enable_metrics()
         self._serve_health()
         if self.config.systemd_notify:
+            from fusee.runtime.systemd import SystemdNotifier  # Few applications need it.
+
             self._state.systemd = SystemdNotifier(loop, lambda: self.stopped is not None)
             self._state.systemd.report_opening()
         try:

@@ -23,7 +23,7 @@ import pytest
 
 from fusee.base.errors import DecodeError, EncodeError
 from fusee.base.format_levels import call_at_level
-from fusee.record.codec import model_snapshots, pydantic_models, snapshots, source
+from fusee.record.codec import model_snapshots, snapshots, source
 from fusee.record.codec.payload import clear_codec_cache, codec_for
 from fusee.record.codec.signature import step_signature
 
@@ -329,7 +329,7 @@ def compare(seed, in_model):
     fast = outcomes(annotation, values)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(snapshots.Snapshotter, "take", lambda self, value: None)
-        patch.setattr(pydantic_models, "analyse", lambda *args, **kwargs: None)
+        patch.setattr(model_snapshots, "analyse", lambda *args, **kwargs: None)
         general = outcomes(annotation, values)
     clear_codec_cache()
     return fast, general

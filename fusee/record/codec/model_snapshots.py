@@ -18,7 +18,6 @@ from functools import cache
 from importlib import import_module
 from inspect import getattr_static, isdatadescriptor
 from itertools import combinations
-from operator import attrgetter
 from typing import TYPE_CHECKING, Any, NamedTuple
 from uuid import UUID
 
@@ -70,10 +69,6 @@ _SETTINGS = """title strict extra_fields_behavior from_attributes revalidate_ins
 _CONFIG_KEYS = frozenset(_SETTINGS.split())
 
 
-write_fields = msgspec.json.Encoder(enc_hook=attrgetter("__dict__")).encode
-"""Return the JSON of a simple value whose schema `is_direct`. It is twice as fast as a dump."""
-
-
 class SimpleSchema(NamedTuple):
     """What is known about a simple schema."""
 
@@ -82,7 +77,7 @@ class SimpleSchema(NamedTuple):
     has_validators: bool
     """Whether the results hold only for a reader without validators and constraints."""
     is_direct: bool
-    """Whether `write_fields` gives the same bytes as pydantic's dump."""
+    """Whether writing each model's `__dict__` gives the same bytes as pydantic's dump."""
     has_sets: bool
     tags: Tags
     """Every variant of the validator refuses other strings under these keys."""

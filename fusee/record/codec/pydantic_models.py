@@ -17,6 +17,7 @@ from enum import Enum
 from functools import cached_property
 from importlib import import_module
 from itertools import product
+from operator import attrgetter
 from typing import TYPE_CHECKING, Any, Literal, cast, get_args, get_origin
 
 import msgspec
@@ -32,7 +33,6 @@ from fusee.record.codec.exact import (
     writes_exactly,
 )
 from fusee.record.codec.model_patches import Patch, Patcher, field_value
-from fusee.record.codec.model_snapshots import SimpleSchema, analyse, write_fields
 from fusee.record.codec.plan import (
     JsonSource,
     Plan,
@@ -55,6 +55,10 @@ from fusee.record.codec.validators import (
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
 
+    from fusee.record.codec.model_snapshots import SimpleSchema
+
+_write_fields = msgspec.json.Encoder(enc_hook=attrgetter("__dict__")).encode
+"""Return the JSON of a simple value whose schema `is_direct`. It is twice as fast as a dump."""
 _FORMS = ("json", "names", "python")
 """The forms that a writer tries, in order. Only the first exists below format level 3.
 
@@ -103,6 +107,8 @@ class PydanticPlan(Plan):
     @cached_property
     def simple(self) -> SimpleSchema | None:
         """What is known about the schema if it is simple. It is analysed on first use."""
+        from fusee.record.codec.model_snapshots import analyse  # A late import (LI-1).
+
         return analyse(self._core()[2], by_alias=self.by_alias)
 
     def snapshot(self, value: Any) -> tuple[Any, Any]:
@@ -112,7 +118,7 @@ class PydanticPlan(Plan):
             raise NotSimple
         copy, patch = simple.copy_and_patch(value)
         if simple.is_direct:
-            data = write_fields(copy)
+            data = _write_fields(copy)
         elif simple.has_sets:
             data = self._write(copy, "json")
         else:

@@ -20,7 +20,6 @@ import msgspec
 
 from fusee.record.codec.containers import DictPlan, ListPlan, TuplePlan, UnionPlan
 from fusee.record.codec.exact import KEY, may_have_tag, writes_exactly
-from fusee.record.codec.model_snapshots import have_distinct_tags
 from fusee.record.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
 from fusee.record.codec.plan import class_of, reachable
 from fusee.record.codec.pydantic_models import ModelPlan
@@ -110,6 +109,8 @@ def _dict_of_models(plan: DictPlan) -> _Take:
 
 
 def _union_of_models(plan: UnionPlan) -> _Take:
+    from fusee.record.codec.model_snapshots import have_distinct_tags  # A late import (LI-1).
+
     by_class: dict[type, _Take] = {}
     for member in plan.members:
         if isinstance(member, ModelPlan):
