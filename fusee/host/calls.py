@@ -15,9 +15,12 @@ from fusee.web.api import PREFIX
 from fusee.web.api.app import answer_route, create_api
 from fusee.web.api.routes import ROUTES
 from fusee.web.bulk_jobs import BulkJobs
+from fusee.web.errors import status_of
 from fusee.web.identity import IDENTITY_KEY, Identity
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
     from starlette.types import Message, Receive, Scope, Send
 
     from fusee.host.messages import Call
@@ -50,8 +53,11 @@ class _OwnProgram:
 class Calls:
     """The open calls of the program."""
 
-    def __init__(self, pipe: Pipe, target: WebTarget) -> None:
+    def __init__(
+        self, pipe: Pipe, target: WebTarget, until_open: Callable[[], Awaitable[None]]
+    ) -> None:
         self._pipe = pipe
+        self._until_open = until_open
         self._target, self._jobs = target, BulkJobs()
         self._api = create_api(target, cast("AccessPolicy", _OwnProgram()))
         self.open: dict[int, asyncio.Task[None]] = {}
@@ -98,10 +104,11 @@ class Calls:
                 await pipe.wait_for_room()
 
         try:
+            await self._until_open()
             await self._route(_scope_of(call), len(call.body), receive, send)
         except Exception as error:
             if "status" not in reply:
-                self.refuse(call.id, 500, type(error).__name__, str(error))
+                self.refuse(call.id, status_of(error), type(error).__name__, str(error))
         if "more" in reply:
             pipe.send({"type": "chunk", "id": call.id, "done": True})
 

@@ -147,7 +147,8 @@ class Session:
         self._progress = OpenProgress()
         self._engine = self._create_engine(opening, workflows)
         # The program has the key, so `web.decrypt` does not concern it.
-        self._calls = Calls(pipe, EngineTarget(self._runtime, self._progress, decrypts=True))
+        target = EngineTarget(self._runtime, self._progress, decrypts=True)
+        self._calls = Calls(pipe, target, self._until_open)
         self._close: asyncio.Future[messages.Close] = pipe.loop.create_future()
         self._tasks: set[asyncio.Task[None]] = set()
         attempts.runtime_of = self._opened_runtime
@@ -182,6 +183,12 @@ class Session:
 
     def _runtime(self) -> Runtime | None:
         return self._engine._state.runtime  # pyright: ignore[reportPrivateUsage]
+
+    async def _until_open(self) -> None:
+        """Wait while the replica has no group, as Python's calls do. Raises `NotInitialised`."""
+        pending = self._engine._state.pending_open  # pyright: ignore[reportPrivateUsage]
+        if pending is not None and not pending.is_over:
+            await pending.opened()
 
     def _opened_runtime(self) -> Runtime:
         runtime = self._runtime()
