@@ -212,5 +212,10 @@ def _outcome_of(finish: Finish) -> Any:
     if finish.non_retryable:
         vars(error)["non_retryable"] = True
     elif finish.retry_after is not None:
-        raise RetryAfter(finish.retry_after, error.message) from error
+        retry = RetryAfter(finish.retry_after, error.message)
+        if error.type != RetryAfter.__name__:
+            raise retry from error
+        for note in getattr(error, "__notes__", ()):  # It is the same error, so record only one.
+            retry.add_note(note)
+        raise retry from error.__cause__
     raise error

@@ -37,7 +37,7 @@ from fusee.host.values import (
 from fusee.journal.texts import CodeAction, missing_patch
 from fusee.loop.evict import Evicted
 from fusee.record.failure.recorded import text_of
-from fusee.record.kinds import Status
+from fusee.record.kinds import Completed, Status
 from fusee.sdk.streams import Stream
 
 if TYPE_CHECKING:
@@ -123,6 +123,8 @@ class HostedRun:
         self._ends: dict[int, messages.Handled | messages.End | None] = {_MAIN: None}
         """For the workflow and each running handler: how it has ended, once it has."""
         self._wakeups: dict[int, asyncio.Future[None]] = {}
+        self._end_indexes: dict[int, int] = {}
+        """For each handler that has ended in this turn: how many records precede its end."""
         runs.loaded[self._number] = activation._keep(self)  # pyright: ignore[reportPrivateUsage]
         runs.by_program[activation] = self
         activation.machine.locate = lambda: self._site
@@ -187,6 +189,8 @@ class HostedRun:
         if self._ends.get(handler, end) is not None:
             self._pipe.refuse(f"a second end of a workflow or a handler in run {self._number}")
         self._ends[handler] = end
+        if handler != _MAIN:
+            self._end_indexes[handler] = len(self.activation.machine.out)
         wakeup = self._wakeups.get(handler)
         if wakeup is not None and not wakeup.done():
             wakeup.set_result(None)
@@ -197,8 +201,21 @@ class HostedRun:
         self._turn({"type": kind, "name": name, "value": raw_of(value), "handler": handler})
         return handler
 
-    async def _result_of(self, handler: int) -> Any:
+    def _place_end(self, handler: int, position: int, task: object) -> None:
+        """Move the result of an update before the calls that the code has made after its end.
+
+        The engine records it when the proxy's task ends, which is after the turn's last command.
+        """
+        index, records = self._end_indexes.pop(handler), self.activation.machine.out
+        if records and type(records[-1]) is Completed and records[-1].position == position:
+            records.insert(index, records.pop())
+            for other, later in self._end_indexes.items():
+                self._end_indexes[other] = later + (later >= index)
+
+    async def _result_of(self, handler: int, position: int = 0) -> Any:
         end = await self._end_of(handler, {"type": "cancel_handler", "handler": handler})
+        task: Any = asyncio.current_task()
+        task.add_done_callback(partial(self._place_end, handler, position))
         if end.cancelled:
             raise asyncio.CancelledError
         if end.error is not None:
@@ -209,7 +226,8 @@ class HostedRun:
         return self._result_of(self._start_handler("signal", name, value))
 
     async def _on_update(self, name: str, value: Any) -> Any:
-        return await self._result_of(self._start_handler("update", name, value))
+        position = self.activation.machine.position
+        return await self._result_of(self._start_handler("update", name, value), position)
 
     def _read(self, kind: str, name: str, value: Any = None) -> Any:
         """Have the program answer a query, or validate an update."""

@@ -258,8 +258,13 @@ def summary_of(exc: BaseException) -> str:
 
 
 def repr_of(value: Any) -> str:
-    """Return `repr(value)`, or a placeholder if that raises."""
+    """Return `repr(value)`, or a placeholder if that raises.
+
+    An error of another language gets the name of its own class, as a Python exception does.
+    """
     try:
+        if type(value) is StepFailed and value.type and ":" not in value.type:
+            return clean(f"{value.type}({value.message!r})")
         return clean(repr(value))
     except BaseException as bad:
         return f"<{type(value).__name__}, whose __repr__ raised {type(bad).__name__}>"

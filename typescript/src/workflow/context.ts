@@ -369,7 +369,10 @@ export class Context<Input = never> {
       id,
       started: () => this.#perform({ type: "child_started", ...child }),
       signal: this.#signalTo(child),
-      cancel: (reason = "the child was cancelled") => wait.cancel(new CancelledError(reason)),
+      cancel: (reason?: string) => {
+        const error = new CancelledError(reason ?? "the child was cancelled");
+        wait.cancel(error, reason === undefined ? undefined : error.message);
+      },
     });
   }
 

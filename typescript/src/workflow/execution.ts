@@ -74,7 +74,7 @@ class Scope {
 
   cancel(reason: string | undefined): void {
     this.#cancellation = new CancelledError(reason || "the run was cancelled");
-    for (const wait of [...this.waits]) wait.cancel(this.#cancellation);
+    for (const wait of [...this.waits]) wait.cancel(this.#cancellation, reason);
   }
 
   /** Returns whether code has ended with this scope's cancellation, as opposed to a failure. */
@@ -90,7 +90,8 @@ class Scope {
 export interface Wait extends Deferred<unknown> {
   /** The number of its operation, if it has one. */
   id?: number;
-  cancel(error: CancelledError): void;
+  /** A child that is cancelled gets `reason`. Without one, the engine names the run that asks. */
+  cancel(error: CancelledError, reason?: string): void;
 }
 
 /** Node tracks promises for this only from the first handler, shield or race on. */
@@ -379,9 +380,9 @@ export class Execution {
     const wait = this.#wait(signal, () => this.#operations.delete(id));
     const { cancel } = wait;
     wait.id = id;
-    wait.cancel = (error) => {
+    wait.cancel = (error, reason) => {
       if (!this.#operations.has(id) || !this.mayAct()) return;
-      this.command({ type: "cancel", id, reason: error.message.toWellFormed() });
+      this.command({ type: "cancel", id, reason: reason?.toWellFormed() });
       cancel(error);
     };
     this.#operations.set(id, wait);
