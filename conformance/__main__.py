@@ -1,0 +1,78 @@
+"""The command line of the conformance suite. README.md has examples."""
+
+from __future__ import annotations
+
+import secrets
+from pathlib import Path
+
+import click
+
+from conformance import scenario
+from conformance.checker import check
+from conformance.generated import generate
+from conformance.process import PYTHON, Difference
+from conformance.recorder import Recording, record
+
+_SEEDS_AT_ONCE = 100
+_FRESH_MAX = 1_000_000_000
+
+
+@click.group()
+def main() -> None:
+    """Check that an SDK writes the journals that Python writes."""
+
+
+def _seeds_of(context: click.Context, parameter: click.Parameter, text: str | None) -> range | None:
+    if text is None:
+        return None
+    first, _, last = text.partition(":")
+    if not (last.isdecimal() and (first == "fresh" or first.isdecimal())):
+        raise click.BadParameter("give a range such as 0:100, or a count such as fresh:100")
+    start = secrets.randbelow(_FRESH_MAX) if first == "fresh" else int(first)
+    return range(start, start + int(last) if first == "fresh" else int(last))
+
+
+@main.command("check")
+@click.option("--only", default="", help="Check only the scenarios whose names have this text.")
+@click.option(
+    "--seeds",
+    callback=_seeds_of,
+    help="Check generated programs instead: FIRST:END, or fresh:COUNT.",
+)
+@click.option("--with-written", is_flag=True, help="With --seeds, check the scenarios too.")
+@click.argument("command", nargs=-1)
+def check_command(
+    only: str, seeds: range | None, with_written: bool, command: tuple[str, ...]
+) -> None:
+    """Check the interpreter that COMMAND starts. The default is that of Python."""
+    written = [one for one in scenario.read_all() if only in one.name]
+    try:
+        if seeds is None:
+            _check(command, written)
+            return
+        for first in range(0, len(seeds) or 1, _SEEDS_AT_ONCE):
+            generated = generate(seeds[first : first + _SEEDS_AT_ONCE])
+            _check(command, [*written, *generated] if with_written and not first else generated)
+    except (Difference, OSError) as error:
+        raise click.ClickException(str(error)) from None
+
+
+def _check(command: tuple[str, ...], scenarios: list[scenario.Scenario]) -> None:
+    if not scenarios:
+        raise click.UsageError("no scenario is selected")
+    kills = check(command or PYTHON, scenarios)
+    records = sum(one.record_count for one in scenarios)
+    click.echo(f"passed: {len(scenarios)} scenarios, {records} records, {kills} kill points")
+
+
+@main.command("record")
+@click.argument("files", nargs=-1, type=click.Path(exists=True, dir_okay=False, path_type=Path))
+def record_command(files: tuple[Path, ...]) -> None:
+    """Rewrite FILES, or all scenarios, so that they expect what the Python SDK does."""
+    by_file = {path: scenario.read(path) for path in files or scenario.FOLDER.glob("*.json")}
+    record([Recording(one) for scenarios in by_file.values() for one in scenarios])
+    for path, scenarios in by_file.items():
+        scenario.write(path, scenarios)
+
+
+main(prog_name="python -m conformance")

@@ -1,0 +1,67 @@
+/** The SDK writes the journals that Python writes, and the suite notices if it does not. */
+
+import assert from "node:assert/strict";
+import { execFile } from "node:child_process";
+import { cpSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { type TestContext, test } from "node:test";
+import { fileURLToPath } from "node:url";
+import { FUSEE, ROOT, temporaryDirectory } from "./support.js";
+
+const PACKAGE = fileURLToPath(new URL("typescript/", ROOT));
+const INTERPRETER = "build/test/conformance";
+
+/** Runs the suite on the package in a folder, and returns its last words. */
+function check(folder: string, ...options: string[]): Promise<string> {
+  const interpreter = [process.execPath, join(folder, INTERPRETER, "main.js")];
+  const parameters = ["-m", "conformance", "check", ...options, "--", ...interpreter];
+  const settings = { cwd: ROOT, maxBuffer: 64 << 20 }; // The host logs each failed or held run.
+  return new Promise((resolve) => {
+    execFile(join(dirname(FUSEE), "python"), parameters, settings, (error, stdout, stderr) =>
+      resolve(error ? stderr.slice(stderr.lastIndexOf("\nError: ") + 1) : stdout),
+    );
+  });
+}
+
+/** Returns the folder of a copy of the built package, in which one text is replaced. */
+function plant(t: TestContext, file: string, right: RegExp, wrong: string): string {
+  const folder = temporaryDirectory(t);
+  for (const part of ["package.json", "dist", INTERPRETER]) {
+    cpSync(join(PACKAGE, part), join(folder, part), { recursive: true });
+  }
+  const path = join(folder, "dist", file);
+  const code = readFileSync(path, "utf8");
+  assert.match(code, right, "the SDK has changed, so plant this bug in its new code");
+  writeFileSync(path, code.replace(right, wrong));
+  return folder;
+}
+
+test("the scenarios and generated programs have their journals, also after each kill", async () => {
+  assert.match(await check(PACKAGE, "--seeds", "0:40", "--with-written"), /^passed: \d{3} scen/);
+});
+
+test("the suite catches a replay that draws new values", async (t) => {
+  const folder = plant(t, "workflow/execution.js", /this\.begin\.recorded\?\./, "undefined?.");
+
+  const words = await check(folder, "--only", "drawn values are the same");
+
+  assert.match(words, /after a kill at record \d+, record \d+ of @\/1 differs/);
+});
+
+test("the suite catches a shield that lets a cancellation through", async (t) => {
+  const shield = /\.run\(new Scope\(this\), /;
+  const folder = plant(t, "workflow/execution.js", shield, ".run(this.#scope(), ");
+
+  const words = await check(folder, "--only", "a shield finishes its steps");
+
+  assert.match(words, /differs\s+expected .*"Completed".*\s+found .*"undo"/);
+});
+
+test("the suite catches a repeated step that gets the input of the new code", async (t) => {
+  const recorded = /check\(step\.schema, value, /;
+  const folder = plant(t, "workflow/context.js", recorded, "check(step.schema, given, ");
+
+  const words = await check(folder, "--only", "a running step keeps its recorded input");
+
+  assert.match(words, /differs\s+expected .*"old".*\s+found .*"new"/);
+});

@@ -1,0 +1,105 @@
+/** Answers the requests of the conformance suite's runner. conformance/README.md defines them. */
+
+import { createInterface } from "node:readline";
+import { setTimeout as sleep } from "node:timers/promises";
+import { type AnyWorkflow, Engine, FuseeError, query, signal, update, workflow } from "fusee";
+import { Bug, Interpreter, namesOf, optionsOf } from "./interpreter.js";
+import { type Fields, finish, out, running, tokens } from "./steps.js";
+
+const workflows = new Map<string, AnyWorkflow>();
+let engine: Engine;
+
+async function open({ dir, code }: Fields): Promise<void> {
+  for (const key of new Set(Object.values<Fields>(code).flatMap(Object.keys))) {
+    const [name = "", version] = key.split("@");
+    const defined = workflow<unknown, unknown>(
+      name,
+      (ctx, input) => {
+        const program = code[ctx.id.split("-")[0] as string][key];
+        return new Interpreter(ctx, workflows).main(program, input);
+      },
+      { version, holdOn: [Bug] },
+    );
+    workflows.set(key, defined);
+  }
+  engine = await Engine.open({ dir, workflows: [...workflows.values()] });
+}
+
+async function start(request: Fields): Promise<void> {
+  const { id, input, value } = request;
+  const defined = workflows.get("main") as AnyWorkflow;
+  const options = optionsOf(request.options);
+  if (!request.signal) await engine.start(defined, id, input, options);
+  else
+    await engine.signalWithStart(
+      defined,
+      id,
+      input,
+      signal<unknown>(request.signal),
+      value,
+      options,
+    );
+}
+
+async function sendUpdate(request: Fields): Promise<unknown> {
+  const accepting = engine
+    .get(request.id)
+    .startUpdate(update<unknown, unknown>(request.name), request.value, {
+      updateId: request.update_id,
+    });
+  if (request.is_deferred) return null;
+  const accepted = await accepting;
+  return request.waits ? accepted.result() : null;
+}
+
+async function read({ id }: Fields): Promise<unknown> {
+  const items: unknown[] = [];
+  for await (const event of engine.get(id).read(out)) {
+    if (event.type === "item") items.push(event.value);
+  }
+  return items;
+}
+
+async function held({ id }: Fields): Promise<unknown> {
+  await answer({ call: "query", id, name: "state" }); // It loads a parked run.
+  for (; ; await sleep(10)) {
+    const info = await engine.get(id).describe();
+    if (info.held || info.closedAt)
+      return info.held && [info.held, info.heldText?.split(/\n| at /)[0]];
+  }
+}
+
+type Action = "cancel" | "terminate" | "pause" | "resume" | "retry";
+
+const calls: Record<string, (request: Fields) => unknown> = {
+  open,
+  start,
+  read,
+  held,
+  update: sendUpdate,
+  look: () => ({ running: Object.fromEntries(running), tokens: Object.fromEntries(tokens) }),
+  finish: ({ key }) => finish(key),
+  signal: async (it) => void (await engine.get(it.id).signal(signal<unknown>(it.signal), it.value)),
+  query: ({ id, name, value }) => engine.get(id).query(query<unknown, unknown>(name), value),
+  complete: ({ token, value }) => engine.complete(token, value),
+  fail: ({ token, message }) => engine.fail(token, message),
+  heartbeat: ({ token, details }) => engine.heartbeat(token, details),
+  control: async ({ id, action, reason }) => void (await engine.get(id)[action as Action](reason)),
+  reset: async ({ id, to }) => void (await engine.get(id).reset({ to, repeatEffects: true })),
+  result: ({ id }) => engine.get(id).result(),
+};
+
+async function answer(request: Fields): Promise<unknown> {
+  try {
+    return await (calls[request.call] as (request: Fields) => unknown)(request);
+  } catch (error) {
+    if (!(error instanceof FuseeError) || request.call === "open") throw error;
+    return { error: namesOf(error) };
+  }
+}
+
+for await (const line of createInterface(process.stdin)) {
+  const [number, request] = JSON.parse(line);
+  void answer(request).then((result) => console.log(JSON.stringify([number, result])));
+}
+process.exit(); // The runner has ended, and some steps would wait for it for ever.
