@@ -305,7 +305,10 @@ def _is_open_here(path: Path) -> bool:
 
 def _only_names(fd: int) -> bool:
     """Whether `fd` is an `O_PATH` descriptor, which cannot read or lock and is not SQLite's."""
-    return sys.platform == "linux" and bool(fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_PATH)
+    # Some builds of Python for Linux lack the flag.
+    return sys.platform == "linux" and bool(
+        fcntl.fcntl(fd, fcntl.F_GETFL) & getattr(os, "O_PATH", 0)
+    )
 
 
 def _connect(name: str) -> Connection:

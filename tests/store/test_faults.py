@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import sqlite3
+import sys
+from contextlib import closing
 from typing import Any
 
 import pytest
 
 from fusee.record.attributes import Attribute, AttributeKind
+from fusee.store.location import FileLocation
 from fusee.store.validation import open_database
 from fusee.testing.world.store_disk import StoreDisk
 from sim.store.run_log import GROUP_ID, RunLog
@@ -90,3 +93,12 @@ def test_a_fault_at_any_statement_leaves_the_store_as_it_was(
         statement += 1
 
     assert statement > 20, "the story is shorter than it was"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has O_PATH")
+def test_a_wal_in_use_is_not_renewed_on_a_python_without_o_path(tmp_path, monkeypatch):
+    monkeypatch.delattr("os.O_PATH", raising=False)
+    database = open_database(FileLocation(tmp_path), GROUP_ID, base_op=0)
+
+    with closing(database), pytest.raises(OSError, match="another connection in this process"):
+        FileLocation(tmp_path).renew_wal()
