@@ -72,6 +72,7 @@ def resume() -> str:
     if step.details is not None:
         return f"attempt {step.attempt} resumed at {step.details}"
     step.heartbeat(5)
+    begun.put(step.key)
     while not step.closing:
         time.sleep(0.001)
     return "half of it"
@@ -249,8 +250,9 @@ def test_a_closing_step_worker_gives_its_attempt_back_and_the_next_resumes_it():
         run = engine.start(resuming, "a")
         wait_until(lambda: [op.waits_for_pool for op in run.describe().pending] == [True])
         with working(client.port):
-            wait_until(lambda: not run.describe().pending[0].waits_for_pool)
-            assert run.describe().pending[0].pool == "shop"
+            assert begun.get() == "a/1/1"  # An attempt that has not begun has no details.
+            (op,) = run.describe().pending
+            assert (op.pool, op.waits_for_pool) == ("shop", False)
         with working(client.port):
             assert run.result() == "attempt 1 resumed at 5"
 
