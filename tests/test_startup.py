@@ -206,8 +206,10 @@ def test_a_run_and_closing_import_nothing(first_run):
 
 
 def test_an_open_engine_has_freed_the_buffer_of_recovery(tmp_path):
+    largest_when_new, _ = map(int, lines_of(BUFFERS, tmp_path / "d"))
     largest, largest_kept = map(int, lines_of(BUFFERS, tmp_path / "d"))
 
+    assert largest_when_new <= 256 * KIB
     assert largest_kept <= 256 * KIB < largest
 
 

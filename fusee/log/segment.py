@@ -51,6 +51,7 @@ _NUMBER_DIGITS: Final = 12
 _SEGMENT: Final = "segment-"
 _SPARE: Final = "spare-"
 _CHUNK_BYTES: Final = 1 * MIB
+_FIRST_PIECE_BYTES: Final = MIB // 4
 
 assert _HEADER_SIZE + HASH_SIZE <= 512, "a header must land whole or not at all"
 
@@ -103,6 +104,15 @@ class SegmentHeader(msgspec.Struct, frozen=True, gc=False):
     def file(self) -> str:
         """The name of the file."""
         return segment_name(self.number)
+
+    def piece_bytes(self, usual_bytes: int) -> int:
+        """Return how much of the file to fill or scan at once.
+
+        A process that opens a small log has just started, and pays a page fault for each page of a
+        buffer. So the first segment has smaller pieces.
+        """
+        is_small = self.number == 1 and self.size_bytes <= SEGMENT_SIZE_FIRST
+        return min(usual_bytes, _FIRST_PIECE_BYTES) if is_small else usual_bytes
 
 
 def segment_name(number: int) -> str:
@@ -220,8 +230,9 @@ def fill(header: SegmentHeader) -> Iterator[memoryview]:
     here is newer than the unit it overwrites.
     """
     base = tag_base(header.first_seq - 1, header.file_key)
-    for start in range(0, header.size_bytes, _CHUNK_BYTES):
-        chunk = bytearray(min(_CHUNK_BYTES, header.size_bytes - start))
+    chunk_bytes = header.piece_bytes(_CHUNK_BYTES)
+    for start in range(0, header.size_bytes, chunk_bytes):
+        chunk = bytearray(min(chunk_bytes, header.size_bytes - start))
         tag_units(chunk, start, base)
         if start == 0:
             chunk[:DATA_START] = encode_header(header)

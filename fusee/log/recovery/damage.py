@@ -27,7 +27,7 @@ from fusee.log.frame import (
     split_units,
 )
 from fusee.log.recovery.log_end import EndClass, LogPosition
-from fusee.log.recovery.read_window import READ_BYTES, ReadWindow
+from fusee.log.recovery.read_window import ReadWindow
 from fusee.log.segment import DATA_START
 from fusee.log.superblock import BatchId, SuperblockFault, SuperblockRefused
 from fusee.log.tags import (
@@ -256,7 +256,7 @@ def later_envelopes(
         window = ReadWindow(read, header)
         expected_seq = _expected_seq(window, chain)
         while offset < header.size_bytes and left_bytes > 0:
-            size = min(READ_BYTES, header.size_bytes - offset, left_bytes)
+            size = min(window.piece_bytes, header.size_bytes - offset, left_bytes)
             data = window.get(offset, size)
             for start in range(0, size, BLOCK_SIZE):
                 tag = UNIT_TAG.unpack_from(data, start + UNIT_CONTENT)[0]

@@ -36,14 +36,14 @@ class ReadWindow:
     """A buffered piece of one segment, which moves as the scan requests other blocks."""
 
     def __init__(
-        self, read: ReadFunction, header: SegmentHeader, piece_bytes: int = READ_BYTES
+        self, read: ReadFunction, header: SegmentHeader, piece_bytes: int | None = None
     ) -> None:
         self.header = header
         self.file = header.file
         self.file_key = header.file_key
         self.size_bytes = header.size_bytes
         self._read = read
-        self._piece_bytes = piece_bytes
+        self.piece_bytes = piece_bytes or header.piece_bytes(READ_BYTES)
         self._start = 0
         self._view = memoryview(b"")
 
@@ -51,7 +51,7 @@ class ReadWindow:
         """Return `size` bytes at `offset`, both whole blocks within the segment."""
         start = offset - self._start
         if start < 0 or start + size > len(self._view):
-            self._load(offset, max(size, self._piece_bytes))
+            self._load(offset, max(size, self.piece_bytes))
             start = 0
         return self._view[start : start + size]
 
