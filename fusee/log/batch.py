@@ -270,8 +270,8 @@ def sections(batch: Batch) -> list[tuple[int, memoryview]]:
     return found
 
 
-def joined_sections(batches: Iterable[Batch]) -> tuple[list[tuple[int, ...]], bytes]:
-    """Return the shards of each batch, in ascending order, and all their sections concatenated.
+def shards_and_contents(batches: Iterable[Batch]) -> tuple[list[tuple[int, ...]], list[memoryview]]:
+    """Return the shards of each batch, in ascending order, and views of all their sections.
 
     A batch that is not of kind DATA counts as empty.
     """
@@ -283,4 +283,4 @@ def joined_sections(batches: Iterable[Batch]) -> tuple[list[tuple[int, ...]], by
         shards.append(table.unpack_from(batch.data, HEADER_SIZE)[::2])
         if count:
             contents.append(memoryview(batch.data)[HEADER_SIZE + table.size :])
-    return shards, b"".join(contents)
+    return shards, contents

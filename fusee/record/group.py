@@ -154,9 +154,9 @@ def decode_section(data: bytes | memoryview) -> list[Group]:
     return _decode_section(data)
 
 
-def decode_sections(count: int, joined: bytes | memoryview) -> list[list[Group]]:
-    """Decode `count` concatenated sections in one call."""
-    return _decode_sections(b"".join((_ARRAY32, count.to_bytes(4, "big"), joined)))
+def decode_sections(count: int, contents: Sequence[memoryview]) -> list[list[Group]]:
+    """Decode, in one call, the `count` sections that follow each other in `contents`."""
+    return _decode_sections(b"".join([_array_head(_ARRAY32, count), *contents]))
 
 
 def decode_journal(data: bytes | memoryview) -> list[list[StoredRecord]]:

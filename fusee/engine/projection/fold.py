@@ -21,7 +21,7 @@ import msgspec
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import KIB
-from fusee.log.batch import Batch, joined_sections
+from fusee.log.batch import Batch, shards_and_contents
 from fusee.record.attributes import (
     PARENT,
     Attribute,
@@ -205,8 +205,8 @@ class Fold:
     def _add_piece(self, batches: Sequence[Batch]) -> None:
         """Sort the groups of some batches, which are decoded together, by run."""
         op, previous = self.state.applied_op, self.state.applied_hash
-        shards, joined = joined_sections(batches)
-        sections = iter(decode_sections(sum(map(len, shards)), joined))
+        shards, contents = shards_and_contents(batches)
+        sections = iter(decode_sections(sum(map(len, shards)), contents))
         groups, group_count = self._groups, 0
         began: list[_Start] = []
         for batch, shards_of_batch in zip(batches, shards, strict=True):

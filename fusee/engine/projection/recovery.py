@@ -13,7 +13,7 @@ import msgspec
 from fusee.base.checksum import NO_HASH
 from fusee.base.errors import DirectoryRefused
 from fusee.engine.run_table import DamagedTable, RunTable
-from fusee.log.batch import DATA, joined_sections
+from fusee.log.batch import DATA, shards_and_contents
 from fusee.record.group import (
     CLOSES,
     DELETES,
@@ -64,9 +64,9 @@ class Recovery:
         before, self.op = self.op, batch.op
         if batch.kind != DATA:
             return  # A batch of the replication protocol has no records.
-        (shards,), joined = joined_sections((batch,))
+        (shards,), contents = shards_and_contents((batch,))
         try:
-            self.apply_groups(chain.from_iterable(decode_sections(len(shards), joined)))
+            self.apply_groups(chain.from_iterable(decode_sections(len(shards), contents)))
         except msgspec.ValidationError as error:
             self.op = before  # Else the run store would get it.
             raise DirectoryRefused(

@@ -26,8 +26,9 @@ class ReadAhead:
         self._read = read
         self._pool = ThreadPoolExecutor(1, "fusee-read")
         self._file = ""
-        self._start = 0
-        self._buffer = b""
+        self._start = self._end = 0
+        self._pieces: list[bytes] = []
+        """The bytes from `_start` to `_end`. Joining them would copy the whole log twice more."""
         self._prefetched: Future[bytes] | None = None
 
     def __enter__(self) -> Self:
@@ -44,29 +45,38 @@ class ReadAhead:
             if offset + size <= self._end:
                 if self._prefetched is None:
                     self._prefetch()
-                return self._buffer[offset - self._start : offset - self._start + size]
+                return self._copy(offset, size)
         self._wait()
         data = self._read(file, offset, size)
         if size >= _SMALL_BYTES:
-            self._file, self._start, self._buffer = file, offset, data
+            self._file, self._pieces = file, [data]
+            self._start, self._end = offset, offset + len(data)
             self._prefetched = None
             if len(data) == size:
                 self._prefetch()
         return data
 
-    @property
-    def _end(self) -> int:
-        return self._start + len(self._buffer)
+    def _copy(self, offset: int, size: int) -> bytes:
+        """Return bytes that lie between `_start` and `_end`."""
+        parts: list[memoryview] = []
+        start = self._start
+        for piece in self._pieces:
+            parts.append(memoryview(piece)[max(0, offset - start) : max(0, offset + size - start)])
+            start += len(piece)
+        return b"".join(parts)
 
     def _prefetch(self) -> None:
         self._prefetched = self._pool.submit(self._read, self._file, self._end, READ_BYTES)
 
     def _append_prefetched(self, offset: int) -> None:
-        """Add the prefetched data, if it was read, and drop the buffer before `offset`."""
+        """Add the prefetched data, if it was read, and drop the pieces before `offset`."""
         prefetched = self._prefetched
         if prefetched is not None and prefetched.exception() is None:
-            self._buffer = self._buffer[offset - self._start :] + prefetched.result()
-            self._start, self._prefetched = offset, None
+            while self._pieces and self._start + len(self._pieces[0]) <= offset:
+                self._start += len(self._pieces.pop(0))
+            self._pieces.append(prefetched.result())
+            self._end += len(self._pieces[-1])
+            self._prefetched = None
 
     def _wait(self) -> None:
         """Wait for the prefetch to end, because a device allows one reader at a time."""
