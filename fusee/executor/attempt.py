@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping
 
     from fusee.engine.step_task import StepTask
+    from fusee.executor.eager_task import CallbackTask
     from fusee.record.encryption.cipher import Cipher
     from fusee.sdk.step import StepSpec
 
@@ -122,7 +123,7 @@ class AttemptHost(Protocol):
 class Attempt(ObservedStep):
     """The executor's state of one `StepTask`, and what `current_step()` returns to its function."""
 
-    asyncio_task: asyncio.Task[None] | None = None
+    asyncio_task: asyncio.Task[None] | CallbackTask | None = None
     """Set once an async function has suspended."""
     has_beaten = False
     """Whether a heartbeat has come since the monitor last looked."""

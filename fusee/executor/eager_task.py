@@ -104,5 +104,51 @@ class EagerTask:
                 return
 
 
+class CallbackTask:
+    """Stands for the task of a coroutine that awaits nothing but this object.
+
+    Its owner resumes the coroutine with a call, which saves a task and two iterations of the loop.
+    A cancellation raises nothing in the coroutine: it calls `on_cancel`.
+    """
+
+    __slots__ = ("_cancellations", "_on_cancel", "_suspended")
+
+    def __init__(self, on_cancel: Callable[[], None]) -> None:
+        self._on_cancel = on_cancel
+        self._cancellations = 0
+        self._suspended: tuple[Coroutine[Any, Any, Any], Context, OnEnd] | None = None
+
+    def __await__(self) -> Generator[CallbackTask, None, None]:
+        yield self
+
+    def carry(self, coroutine: Coroutine[Any, Any, Any], context: Context, on_end: OnEnd) -> None:
+        """Keep a coroutine that has just suspended on this object."""
+        self._suspended = coroutine, context, on_end
+
+    def resume(self) -> None:
+        """Run the coroutine until it ends or awaits this object again."""
+        assert self._suspended is not None, "only a suspended coroutine resumes"
+        (coroutine, context, on_end), self._suspended = self._suspended, None
+        try:
+            awaited = context.run(coroutine.send, None)
+        except StopIteration as done:
+            on_end(done.value, None)
+        except BaseException as ended:
+            on_end(None, ended)
+        else:
+            assert awaited is self, "the coroutine awaits nothing else"
+            self._suspended = coroutine, context, on_end
+
+    def cancel(self) -> None:
+        """Pass on a cancellation, unless the coroutine has ended."""
+        if self._suspended is not None:
+            self._cancellations += 1
+            self._on_cancel()
+
+    def cancelling(self) -> int:
+        """Return the number of cancellations, as a task does."""
+        return self._cancellations
+
+
 RESUME_CODE = EagerTask._drive.__code__  # pyright: ignore[reportPrivateUsage]
 """A frame with this code has the running coroutine's variables in its local `context`."""

@@ -43,7 +43,7 @@ from fusee.engine.heartbeats import record_details
 from fusee.engine.ops.step import fail_attempt, finish_attempt
 from fusee.engine.program import OpResult
 from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
-from fusee.executor.eager_task import EagerTask, enter, leave
+from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
 from fusee.executor.heartbeats import HeartbeatMonitor
 from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.limiter import Limiter
@@ -587,14 +587,19 @@ class StepRunner:
 
     def _waits(self, attempt: Attempt, coroutine: Any, awaited: Any, variables: VarContext) -> None:
         """Turn a function that has suspended into a task."""
-        shell, self._shell = self._shell, EagerTask(self._loop)
         self._async_running += 1
         self._attempts[attempt.task] = attempt
-        attempt.asyncio_task = shell.task
         # `cancel` cannot find an attempt before it suspends, and the function may end its own run.
         if attempt.task.cancel_requested:
             attempt.is_stop_requested = attempt.task.was_interrupted = True
-        shell.carry(coroutine, awaited, variables, functools.partial(self._async_done, attempt))
+        on_end = functools.partial(self._async_done, attempt)
+        if type(awaited) is CallbackTask:
+            attempt.asyncio_task = awaited
+            awaited.carry(coroutine, variables, on_end)
+            return
+        shell, self._shell = self._shell, EagerTask(self._loop)
+        attempt.asyncio_task = shell.task
+        shell.carry(coroutine, awaited, variables, on_end)
 
     def _async_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
         self._async_running -= 1
