@@ -152,7 +152,7 @@ async def _measure(burst: RunBurst, servers: Servers, window_s: float, size: int
     flushes = usage.disk_flushes(servers.directory) - flushes
     gaps_us = [(after - before) * 1e6 for one in chains for before, after in pairwise(one.stamps)]
     chain = Chain(gaps_us, flushes / sum(one.steps for one in chains))
-    await repeat(burst, size, BURST_STEPS, window_s)  # This also opens all connections.
+    await repeat(burst, size // 5, BURST_STEPS, window_s)  # A warm-up, which opens connections.
     bursts = await repeat(burst, size, BURST_STEPS, window_s)
     return Speed({}, chain, sum(one.steps for one in bursts) / sum(one.seconds for one in bursts))
 
