@@ -40,6 +40,10 @@ class OpResult(msgspec.Struct, gc=False):
     """
 
 
+RELOAD = "reload"
+"""As `RunOutcome.hold`: the turn is discarded as for a hold, but the run is replayed at once."""
+
+
 class RunOutcome(msgspec.Struct, frozen=True):
     """How the code of a run ended."""
 

@@ -28,14 +28,14 @@ from fusee.engine.core import WARNING
 from fusee.engine.encryption import no_key_hold, unreadable_hold
 from fusee.engine.finishing import note_stage, report_unread
 from fusee.engine.inbox import release_weight
-from fusee.engine.lifecycle import hold, hold_for, unload
+from fusee.engine.lifecycle import hold, hold_for, reload, unload
 from fusee.engine.next_start import begin_next_run
 from fusee.engine.ops import HANDLERS, continue_as_new, update
 from fusee.engine.ops.message import append_with_messages
 from fusee.engine.ops.step import release_attempt
 from fusee.engine.ops.wait import offer_next, signal_before, signal_for_turn
 from fusee.engine.outbox.links import has_unsent, leaves_messages, links_of
-from fusee.engine.program import UNDECODED, OpResult
+from fusee.engine.program import RELOAD, UNDECODED, OpResult
 from fusee.engine.residency.crash_loop import hang_hold
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import Hold, RunControl, RunState, Signals, records_of
@@ -262,7 +262,7 @@ def _after_turn(core: Core, run: RunState, program: Program) -> None:
     ending = program.ending
     if ending is not None and run.closed_status is None:
         if ending.hold:
-            hold(core, run, Hold(ending.hold, f"run {run.key} is held: the code {ending.text}"))
+            _hold_or_reload(core, run, ending)
             return
         may_close = not program.pending or _may_close(core, run, program)
         # A run delivers its outbox before it closes; `close_if_ended` follows then (OB-3).
@@ -270,6 +270,13 @@ def _after_turn(core: Core, run: RunState, program: Program) -> None:
             close(core, run, program)
             return
     _record_turn(core, run, program)
+
+
+def _hold_or_reload(core: Core, run: RunState, ending: RunOutcome) -> None:
+    if ending.hold == RELOAD:
+        reload(core, run)
+    else:
+        hold(core, run, Hold(ending.hold, f"run {run.key} is held: the code {ending.text}"))
 
 
 def close_if_ended(core: Core, run: RunState, program: Program) -> None:

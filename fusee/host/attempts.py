@@ -10,6 +10,7 @@ import asyncio
 import time
 from collections import deque
 from contextvars import ContextVar
+from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, cast
 
@@ -20,6 +21,7 @@ from fusee.base.errors import FuseeError, RetryAfter
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
 from fusee.executor.attempt import MayNotAct
+from fusee.executor.eager_task import CallbackTask
 from fusee.host.values import ABSENT, error_of, exception_of, raw_of, value_of
 from fusee.record.codec.payload import codec_for
 from fusee.sdk.current import CURRENT, encode_details
@@ -27,6 +29,7 @@ from fusee.sdk.current import CURRENT, encode_details
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
     from fusee.host.messages import Finish, Heartbeat, Write
     from fusee.host.pipe import Pipe
@@ -64,12 +67,12 @@ async def hosted_start(completion: Any) -> None:
 class _Running:
     """An attempt that the program has got."""
 
-    def __init__(self, attempt: Attempt) -> None:
+    def __init__(self, attempt: Attempt, task: CallbackTask) -> None:
         self.attempt = attempt
+        self.task = task
         self.finish: Finish | None = None
         self.refusal: FuseeError | None = None
         """Why a heartbeat was refused. It fails the attempt, as it would in Python."""
-        self.wakeup: asyncio.Future[None] | None = None
         self.answers: deque[dict[str, Any]] = deque()
         """The answers to its writes that wait for room."""
         self.answering: asyncio.Task[None] | None = None
@@ -80,6 +83,8 @@ class Attempts:
 
     runtime_of: Callable[[], Runtime]
     """Set before the first attempt."""
+    offer_turn: Callable[[int, int, StepTask], int | None]
+    """See `Runs.offer_turn`. Set before the first attempt."""
 
     def __init__(self, pipe: Pipe, clock_ms: float) -> None:
         self._pipe = pipe
@@ -94,13 +99,14 @@ class Attempts:
         message = self._message(attempt, run, operation, given)
         runtime = self.runtime_of()
         log, clock = runtime.core.log, runtime.environment.clock
+        task = CallbackTask(partial(self._tell, "stop", message))
         while True:
             if log.may_act_until_ns < FOREVER_NS:
                 left_ms = (log.may_act_until_ns - clock.monotonic_ns()) / 1e6
                 if left_ms <= 0:
                     raise MayNotAct
                 message["until"] = time.monotonic() * 1e3 + self._offset_ms + left_ms
-            finish = await self._finish_of(attempt, message)
+            finish = await self._finish_of(_Running(attempt, task), message)
             if finish.stopped or (finish.expired and attempt.is_stop_requested):
                 attempt.saw_stop = attempt.is_stop_requested or attempt.is_closing
                 raise asyncio.CancelledError
@@ -122,6 +128,8 @@ class Attempts:
         }
         if given is not ABSENT:
             message["input"] = raw_of(given)
+        if (now_us := self.offer_turn(run, operation, task)) is not None:
+            message["early"] = now_us
         if task.details:
             message["details"] = Raw(task.details)
         if task.timeout_s:
@@ -132,23 +140,22 @@ class Attempts:
             message["trace"] = trace
         return message
 
-    async def _finish_of(self, attempt: Attempt, message: dict[str, Any]) -> Finish:
-        send, token = self._pipe.send, next(self._tokens)
-        running = self._running[token] = _Running(attempt)
-        waiters = attempt._closing_waiters()  # pyright: ignore[reportPrivateUsage]
-        waiters.append(lambda: send({"type": "closing", "token": token}))
-        message["token"] = token
-        send(message)
+    def _tell(self, news: str, message: dict[str, Any]) -> None:
+        self._pipe.send({"type": news, "token": message["token"]})
+
+    async def _finish_of(self, running: _Running, message: dict[str, Any]) -> Finish:
+        token = message["token"] = next(self._tokens)
+        # Others would share its write, but a lone attempt has nothing to wait for.
+        (self._pipe.send if self._running else self._pipe.send_now)(message)
+        self._running[token] = running
+        waiters = running.attempt._closing_waiters()  # pyright: ignore[reportPrivateUsage]
+        waiters.append(partial(self._tell, "closing", message))
         try:
-            while running.finish is None:
-                running.wakeup = self._pipe.loop.create_future()
-                try:
-                    await running.wakeup
-                except asyncio.CancelledError:
-                    send({"type": "stop", "token": token})
+            await running.task
         finally:
             del self._running[token]
             waiters.pop()
+        assert running.finish is not None, "only the end resumes the proxy"
         if running.refusal is not None:
             raise running.refusal
         return running.finish
@@ -156,11 +163,10 @@ class Attempts:
     def finish(self, message: Finish) -> None:
         """Take the end of an attempt."""
         running = self._running.get(message.token)
-        if running is None or running.finish is not None:
+        if running is None:
             self._pipe.refuse(f"the end of attempt {message.token}, which is not running")
         running.finish = message
-        if running.wakeup is not None and not running.wakeup.done():
-            running.wakeup.set_result(None)
+        running.task.resume()
 
     def heartbeat(self, message: Heartbeat) -> None:
         """Take a heartbeat. One that comes after its attempt's end means nothing."""
@@ -176,7 +182,7 @@ class Attempts:
         """Take an item of a stream, and answer once its step may write more."""
         answer: dict[str, Any] = {"type": "written", "token": message.token}
         running = self._running.get(message.token)
-        if running is None or running.finish is not None:
+        if running is None:
             answer["error"] = {"type": "StepCancelled", "message": "the attempt has ended"}
             self._pipe.send(answer)
             return

@@ -1,24 +1,41 @@
-"""Find the turns that the engine is certain to take next, so that the program gets them at once.
+"""Find the turns that the program can take before the engine gets to them.
 
-The engine takes one turn at a time, and each would cost a round trip. The proxy therefore sends the
-next turns of other ready runs with its own, and each finds its answer when the engine gets to it.
-The program cannot take a turn back, so nothing may come between: a run with handlers is left out,
-because a signal, an update or a query could.
+The engine takes one turn at a time, and each would cost a round trip. Two things save it:
+
+- An attempt offers the program an *early turn*: as soon as the function has returned, the program
+  gives the value to the run's code, and sends the commands together with the attempt's end.
+- The proxy sends the next turns of other ready runs together with its own.
+
+The program cannot take a turn back. If something else comes first, such as a cancellation, the run
+is therefore replayed. A run with handlers is left out, because its messages would often do that.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.limits import JOURNAL_BYTES_ENOUGH
+from fusee.base.limits import JOURNAL_BYTES_ENOUGH, PAYLOAD_BYTES_MAX
 from fusee.engine.program import OpResult
 from fusee.record.kinds import OpKind, Outcome
 
 if TYPE_CHECKING:
+    from fusee.engine.step_task import StepTask
     from fusee.record.kinds import Completed
     from fusee.sdk.activation import Activation
 
 RUNS_AHEAD_MAX = 32
+
+
+def awaits_only(activation: Activation, task: StepTask) -> bool:
+    """Return whether an attempt's value would give a run without handlers an ordinary next turn."""
+    machine, op = activation.machine, activation.pending.get(task.position)
+    if op is None or op.kind is not OpKind.STEP or op.cancel_requested:
+        return False
+    if len(activation.pending) > 1 or activation.run_state.inbox or machine.history is not None:
+        return False
+    if task.timeout_s or task.call.heartbeat_s:
+        return False  # The next attempt could begin before this one ends.
+    return not machine.has_enough and machine.size_bytes + PAYLOAD_BYTES_MAX < JOURNAL_BYTES_ENOUGH
 
 
 def next_step_result(activation: Activation) -> OpResult | Completed | None:

@@ -345,6 +345,7 @@ class Commands(Message, tag="commands"):
 
     run: int
     commands: list[AnyCommand] = []
+    early: bool = False
     hold: str = ""
 
 

@@ -56,6 +56,8 @@ class Pipe:
         self._messages: deque[AnyMessage] = deque()
         self._asked: deque[tuple[int, list[Commands]]] = deque()
         """For each turn without an answer: its run, and the place for the answer."""
+        self.offered: dict[int, list[Commands]] = {}
+        """For each run that may take its next turn early: the place for the answer."""
         self._unsent = bytearray()
         self._has_room = asyncio.Event()
         self._is_scheduled = self._awaits_room = False
@@ -71,6 +73,13 @@ class Pipe:
         """Send a message, in one write with all others of this iteration of the loop."""
         self._add(message)
         self._schedule()
+
+    def send_now(self, message: object) -> None:
+        """Send a message without waiting for the end of this iteration."""
+        self._add(message)
+        self._write()
+        if self._unsent:
+            self._schedule()
 
     def _add(self, message: object) -> None:
         self._unsent += _encode(message).replace(b"\n", b" ")  # A payload may have white space.
@@ -189,6 +198,9 @@ class Pipe:
                 self.refuse(f"a malformed message ({error})")
             if type(message) is not Commands:
                 self._messages.append(message)
+            elif message.early:
+                if (place := self.offered.pop(message.run, None)) is not None:
+                    place.append(message)  # Otherwise the run has been evicted meanwhile.
             elif self._asked and self._asked[0][0] == message.run:
                 self._asked.popleft()[1].append(message)
             else:

@@ -18,11 +18,11 @@ from msgspec import Raw
 
 from fusee.base.errors import FuseeError, ReadOnlyViolation, Reject
 from fusee.engine.lifecycle import hold
-from fusee.engine.program import RunOutcome
+from fusee.engine.program import RELOAD, RunOutcome
 from fusee.engine.run_state import Hold
 from fusee.host import messages
 from fusee.host.attempts import Closures
-from fusee.host.look_ahead import RUNS_AHEAD_MAX, next_step_result
+from fusee.host.look_ahead import RUNS_AHEAD_MAX, awaits_only, next_step_result
 from fusee.host.operations import Operations
 from fusee.host.recorded import TurnPatches, record_draw, recorded_draws
 from fusee.host.values import (
@@ -44,6 +44,7 @@ if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
 
     from fusee.engine.core import Core
+    from fusee.engine.step_task import StepTask
     from fusee.host.attempts import Attempts
     from fusee.host.pipe import Pipe
     from fusee.sdk.context import Context
@@ -71,6 +72,12 @@ class Runs:
         self.numbers = count(1)
         self.loaded: dict[int, HostedRun] = {}
         self.by_program: dict[object, HostedRun] = {}
+        attempts.offer_turn = self.offer_turn
+
+    def offer_turn(self, run: int, operation: int, task: StepTask) -> int | None:
+        """Offer an early turn for the value of an attempt, and return the time; or return None."""
+        hosted = self.loaded.get(run)
+        return None if hosted is None else hosted.offer_turn(operation, task)
 
     def hold_stray(self, core: Core, message: messages.Stray) -> None:
         """Hold a run whose code has called its context outside a turn (J-7)."""
@@ -112,7 +119,9 @@ class HostedRun:
         self._ids: dict[int, int] = {}
         """The IDs of the pending operations, by position."""
         self._ahead: tuple[int, list[messages.Commands]] | None = None
-        """The operation whose result the program has got early, and the place of its answer."""
+        """The operation whose result the program has got ahead, and the place of its answer."""
+        self._offer: tuple[int, list[messages.Commands]] | None = None
+        """The same for the offer of an early turn. The place stays empty unless it is taken."""
         self._has_handlers = False
         loader: Any = activation.services
         self._core: Core = loader._core_of()
@@ -132,6 +141,7 @@ class HostedRun:
     def close(self) -> None:
         """Have the program drop the code, as soon as no attempt can need its functions."""
         del self._runs.loaded[self._number], self._runs.by_program[self.activation]
+        self._pipe.offered.pop(self._number, None)
         self.activation.machine.locate = str
         evict = {"type": "evict", "run": self._number}
         if self.activation.run_state.in_flight:
@@ -247,19 +257,26 @@ class HostedRun:
     # ------------------------------------------------------------ turns
 
     def _exchange(self, event: Event) -> list[messages.AnyCommand]:
-        ahead, self._ahead = self._ahead, None
+        ahead, offer = self._ahead, self._offer
+        self._ahead = self._offer = None
+        if offer is not None and offer[1]:
+            ahead = offer
         if ahead is None:
             place = self._ask(event)
             for run in islice(self._core.ready, RUNS_AHEAD_MAX):
                 other = self._runs.by_program.get(run.program)
                 if other is not None and other is not self:
                     other.ask_ahead()
-        elif event["type"] == "result" and event["id"] == ahead[0] and "value" in event:
-            place = ahead[1]
+            answer = self._answer(place)
+            is_in_order = offer is None or not offer[1]  # An early turn may have crossed this one.
         else:
-            self._hold("has got", "an outcome out of turn; `fusee runs retry` continues it")
+            answer = self._answer(ahead[1])
+            is_in_order = event["type"] == "result" and event["id"] == ahead[0] and "value" in event
+        self._pipe.offered.pop(self._number, None)
+        if not is_in_order:
+            called = CodeAction("has got", "an outcome out of turn")
+            self.activation.ending = RunOutcome(Status.FAILED, b"", called, hold=RELOAD)
             return []
-        answer = self._answer(place)
         if answer.hold:
             self._site = ""
             self._hold("has made", answer.hold)
@@ -292,9 +309,23 @@ class HostedRun:
             turn["should_continue"] = True
         return self._pipe.ask(self._number, turn)
 
+    def offer_turn(self, operation: int, task: StepTask) -> int | None:
+        """See `Runs.offer_turn`."""
+        activation = self.activation
+        if self._offer is not None and self._offer[1]:
+            self._offer = 0, self._offer[1]  # The code has got the value of a dropped attempt.
+            return None
+        if self._has_handlers or not awaits_only(activation, task):
+            return None
+        if self._patches.applied(activation) is not None:
+            return None
+        place = self._pipe.offered[self._number] = []
+        self._offer = operation, place
+        return max(self._core.log.now_us(), activation.machine.now_us)
+
     def ask_ahead(self) -> None:
         """Send the run's next turn now, if it is certain."""
-        if self._ahead is not None or self._has_handlers:
+        if self._ahead is not None or self._has_handlers or (self._offer and self._offer[1]):
             return
         result = next_step_result(self.activation)
         if result is not None and (operation := self._ids.get(result.position)) is not None:

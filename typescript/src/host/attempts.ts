@@ -4,7 +4,7 @@ import { type Deferred, deferred } from "../deferred.js";
 import { errorOf, failureOf } from "../failures.js";
 import { durationOf } from "../options.js";
 import { Attempt, type Outcome } from "../steps/attempt.js";
-import { decode, encode } from "../values.js";
+import { decode, encode, type Json } from "../values.js";
 import type { StepCode } from "../workflow/execution.js";
 import type { AttemptMessage, AttemptNews, Outgoing } from "./protocol.js";
 
@@ -13,6 +13,12 @@ interface Running {
   /** The writes that the host has not answered, oldest first. */
   writes: Deferred<void>[];
 }
+
+/** Gives a step's value to its run, and then calls `finish`. `now` is the time of that turn. */
+export type TakeEarly = (value: Json, now: number, finish: () => void) => void;
+
+/** A longer step gains nothing from an early turn, and this clock may have left the engine's. */
+const EARLY_MS_MAX = 100;
 
 export class Attempts {
   readonly #send: (message: Outgoing) => void;
@@ -23,8 +29,8 @@ export class Attempts {
     this.#send = send;
   }
 
-  async run(message: AttemptMessage, code: StepCode | undefined): Promise<void> {
-    const { token, until } = message;
+  async run(message: AttemptMessage, code: StepCode | undefined, take: TakeEarly): Promise<void> {
+    const { token, until, early } = message;
     const clock = performance.now();
     // After `until`, another engine may own the run, so the function must not begin here.
     if (!code || (typeof until === "number" && clock >= until)) {
@@ -54,12 +60,18 @@ export class Attempts {
     this.#running.delete(token);
     if (attempt.newestDetails !== undefined) this.#heartbeat(token, attempt.newestDetails);
     const partial = attempt.hasSeenClosing || undefined;
-    try {
-      this.#send({ type: "finish", token, partial, ...fieldsOf(outcome) });
-    } catch (error) {
-      // Another attempt would have the same result, which cannot be stored.
-      this.#send({ type: "finish", token, partial, error: failureOf(error), non_retryable: true });
-    }
+    const fields = fieldsOf(outcome);
+    const finish = () => {
+      try {
+        this.#send({ type: "finish", token, partial, ...fields });
+      } catch (error) {
+        this.#send({ type: "finish", token, partial, ...refusalOf(error) });
+      }
+    };
+    const tookMs = performance.now() - clock;
+    const isUndisturbed = !attempt.isStopped && !attempt.isClosing && tookMs < EARLY_MS_MAX;
+    if (early === undefined || fields.value === undefined || !isUndisturbed) finish();
+    else take(fields.value, early + Math.floor(tookMs * 1000), finish);
   }
 
   #heartbeat(token: number, details: unknown): void {
@@ -90,10 +102,19 @@ export class Attempts {
   }
 }
 
-function fieldsOf(outcome: Outcome): object {
-  if ("value" in outcome) return { value: encode(outcome.value, "result") };
-  if (outcome.hasGivenUp) return { stopped: true, partial: undefined };
-  const { thrown, nonRetryable, retryAfter } = outcome;
-  const delay = retryAfter === undefined ? undefined : durationOf(retryAfter, "RetryAfter");
-  return { error: failureOf(thrown), non_retryable: nonRetryable, retry_after: delay };
+function fieldsOf(outcome: Outcome): { value?: Json; [field: string]: unknown } {
+  try {
+    if ("value" in outcome) return { value: encode(outcome.value, "result") };
+    if (outcome.hasGivenUp) return { stopped: true, partial: undefined };
+    const { thrown, nonRetryable, retryAfter } = outcome;
+    const delay = retryAfter === undefined ? undefined : durationOf(retryAfter, "RetryAfter");
+    return { error: failureOf(thrown), non_retryable: nonRetryable, retry_after: delay };
+  } catch (error) {
+    return refusalOf(error);
+  }
+}
+
+/** Another attempt would have the same result, which cannot be stored. */
+function refusalOf(error: unknown) {
+  return { error: failureOf(error), non_retryable: true };
 }

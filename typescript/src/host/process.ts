@@ -7,6 +7,7 @@ import { parseJson } from "../values.js";
 import { type Incoming, MESSAGE_BYTES_MAX, type Outgoing } from "./protocol.js";
 
 const LAST_WORDS_MAX = 2000;
+const UNSENT_CHARACTERS_MAX = 64 * 1024;
 /** A process that the host has started may keep its pipes open after the host has ended. */
 const PIPES_GRACE_MS = 500;
 
@@ -18,7 +19,7 @@ export function settled(): Promise<void> {
 export class HostProcess {
   readonly #child: ChildProcessWithoutNullStreams;
   readonly #ended = deferred<Error | undefined>();
-  #unsent: string[] = [];
+  #unsent = "";
   #partialLine = "";
   #lastWords = "";
 
@@ -67,15 +68,17 @@ export class HostProcess {
     if (line.length * 3 > MESSAGE_BYTES_MAX && Buffer.byteLength(line) > MESSAGE_BYTES_MAX) {
       throw new PayloadTooLarge("these values have more than 64 MiB; store large data elsewhere");
     }
-    if (this.#unsent.push(line) === 1) void settled().then(() => this.flush());
+    if (!this.#unsent) queueMicrotask(() => process.nextTick(() => this.flush()));
+    this.#unsent += line;
+    if (this.#unsent.length > UNSENT_CHARACTERS_MAX) this.flush();
   }
 
   /** Writes the queued messages now. */
   flush(): void {
     const { stdin } = this.#child;
-    stdin.cork();
-    for (const line of this.#unsent.splice(0)) if (stdin.writable) stdin.write(line);
-    stdin.uncork();
+    const text = this.#unsent;
+    this.#unsent = "";
+    if (text && stdin.writable) stdin.write(text);
   }
 
   /** Ends the host as a crash would, and has `ended` report the error. */

@@ -51,6 +51,8 @@ export interface AttemptMessage extends AttemptCall {
   id: number;
   input?: Json;
   until?: number | null;
+  /** The time of the attempt's start, if the turn of its result may be taken early. */
+  early?: number;
 }
 
 export type AttemptNews =

@@ -12,12 +12,28 @@ import { type Answer, answerOf, Execution } from "../workflow/execution.js";
 import { Attempts } from "./attempts.js";
 import { Calls } from "./calls.js";
 import { HostProcess } from "./process.js";
-import { type Check, type Incoming, PROTOCOL, type Replayed, type Turn } from "./protocol.js";
+import {
+  type AttemptMessage,
+  type Check,
+  type Incoming,
+  PROTOCOL,
+  type Replayed,
+  type Turn,
+} from "./protocol.js";
 
 /** How the program finds the host. */
 export interface HostOptions {
   /** The path of `fusee`, or a list such as `["uv", "run", "fusee"]`. The default is the variable `FUSEE_COMMAND`, or else `fusee` on the `PATH`. */
   command?: string | readonly string[];
+}
+
+/** The turn of a step's result, which the program takes before the host has that result. */
+interface EarlyTurn {
+  type: "early";
+  turn: Turn;
+  /** The run's newest turn when the attempt came. Any later one withdraws the host's offer. */
+  after: Turn | undefined;
+  finish(): void;
 }
 
 const keyOf = (name: string, version: string): string => JSON.stringify([name, version]);
@@ -34,7 +50,7 @@ export class Session {
   readonly #workflows = new Map<string, AnyWorkflow>();
   readonly #executions = new Map<number, Execution>();
   readonly #attempts = new Attempts((message) => this.host.send(message));
-  #inbox: Incoming[] = [];
+  #inbox: (Incoming | EarlyTurn)[] = [];
   #handling: Promise<void> | undefined;
   #fatal: Error | undefined;
   #hasEnded = false;
@@ -59,11 +75,13 @@ export class Session {
     const checked = workflows?.flatMap((one, index) => (one.schema ? [index] : []));
     // The copy makes options that have no JSON form fail here, before a process is started.
     this.#open = JSON.parse(JSON.stringify({ ...open, workflows: declared, checked }));
-    this.host = new HostProcess(command, (messages) => {
-      for (const message of messages) this.#inbox.push(message);
-      this.#handling ??= this.#handleInbox();
-    });
+    this.host = new HostProcess(command, (messages) => this.#receive(messages));
     void this.host.ended.then((error) => this.#end(error));
+  }
+
+  #receive(messages: (Incoming | EarlyTurn)[]): void {
+    for (const message of messages) this.#inbox.push(message);
+    this.#handling ??= this.#handleInbox();
   }
 
   async #handleInbox(): Promise<void> {
@@ -71,8 +89,18 @@ export class Session {
       do {
         await null; // The caller stores this promise first.
         for (const message of this.#inbox.splice(0)) {
-          if (message.type !== "turn") this.#handle(message);
-          else if (!this.#hasEnded) await this.#turn(message);
+          if (message.type === "early") {
+            const execution = this.#executions.get(message.turn.run);
+            const isOffered = execution !== undefined && execution.turn === message.after;
+            if (isOffered && !this.#hasEnded) await this.#turn(message.turn, true);
+            message.finish();
+            this.host.flush();
+          } else if (message.type !== "turn") {
+            this.#handle(message);
+          } else if (!this.#hasEnded) {
+            await this.#turn(message);
+            this.host.flush();
+          }
         }
       } while (this.#inbox.length > 0);
     } catch (cause) {
@@ -108,8 +136,7 @@ export class Session {
         this.#executions.delete(message.run);
         break;
       case "attempt":
-        if (this.#hasEnded) break;
-        void this.#attempts.run(message, this.#executions.get(message.run)?.codeOf(message.id));
+        if (!this.#hasEnded) this.#attempt(message);
         break;
       case "stop":
       case "closing":
@@ -122,7 +149,17 @@ export class Session {
     }
   }
 
-  async #turn(turn: Turn): Promise<void> {
+  #attempt(message: AttemptMessage): void {
+    const { run, id } = message;
+    const execution = this.#executions.get(run);
+    const after = execution?.turn;
+    void this.#attempts.run(message, execution?.codeOf(id), (value, now, finish) => {
+      const turn: Turn = { type: "turn", run, now, event: { type: "result", id, value } };
+      this.#receive([{ type: "early", turn, after, finish }]);
+    });
+  }
+
+  async #turn(turn: Turn, early?: true): Promise<void> {
     const { run, event } = turn;
     if (event.type === "begin") {
       const workflow = this.#workflows.get(keyOf(event.workflow, event.version)) as AnyWorkflow;
@@ -131,9 +168,9 @@ export class Session {
       this.#executions.set(run, execution);
     }
     const send = (answer: Answer) => {
-      this.host.send({ type: "commands", run, ...answer });
+      this.host.send({ type: "commands", run, early, ...answer });
       // An older host ignores `hold`, but holds the run for this.
-      if (answer.hold) this.host.send({ type: "stray", run, site: answer.hold });
+      if (answer.hold && !early) this.host.send({ type: "stray", run, site: answer.hold });
     };
     const answer =
       event.type === "check" && run === 0
@@ -145,7 +182,6 @@ export class Session {
       this.#executions.get(run)?.evict();
       send({ commands: [], hold: "values of over 64 MiB in one turn; make fewer calls at a time" });
     }
-    this.host.flush();
   }
 
   #checkStart({ schema, value }: Check): Answer {

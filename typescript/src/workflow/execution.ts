@@ -125,6 +125,7 @@ export class Execution {
   #commands: Outgoing[] | undefined;
   #end: Outgoing | undefined;
   #lastId = 0;
+  #lastSettled = 0;
   #shields = 0;
   #isReadOnly = false;
   #isDead = false;
@@ -207,7 +208,9 @@ export class Execution {
         break;
       case "result": {
         const wait = this.#operations.get(event.id);
-        this.#codes.delete(event.id);
+        // After an early turn, the host may still drop the value and run the step again.
+        this.#codes.delete(this.#lastSettled);
+        this.#lastSettled = event.id;
         try {
           if (event.error) throw errorOf(event.error);
           wait?.resolve(event.timed_out ? TIMED_OUT : decode(event.value ?? null));
