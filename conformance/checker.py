@@ -47,18 +47,16 @@ class CheckedCopy(Copy):
             kept = [entry for entry, _ in self.history if entry.batch.op <= kept[-1].batch.op]
         following = CheckedCopy(self.scenario, self.root)
         following.tokens = self.tokens
-        following._resume(kept)
+        later = self.history[len(kept) :]
+        following._resume(later[0][1] if later else self.journals.record_count)
         return following, kept
 
-    def _resume(self, kept: list[Entry]) -> None:
-        for entry in kept:
-            self.take(entry)
-        record_count = self._cut = self.journals.record_count
+    def _resume(self, record_count: int) -> None:
+        """Skip the calls whose effects the cut log has."""
+        self._cut = record_count
         for call in list(takewhile(lambda call: call["after"] < record_count, self._calls)):
             self.workflows = call.get("deploy", self.workflows)
             self._calls = self._calls[1:]
-        self.journals = type(self.journals)(self.root)  # The new log has these entries again.
-        self._checked = {}
 
     def take(self, entry: Entry) -> str | None:
         self.history.append((entry, self.journals.record_count))
