@@ -31,6 +31,9 @@ const FIELDS_MAX = 65_536;
 const DATA_MARK = "\nData: ";
 const CREDENTIAL = /auth|cookie|credential|key$|passw|secret|token/i;
 
+// A bundler may have renamed the classes, but the engine and the journal know them by these names.
+for (const [value, one] of Object.entries(errors)) Object.defineProperty(one, "name", { value });
+
 const builtIn = [
   Error,
   AggregateError,

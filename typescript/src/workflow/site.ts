@@ -2,15 +2,17 @@
 
 import { fileURLToPath } from "node:url";
 
-const SDK_URL = new URL("..", import.meta.url).href;
-const SDK_PATH = fileURLToPath(SDK_URL);
+/** In a bundle, no frame shows whose code it is, and one for CommonJS has no `import.meta.url`. */
+const SDK_URL = /^(file:.+\/)workflow\/site\.js(?:\?.*)?$/.exec(import.meta.url)?.[1];
+const NOT_THE_USERS = SDK_URL && [SDK_URL, fileURLToPath(SDK_URL), "node:"];
 const FRAME = /^\s*at (?:async )?(?:(.+?) \()?(.+?):(\d+):\d+\)?$/;
 
 /** Returns a text such as `/app/shop.js:12 in checkout`, or an empty one if no frame is the user's. */
 export function callSite(): string {
+  if (!NOT_THE_USERS) return "";
   for (const line of new Error().stack?.split("\n") ?? []) {
     const [, name, file, number] = FRAME.exec(line) ?? [];
-    if (!file || [SDK_URL, SDK_PATH, "node:"].some((own) => file.startsWith(own))) continue;
+    if (!file || NOT_THE_USERS.some((own) => file.startsWith(own))) continue;
     return `${file.replace(/^file:\/\//, "")}:${number}${name ? ` in ${name}` : ""}`;
   }
   return "";
