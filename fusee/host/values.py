@@ -89,7 +89,11 @@ def retry_of(given: object) -> Retry | None:
     """Return a retry policy. The program itself decides which of its errors end the retries."""
     if given is None:
         return None
-    fields = msgspec.structs.asdict(msgspec.convert(given, RetryFields))
+    try:
+        fields = msgspec.structs.asdict(msgspec.convert(given, RetryFields))
+    except msgspec.ValidationError as error:
+        names = ", ".join(RetryFields.__struct_fields__)
+        raise type(error)(f"retry must be an object with some of {names}: {error}") from None
     return Retry(**fields, when=lambda error: not getattr(error, "non_retryable", False))
 
 
@@ -114,6 +118,11 @@ def search_changes(attributes: dict[str, Any]) -> list[SearchChange]:
     for name, value in attributes.items():
         if value is None:
             changes.append(SearchKey[str](name).unset())
-        else:
-            changes += changes_of(msgspec.convert({name: value}, Search))
+            continue
+        try:
+            attribute = msgspec.convert({name: value}, Search)
+        except msgspec.ValidationError as error:
+            kinds = "a string, a number, a boolean, a time or a list of strings"
+            raise type(error)(f"the search attribute {name!r} must be {kinds}") from None
+        changes += changes_of(attribute)
     return changes

@@ -1,7 +1,7 @@
 /** Definitions: the named and typed things that workflow code and its callers share. */
 
 import type { ErrorClass } from "./failures.js";
-import type { Duration, Queue, StepOptions } from "./options.js";
+import { checkOptions, type Duration, type Queue, type StepOptions } from "./options.js";
 import type { Schema } from "./schema.js";
 import type { StepContext } from "./steps/attempt.js";
 import type { Context } from "./workflow/context.js";
@@ -73,21 +73,36 @@ function named<Kind extends string>(kind: Kind, name: string): { kind: Kind; nam
   return { kind, name };
 }
 
+/** A definition without code still serves a client in JavaScript. */
+function checkCode(kind: string, code: unknown): void {
+  if (code === undefined || typeof code === "function") return;
+  throw new TypeError(`the second argument of ${kind}() must be its function; options come last`);
+}
+
+function schemaOf(kind: string, options: Checked<unknown>): Schema<unknown> | undefined {
+  checkOptions(`${kind}()`, options, ["schema"]);
+  return options.schema;
+}
+
 /** Defines a workflow. Its code must be deterministic, and await only what `ctx` returns. */
 export function workflow<Input = void, Output = void>(
   name: string,
   code: (ctx: Context<Input>, input: Input) => Promise<Output>,
   options: WorkflowOptions<Input> = {},
 ): Workflow<Input, Output> {
+  const definition = named("workflow", name);
+  checkCode("workflow", code);
+  checkOptions("workflow()", options, ["version", "retention", "queue", "holdOn", "schema"]);
   const { version = "1", schema } = options;
-  return { ...named("workflow", name), version, schema, options, code };
+  return { ...definition, version, schema, options, code };
 }
 
 /** Declares a workflow of a Python application for a client. `Input` has its arguments by name. */
 export function pythonWorkflow<Input extends object | void = void, Output = void>(
   name: string,
-  { schema }: Checked<Input> = {},
+  options: Checked<Input> = {},
 ): WorkflowRef<Input, Output> {
+  const schema = schemaOf("pythonWorkflow", options);
   return { ...named("workflow", name), schema, hasNamedArguments: true };
 }
 
@@ -97,7 +112,9 @@ export function step<Input = void, Output = void>(
   code: (input: Input, s: StepContext) => Output | Promise<Output>,
   { schema, ...options }: StepOptions & Checked<Input> = {},
 ): Step<Input, Output> {
-  return { ...named("step", name), schema, options, code };
+  const definition = named("step", name);
+  checkCode("step", code);
+  return { ...definition, schema, options, code };
 }
 
 /** Declares a step that a step worker runs, in any language. */
@@ -110,7 +127,7 @@ export function remoteStep<Input = void, Output = void>(
 
 /** Defines a signal: a message to a run. */
 export function signal<Value = void>(name: string, options: Checked<Value> = {}): Signal<Value> {
-  return { ...named("signal", name), schema: options.schema };
+  return { ...named("signal", name), schema: schemaOf("signal", options) };
 }
 
 /** Defines a query, which reads the state of a run. */
@@ -118,7 +135,7 @@ export function query<Input, Output>(
   name: string,
   options: Checked<Input> = {},
 ): Query<Input, Output> {
-  return { ...named("query", name), schema: options.schema };
+  return { ...named("query", name), schema: schemaOf("query", options) };
 }
 
 /** Defines an update, which changes a run and returns a result. */
@@ -126,7 +143,7 @@ export function update<Input, Output>(
   name: string,
   options: Checked<Input> = {},
 ): Update<Input, Output> {
-  return { ...named("update", name), schema: options.schema };
+  return { ...named("update", name), schema: schemaOf("update", options) };
 }
 
 /** Defines a stream, which carries items from a run to its readers. */

@@ -2,8 +2,16 @@
 
 import { Client } from "./client/client.js";
 import type { AnyWorkflow } from "./definitions.js";
+import { ConfigError } from "./errors.js";
 import { type HostOptions, Session } from "./host/session.js";
-import { type Duration, durationOf, type Limit, type Queue, wireOptions } from "./options.js";
+import {
+  checkOptions,
+  type Duration,
+  durationOf,
+  type Limit,
+  type Queue,
+  wireOptions,
+} from "./options.js";
 import { drainOnSignal } from "./shutdown.js";
 
 export interface EngineOptions extends HostOptions {
@@ -21,8 +29,25 @@ export interface EngineOptions extends HostOptions {
   handleSignals?: boolean;
 }
 
+const OPTIONS = "dir workflows queues limits config settings command handleSignals".split(" ");
+
+function checkOpen(options: EngineOptions): void {
+  // Python takes `key`. A warning is too little for data that would be stored in the clear.
+  for (const name of ["key", "encryptionKeyFile", "encryption_key_file"]) {
+    if (Object(options)[name] === undefined) continue;
+    throw new ConfigError(
+      `Engine.open has no option ${name}; to encrypt, pass settings: { encryption_key_file: PATH }`,
+    );
+  }
+  checkOptions("Engine.open", options, OPTIONS);
+  if (!Array.isArray(options.workflows ?? [])) {
+    throw new TypeError("workflows must be an array, such as [checkout, refund]");
+  }
+}
+
 /** Starts a host, and returns its session when the engine is open. */
 export async function openSession(options: EngineOptions, more: object = {}): Promise<Session> {
+  checkOpen(options);
   const { dir, config, settings, queues, limits, workflows } = options;
   const open = { dir, config, settings, ...wireOptions({ queues, limits }), ...more };
   const session = new Session(options, workflows, open);

@@ -89,10 +89,12 @@ export function durationOf(value: unknown, name: string): Duration {
 /** Returns search attributes as the engine reads them. */
 export function searchOf(search: Record<string, unknown>): object {
   return Object.fromEntries(
-    Object.entries(search).map(([name, value]) => [
-      name,
-      value instanceof Date ? { time: value.toISOString() } : encode(value, `search.${name}`),
-    ]),
+    Object.entries(search)
+      .filter(([, value]) => value !== undefined)
+      .map(([name, value]) => [
+        name,
+        value instanceof Date ? { time: value.toISOString() } : encode(value, `search.${name}`),
+      ]),
   );
 }
 
@@ -106,6 +108,44 @@ const TYPES = new Map(
   Object.entries({ readOnly: "boolean", pool: "string", version: "string", reason: "string" }),
 );
 const STEP_OPTIONS = ["retry", "timeout", "heartbeat", "limits", "readOnly", "onCancel", "pool"];
+
+const warned = new Set<string>();
+const WARNINGS_MAX = 100;
+
+/**
+ * Returns the error for options that the compiler would refuse, which tsx and its like do not run.
+ *
+ * The compiler lets an object that serves several calls have further names beside a known one, so
+ * those get only a warning. Without `known`, another check sees to the names.
+ */
+export function mistakeIn(
+  call: string,
+  options: unknown,
+  known?: readonly string[],
+): TypeError | undefined {
+  if (options === undefined || options === null) return undefined;
+  if (typeof options !== "object" || options instanceof AbortSignal) {
+    const form = known ? `{ ${known.join(", ")} }` : "an object after its one input";
+    // A text in this place may be a second input, which must stay out of logs.
+    const given = options instanceof AbortSignal ? "an AbortSignal" : `a ${typeof options}`;
+    return new TypeError(`${call} takes its options as ${form}, not ${given}`);
+  }
+  const unknown = known && Object.keys(options).find((name) => !known.includes(name));
+  if (!known || unknown === undefined) return undefined;
+  const text = `${call} has no option ${unknown}; its options are ${known.join(", ")}`;
+  if (!known.some((name) => name in options)) return new TypeError(text);
+  if (warned.size < WARNINGS_MAX && !warned.has(text)) {
+    warned.add(text);
+    process.emitWarning(text, "FuseeWarning");
+  }
+  return undefined;
+}
+
+/** Throws what `mistakeIn` returns. */
+export function checkOptions(call: string, options: unknown, known?: readonly string[]): void {
+  const mistake = mistakeIn(call, options, known);
+  if (mistake) throw mistake;
+}
 
 /** Like `wireOptions` for the fields of a command, of which the host would ignore a misspelled one. */
 export function wireStepOptions(options: object, known = STEP_OPTIONS): Record<string, unknown> {

@@ -7,7 +7,7 @@ import {
   type Update,
   type WorkflowRef,
 } from "../definitions.js";
-import { type Duration, type RunOptions, wireOptions } from "../options.js";
+import { checkOptions, type Duration, type RunOptions, wireOptions } from "../options.js";
 import { decode, encode, type Json } from "../values.js";
 import { Api, path } from "./api.js";
 import type { RunSummary } from "./reports.js";
@@ -55,6 +55,7 @@ export class Client {
 
   /** Returns a client of an engine's HTTP API. It needs no Python, and nothing to close. */
   static connect(options: HttpOptions = {}): Client {
+    checkOptions("Client.connect", options, ["url", "token", "retrySeconds"]);
     return new Client(new HttpTransport(options));
   }
 
@@ -64,6 +65,7 @@ export class Client {
     id: string,
     ...[input, options]: Arguments<NoInfer<Input>, StartOptions>
   ): Promise<StartedRun<Output>> {
+    checkOptions("start", options);
     return (await this.#start(workflow, id, input, options)).run;
   }
 
@@ -111,6 +113,11 @@ export class Client {
     message: object = {},
   ) {
     const start = startOf(workflow, input);
+    if (typeof id !== "string") {
+      throw new TypeError(
+        "a start takes the run's ID, a string, after the workflow and before the input",
+      );
+    }
     const answer = await this.#api.call<StartAnswer>("POST", "/runs", {
       query: { wait: WAIT, wait_for_worker: waitForWorker },
       body: { id, version: workflow.version, ...wireOptions(options), ...start, ...message },

@@ -10,7 +10,7 @@ import {
   type Update,
 } from "../definitions.js";
 import { errorOfApi, type Failure, type FailureInfo } from "../failures.js";
-import { wireOptions } from "../options.js";
+import { checkOptions, wireOptions } from "../options.js";
 import { type Schema, storable } from "../schema.js";
 import { decode, encode, type Json } from "../values.js";
 import { type Api, path } from "./api.js";
@@ -79,6 +79,11 @@ export function messageOf(
   return given.length === 0 && value === undefined ? undefined : encode(value, where);
 }
 
+function signalOf(call: string, options: Abortable | undefined): AbortSignal | undefined {
+  checkOptions(call, options, ["signal"]);
+  return options?.signal;
+}
+
 /** A run, or without `ordinal`, whichever run of the ID is the newest at each call. */
 export class Run<Output = unknown> {
   readonly #api: Api;
@@ -94,8 +99,8 @@ export class Run<Output = unknown> {
   }
 
   /** Waits for the end of the run, and returns its result or throws a `WorkflowError`. */
-  async result({ signal }: Abortable = {}): Promise<Output> {
-    const call = { query: { run: this.ordinal, wait: WAIT }, signal };
+  async result(options?: Abortable): Promise<Output> {
+    const call = { query: { run: this.ordinal, wait: WAIT }, signal: signalOf("result", options) };
     for (;;) {
       const answer = await this.#api.call<ResultAnswer>("GET", `${this.#path}/result`, call);
       if (answer.status === "completed") return decode(answer.result) as Output;
@@ -116,6 +121,7 @@ export class Run<Output = unknown> {
     ...rest: Arguments<NoInfer<Value>, { signalId?: string }>
   ): Promise<SentSignal> {
     const route = this.#path + path`/signals/${nameOf(signal, "signal")}`;
+    checkOptions("signal", rest[1], ["signalId"]);
     const call = { body: messageOf(signal, rest), key: rest[1]?.signalId };
     const query = { run: this.ordinal };
     const sent = await this.#api.report<SentSignal>("POST", route, { ...call, query });
@@ -128,7 +134,7 @@ export class Run<Output = unknown> {
     ...rest: Arguments<NoInfer<Input>, Abortable>
   ): Promise<Result> {
     const route = this.#path + path`/queries/${nameOf(query, "query")}`;
-    const { signal } = rest[1] ?? {};
+    const signal = signalOf("query", rest[1]);
     const call = { query: { run: this.ordinal }, body: messageOf(query, rest), signal };
     return decode((await this.#api.call<{ result: Json }>("POST", route, call)).result) as Result;
   }
@@ -138,7 +144,7 @@ export class Run<Output = unknown> {
     update: Update<Input, Result>,
     ...rest: Arguments<NoInfer<Input>, Abortable & { updateId?: string }>
   ): Promise<Result> {
-    return (await this.startUpdate(update, ...rest)).result(rest[1]);
+    return (await this.startUpdate(update, ...rest)).result({ signal: rest[1]?.signal });
   }
 
   /** Sends an update, and waits only until the run accepts it. */
@@ -147,6 +153,7 @@ export class Run<Output = unknown> {
     ...rest: Arguments<NoInfer<Input>, Abortable & { updateId?: string }>
   ): Promise<AcceptedUpdate<Result>> {
     const route = this.#path + path`/updates/${nameOf(update, "update")}`;
+    checkOptions("update", rest[1], ["updateId", "signal"]);
     const accepted = await this.#api.call<{ update_id: string; ordinal: number }>(
       "POST",
       `${route}/start`,
@@ -164,7 +171,8 @@ export class Run<Output = unknown> {
   getUpdate<Result>(update: Update<never, Result>, updateId: string): AcceptedUpdate<Result> {
     const results = this.#path + path`/updates/${nameOf(update, "update")}/results/${updateId}`;
     const query = { run: this.ordinal, wait: WAIT };
-    const result = async ({ signal }: Abortable = {}): Promise<Result> => {
+    const result = async (options?: Abortable): Promise<Result> => {
+      const signal = signalOf("result", options);
       for (;;) {
         try {
           const answer = await this.#api.call<{ result: Json }>("GET", results, { query, signal });
@@ -180,8 +188,10 @@ export class Run<Output = unknown> {
   /** Yields the events of a stream, each once and in order, until the run ends. */
   async *read<Item>(
     stream: Stream<Item>,
-    { after, restarts, signal }: Abortable & { after?: number; restarts?: boolean } = {},
+    options: Abortable & { after?: number; restarts?: boolean } = {},
   ): AsyncGenerator<StreamEvent<Item>, void> {
+    checkOptions("read", options, ["after", "restarts", "signal"]);
+    let { after, restarts, signal } = options;
     const route = this.#path + path`/streams/${nameOf(stream, "stream")}`;
     for (; ; await sleep(RECONNECT_MS)) {
       const query = { run: this.ordinal, after, restarts, wait: WAIT };
@@ -196,7 +206,8 @@ export class Run<Output = unknown> {
   }
 
   /** Returns the newest item of a stream, and waits for the first. */
-  async latest<Item>(stream: Stream<Item>, { signal }: Abortable = {}): Promise<Item> {
+  async latest<Item>(stream: Stream<Item>, options?: Abortable): Promise<Item> {
+    const signal = signalOf("latest", options);
     const route = this.#path + path`/streams/${nameOf(stream, "stream")}/latest`;
     const call = { query: { run: this.ordinal, wait: WAIT }, signal };
     for (;;) {

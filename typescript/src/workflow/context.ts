@@ -16,6 +16,7 @@ import { CancelledError } from "../errors.js";
 import {
   type Duration,
   durationOf,
+  mistakeIn,
   type Retry,
   type RunOptions,
   type Search,
@@ -96,6 +97,10 @@ function mapped<T>(promise: Promise<unknown>, map: (value: unknown) => T): Promi
 
 function nothing(): void {}
 
+/** The patch that marks where a call has been refused for its options. */
+const OPTIONS_PATCH = "fusee-options";
+const WAIT_OPTIONS = ["timeout", "signal"];
+
 /** The workflows for which the log has warned of a second wait. Some have one on purpose. */
 const warned = new WeakSet<object>();
 
@@ -148,6 +153,12 @@ export class Context<Input = never> {
     return { debug: at("debug"), info: at("info"), warn: at("warning"), error: at("error") };
   }
 
+  /** Throws for a mistake in options, unless the run has passed this call under an SDK that ignored it. */
+  #checkOptions(call: string, options: unknown, known?: readonly string[]): void {
+    const mistake = mistakeIn(call, options, known);
+    if (mistake && this.#execution.patched(OPTIONS_PATCH)) throw mistake;
+  }
+
   /** Runs a step, and records its input and its outcome. The options override the step's own. */
   step<StepInput, Output>(
     step: Step<StepInput, Output>,
@@ -162,8 +173,10 @@ export class Context<Input = never> {
   step(
     step: Step<never, unknown> | string,
     given?: unknown,
-    { signal, ...options }: StepOptions & Cancellable = {},
+    all: StepOptions & Cancellable = {},
   ): Promise<unknown> {
+    this.#checkOptions("ctx.step", all);
+    const { signal, ...options } = all;
     if (typeof step === "string") {
       if (typeof given !== "function") throw new TypeError(`step ${step} needs a function`);
       const command = { ...wireStepOptions(options), type: "step", name: textOf(step, "a name") };
@@ -216,6 +229,7 @@ export class Context<Input = never> {
     options: Cancellable & { timeout?: Duration } = {},
   ): Promise<unknown> {
     const name = nameOf(signal, "signal");
+    this.#checkOptions("ctx.waitFor", options, WAIT_OPTIONS);
     const [execution, where] = [this.#execution, `the input of signal ${name}`];
     const command = {
       ...wireOptions({ timeout: options.timeout }),
@@ -260,8 +274,13 @@ export class Context<Input = never> {
   /** Waits until a predicate of the run's state holds. Returns `false` if the timeout passes first. */
   condition(
     predicate: () => boolean,
-    { timeout, signal }: Cancellable & { timeout?: Duration } = {},
+    options: Cancellable & { timeout?: Duration } = {},
   ): Promise<boolean> {
+    if (typeof predicate !== "function") {
+      throw new TypeError("condition needs a function, as in ctx.condition(() => isPaid)");
+    }
+    this.#checkOptions("ctx.condition", options, WAIT_OPTIONS);
+    const { timeout, signal } = options;
     const execution = this.#execution;
     if (!execution.mayAct()) return new Promise(nothing);
     signal?.throwIfAborted();
@@ -303,10 +322,12 @@ export class Context<Input = never> {
   /** Handles an update. The handler may be async and use `ctx`. */
   onUpdate<UpdateInput, Output>(
     update: Update<UpdateInput, Output>,
-    { validate, handle }: NoInfer<UpdateHandlers<UpdateInput, Output>>,
+    handlers: NoInfer<UpdateHandlers<UpdateInput, Output>>,
   ): void {
+    const { validate, handle } = handlers;
     const name = nameOf(update, "update");
     if (typeof handle !== "function") throw new TypeError("onUpdate needs { handle }");
+    this.#checkOptions("ctx.onUpdate", handlers, ["validate", "handle"]);
     const [execution, where] = [this.#execution, `the input of update ${name}`];
     const { schema } = update;
     execution.command({ type: "on_update", name, validates: !!(validate || schema) });
@@ -346,8 +367,10 @@ export class Context<Input = never> {
   child<ChildInput, Output>(
     workflow: WorkflowRef<ChildInput, Output>,
     id: string,
-    ...[given, { signal, ...options } = {}]: Arguments<NoInfer<ChildInput>, ChildOptions>
+    ...[given, all = {}]: Arguments<NoInfer<ChildInput>, ChildOptions>
   ): Child<Output> {
+    this.#checkOptions("ctx.child", all);
+    const { signal, ...options } = all;
     const name = nameOf(workflow, "workflow");
     const { schema, version } = workflow;
     if ((options.version ?? version) === version) {
