@@ -93,6 +93,11 @@ class Attempts:
         self._offset_ms = clock_ms - time.monotonic() * 1e3
         """The program's clock minus ours. It errs towards an earlier deadline."""
 
+    @property
+    def running_count(self) -> int:
+        """How many attempts the program runs."""
+        return len(self._running)
+
     async def run(self, run: int, operation: int, given: Any) -> Any:
         """Send the current attempt to the program, and return or raise its outcome."""
         attempt = cast("Attempt", CURRENT.get())

@@ -243,7 +243,7 @@ class Session:
     def _on_message(self, message: messages.AnyMessage) -> None:
         match message:
             case messages.Finish():
-                self._attempts.finish(message)
+                self._finish(message)
             case messages.Call():
                 self._calls.start(message)
             case messages.Write():
@@ -263,6 +263,14 @@ class Session:
                     self._close.set_result(message)
             case _:
                 self._pipe.refuse("a second `open`")
+
+    def _finish(self, message: messages.Finish) -> None:
+        runtime = self._runtime()
+        if runtime is not None and self._attempts.running_count == 1:
+            # No other end can share the flush, so a chain saves an iteration of the loop.
+            runtime.pump.run_after(self._attempts.finish, message)
+        else:
+            self._attempts.finish(message)
 
     async def _skip(self, message: messages.Skip) -> None:
         try:

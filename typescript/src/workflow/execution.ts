@@ -379,7 +379,8 @@ export class Execution {
     if (!this.mayAct()) return { ...deferred(), cancel: () => {} };
     signal?.throwIfAborted();
     const id = ++this.#lastId;
-    this.command({ ...command, id });
+    command.id = id;
+    this.command(command);
     const wait = this.#wait(signal, () => this.#operations.delete(id));
     const { cancel } = wait;
     wait.id = id;
