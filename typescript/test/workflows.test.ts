@@ -429,6 +429,29 @@ test("a cancellation rejects once, waits for a shield, and lets the code clean u
   assert.deepEqual(events, ["shielded", "CancelledError", true]);
 });
 
+test("a cancelled run waits for the cleanup of each branch, but not for a timer", async () => {
+  const undone: string[] = [];
+  const run = await start(async (ctx) => {
+    ctx.onQuery(state, () => "answered");
+    const branch = async (cleanup: string[]) => {
+      try {
+        await ctx.waitFor(go);
+      } finally {
+        for (const name of cleanup) {
+          const undo = ctx.step(name, () => undone.push(name));
+          await Promise.race([undo, ctx.sleep("1000d").then(() => undone.push("timer"))]);
+        }
+      }
+    };
+    await Promise.all([branch([]), branch(["refund", "release", "notify"])]);
+  });
+  await pending(run, "go");
+  await run.cancel();
+  await assert.rejects(run.result(), fusee.WorkflowCancelled);
+  assert.deepEqual(undone, ["refund", "release", "notify"]);
+  assert.equal(await run.query(state), "answered");
+});
+
 test("a parent signals, awaits and cancels its children, and signals another run", async () => {
   const waiter = () => define((ctx) => ctx.waitFor(go));
   const [first, second, other] = [waiter(), waiter(), waiter()];

@@ -29,6 +29,10 @@ export const TIMED_OUT = Symbol("timed out");
 
 /** The patch that marks where a schema has changed or refused a value in workflow code. */
 const SCHEMA_PATCH = "fusee-schema";
+/** The patch that marks where the end of a cancelled run has waited for cleanup. */
+const CLEANUP_PATCH = "fusee-cleanup";
+/** The operations that count as cleanup. A timer or a wait may have lost a race, and never end. */
+const CLEANUP_TYPES = ["step", "send", "cancel_run"];
 
 /** The answer to a turn. `hold` says what the code has made that it cannot go on with. */
 export interface Answer {
@@ -90,6 +94,8 @@ class Scope {
 export interface Wait extends Deferred<unknown> {
   /** The number of its operation, if it has one. */
   id?: number;
+  /** Whether it began after its cancellation, and the run's end should wait for it. */
+  isCleanup?: boolean;
   /** A child that is cancelled gets `reason`. Without one, the engine names the run that asks. */
   cancel(error: CancelledError, reason?: string): void;
 }
@@ -171,11 +177,17 @@ export class Execution {
     this.#apply(event);
     do await settled();
     while (this.#wakeCondition());
-    if (this.#end && this.#shields === 0) {
+    if (this.#end && this.#shields === 0 && !this.#awaitsCleanup(this.#end)) {
       commands.push(this.#end);
       this.#end = undefined;
     }
     this.#commands = undefined;
+  }
+
+  /** `Promise.all` rejects with its first branch, while the others may still be cleaning up. */
+  #awaitsCleanup(end: Outgoing): boolean {
+    if (!this.#main.cancellation || end.hold) return false;
+    return [...this.#main.waits].some((wait) => wait.isCleanup) && this.patched(CLEANUP_PATCH);
   }
 
   #holdFor(thrown: unknown): Answer {
@@ -384,6 +396,7 @@ export class Execution {
     const wait = this.#wait(signal, () => this.#operations.delete(id));
     const { cancel } = wait;
     wait.id = id;
+    if (this.#main.cancellation) wait.isCleanup = CLEANUP_TYPES.includes(command.type);
     wait.cancel = (error, reason) => {
       if (!this.#operations.has(id) || !this.mayAct()) return;
       this.command({ type: "cancel", id, reason: reason?.toWellFormed() });
