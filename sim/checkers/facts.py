@@ -124,12 +124,14 @@ class Facts:
         self.batches: list[list[tuple[str, AnyRecord]]] = []
         """The records of each batch, with their runs."""
         self.batch_times_us: list[int] = []
+        self.batch_views: list[int] = []
 
     def add(self, batch: Batch) -> None:
         """Add what a durable batch holds."""
         self.batch_count += 1
         self.batches.append([])
         self.batch_times_us.append(batch.ts_us)
+        self.batch_views.append(batch.view)
         decoded = [decode_section(section) for _, section in sections(batch)]
         # Sections are sorted by shard, so the marker may follow ciphertext of its own batch.
         self._may_encrypt |= any(g.workflow_id == ENCRYPTION_MARKER for s in decoded for g in s)

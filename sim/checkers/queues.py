@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 
 TURNS_PASSED_MAX = 2
 """How often one key may be served while another waits with room. The second is for a new reign,
-which begins its turns anywhere; see `_Checker.add`."""
+which begins its turns anywhere. Each further reign allows one more."""
 
 
 class _Wait(NamedTuple):
@@ -51,8 +51,9 @@ def broken_rules(
 ) -> Iterator[str]:
     """Yield each admission that breaks a bound or the order, and each lost input."""
     checker = _Checker(has_workers=has_workers)
-    for batch, batch_us in zip(facts.batches, facts.batch_times_us, strict=True):
-        yield from checker.add(batch, batch_us)
+    batches = zip(facts.batches, facts.batch_times_us, facts.batch_views, strict=True)
+    for batch, batch_us, view in batches:
+        yield from checker.add(batch, batch_us, view)
     yield from _outdated_results(facts)
     for workflow_id, number in last_inputs.items():
         newest = f"{workflow_id}/{facts.newest.get(workflow_id)}"
@@ -87,7 +88,7 @@ class _Checker:
 
     def __init__(self, *, has_workers: bool) -> None:
         self._has_workers = has_workers
-        self._number = self._batch_us = 0
+        self._number = self._batch_us = self._view = 0
         self._rules: dict[str, QueueRule] = {}
         self._paused: set[str] = set()
         self._concurrency_max: Counter[str] = Counter()
@@ -105,9 +106,13 @@ class _Checker:
         self._begun: set[str] = set()
         self.inputs: dict[str, bytes] = {}
 
-    def add(self, batch: Batch, batch_us: int) -> Iterator[str]:
+    def add(self, batch: Batch, batch_us: int, view: int) -> Iterator[str]:
         """Take the next batch."""
         self._number, self._batch_us = self._number + 1, batch_us
+        if view != self._view:  # Each key may get one more turn in the new reign.
+            self._view = view
+            for passed in self._passed.values():
+                passed.subtract([key for key, count in passed.items() if count >= TURNS_PASSED_MAX])
         if not self._has_workers:  # A server's grant may be recorded long after a change.
             self._concurrency_max = Counter({n: r.concurrency for n, r in self._rules.items()})
         was_paused, rules = set(self._paused), dict(self._rules)
