@@ -34,7 +34,7 @@ from fusee.host.values import (
     search_changes,
     value_of,
 )
-from fusee.journal.texts import CodeAction, missing_patch
+from fusee.journal.texts import CodeAction, missing_patch, operation_text
 from fusee.loop.evict import Evicted
 from fusee.record.failure.recorded import text_of
 from fusee.record.kinds import Completed, Status
@@ -391,6 +391,9 @@ class HostedRun:
         event: Event = {"type": "result", "id": operation}
         if error is not None:
             event["error"] = error_of(error)
+            if not self._ends:  # The workflow and its handlers have ended.
+                text = "%s has failed after the workflow's end, so nothing awaits it: %s"
+                self._context.log.warning(text, operation_text(op.kind, op.name), text_of(error))
         elif (value := op.result()) is ABSENT:
             event["timed_out"] = True
         else:

@@ -356,3 +356,21 @@ def test_a_queued_attempt_still_finds_its_function_after_its_run_is_unloaded(hos
 def test_the_schemas_and_unknown_routes(host):
     assert "flow" in str(host.call("GET", "/workflows"))
     assert host.ask("call", method="GET", path="/nothing")[0] == 404
+
+
+def test_a_step_that_fails_after_the_workflows_end_is_logged(open_host, capfd):
+    async def forgetful(ctx):
+        ctx.step("charge", decline, retry={"attempts": 1})
+        return "done"
+
+    async def careful(ctx):
+        return await error_in(ctx.step("ship", decline, retry={"attempts": 1}))
+
+    program = open_host([flow], dir=":memory:")
+    run(program, careful)
+    assert run(program, forgetful) == "done"
+    assert program.close() == 0
+
+    (line,) = [one for one in capfd.readouterr().err.splitlines() if "nothing awaits" in one]
+    assert "step 'charge' has failed after the workflow's end" in line
+    assert "no funds" in line
