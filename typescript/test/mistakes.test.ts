@@ -5,7 +5,7 @@ import { cpSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { Client, type Context, Engine, signal, step, update, workflow } from "fusee";
+import { Client, type Context, Engine, StepWorker, signal, step, update, workflow } from "fusee";
 import { causeOf, Program, pending, temporaryDirectory, until } from "./support.js";
 
 const wrong = (value: unknown) => value as never;
@@ -27,6 +27,8 @@ test("definitions, engines and clients refuse arguments that they would ignore",
   process.on("warning", ({ message }) => warnings.push(message));
   workflow("a", code, wrong({ version: "2", retension: "1d" }));
   await until(() => warnings.some((one) => one.includes("no option retension")));
+  assert.throws(() => StepWorker.start(wrong({ pool: "p", steps: [], slot: 1 })), /one step/);
+  await until(() => warnings.some((one) => one.includes("no option slot")));
 });
 
 test("calls refuse such arguments too, except where a run has already passed them", async (t) => {

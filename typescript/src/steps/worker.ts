@@ -8,7 +8,7 @@ import { deferred } from "../deferred.js";
 import { type AnyStep, nameOf } from "../definitions.js";
 import { ConfigError, StepCancelled } from "../errors.js";
 import { type Failure, failureOf, tracebackOf } from "../failures.js";
-import { durationOf } from "../options.js";
+import { checkOptions, durationOf } from "../options.js";
 import { check } from "../schema.js";
 import { drainOnSignal } from "../shutdown.js";
 import { decode, encode, type Json } from "../values.js";
@@ -38,6 +38,7 @@ interface Answer {
   status?: "pending" | "recorded" | "refused";
 }
 
+const OPTIONS = ["pool", "steps", "url", "token", "slots", "drainSeconds", "handleSignals"];
 const SLOTS_MAX = 500;
 const RETRY_MS = 250;
 /** How long a closing step worker tries to give its last attempts back. */
@@ -64,6 +65,7 @@ export class StepWorker {
   }
 
   private constructor(options: StepWorkerOptions) {
+    checkOptions("StepWorker.start", options, OPTIONS);
     const { slots = 10, steps } = options;
     if (!Number.isInteger(slots) || slots < 1) throw new ConfigError("slots must be at least 1");
     if (steps.length === 0) throw new ConfigError("a step worker needs at least one step");
