@@ -20,6 +20,7 @@ from fusee.base.clock import FOREVER_NS
 from fusee.base.errors import FuseeError, RetryAfter
 from fusee.base.limits import ITEM_BYTES_MAX
 from fusee.base.names import check_name
+from fusee.engine.ops.step import is_lost
 from fusee.executor.attempt import MayNotAct
 from fusee.executor.eager_task import CallbackTask
 from fusee.host.values import ABSENT, error_of, exception_of, raw_of, value_of
@@ -31,6 +32,7 @@ if TYPE_CHECKING:
 
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
+    from fusee.host.look_ahead import Offer
     from fusee.host.messages import Finish, Heartbeat, Write
     from fusee.host.pipe import Pipe
     from fusee.runtime.lifecycle import Runtime
@@ -83,7 +85,7 @@ class Attempts:
 
     runtime_of: Callable[[], Runtime]
     """Set before the first attempt."""
-    offer_turn: Callable[[int, int, StepTask], int | None]
+    offer_turn: Callable[[int, int, StepTask], Offer | None]
     """See `Runs.offer_turn`. Set before the first attempt."""
 
     def __init__(self, pipe: Pipe, clock_ms: float) -> None:
@@ -102,6 +104,8 @@ class Attempts:
         """Send the current attempt to the program, and return or raise its outcome."""
         attempt = cast("Attempt", CURRENT.get())
         message = self._message(attempt, run, operation, given)
+        if (offer := self.offer_turn(run, operation, attempt.task)) is not None:
+            message["early"] = offer.now_us
         runtime = self.runtime_of()
         log, clock = runtime.core.log, runtime.environment.clock
         task = CallbackTask(partial(self._tell, "stop", message))
@@ -117,7 +121,11 @@ class Attempts:
                 raise asyncio.CancelledError
             if not finish.expired:
                 attempt.saw_stop |= finish.partial
-                return _outcome_of(finish)
+                value = _outcome_of(finish)
+                if offer is not None:
+                    offer.counts = not (attempt.saw_stop or is_lost(attempt.task))
+                return value
+            message.pop("early", None)  # A turn may have withdrawn the offer meanwhile.
             if finish.clock is not None:
                 self._offset_ms = max(self._offset_ms, finish.clock - time.monotonic() * 1e3)
 
@@ -133,8 +141,6 @@ class Attempts:
         }
         if given is not ABSENT:
             message["input"] = raw_of(given)
-        if (now_us := self.offer_turn(run, operation, task)) is not None:
-            message["early"] = now_us
         if task.details:
             message["details"] = Raw(task.details)
         if task.timeout_s:

@@ -20,10 +20,26 @@ from fusee.record.kinds import OpKind, Outcome
 
 if TYPE_CHECKING:
     from fusee.engine.step_task import StepTask
+    from fusee.host.messages import Commands
     from fusee.record.kinds import Completed
     from fusee.sdk.activation import Activation
 
 RUNS_AHEAD_MAX = 32
+
+
+class Offer:
+    """One attempt's offer of an early turn."""
+
+    __slots__ = ("counts", "now_us", "operation", "place")
+
+    def __init__(self, operation: int, now_us: int) -> None:
+        self.operation = operation
+        self.now_us = now_us
+        self.place: list[Commands] = []
+        """It gets the commands of that turn, if the program takes it."""
+        self.counts = False
+        """Whether the engine has got this attempt's value. The step's value may instead be that of
+        a later attempt, or one that a deposed primary has forwarded (LD-7)."""
 
 
 def awaits_only(activation: Activation, task: StepTask) -> bool:

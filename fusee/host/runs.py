@@ -22,7 +22,7 @@ from fusee.engine.program import RELOAD, RunOutcome
 from fusee.engine.run_state import Hold
 from fusee.host import messages
 from fusee.host.attempts import Closures
-from fusee.host.look_ahead import RUNS_AHEAD_MAX, awaits_only, next_step_result
+from fusee.host.look_ahead import RUNS_AHEAD_MAX, Offer, awaits_only, next_step_result
 from fusee.host.operations import Operations
 from fusee.host.recorded import TurnPatches, record_draw, recorded_draws
 from fusee.host.values import (
@@ -74,8 +74,8 @@ class Runs:
         self.by_program: dict[object, HostedRun] = {}
         attempts.offer_turn = self.offer_turn
 
-    def offer_turn(self, run: int, operation: int, task: StepTask) -> int | None:
-        """Offer an early turn for the value of an attempt, and return the time; or return None."""
+    def offer_turn(self, run: int, operation: int, task: StepTask) -> Offer | None:
+        """Offer an early turn for the value of an attempt, or return None."""
         hosted = self.loaded.get(run)
         return None if hosted is None else hosted.offer_turn(operation, task)
 
@@ -120,8 +120,8 @@ class HostedRun:
         """The IDs of the pending operations, by position."""
         self._ahead: tuple[int, list[messages.Commands]] | None = None
         """The operation whose result the program has got ahead, and the place of its answer."""
-        self._offer: tuple[int, list[messages.Commands]] | None = None
-        """The same for the offer of an early turn. The place stays empty unless it is taken."""
+        self._offer: Offer | None = None
+        """The offer of an early turn since the last turn."""
         self._has_handlers = False
         loader: Any = activation.services
         self._core: Core = loader._core_of()
@@ -259,8 +259,8 @@ class HostedRun:
     def _exchange(self, event: Event) -> list[messages.AnyCommand]:
         ahead, offer = self._ahead, self._offer
         self._ahead = self._offer = None
-        if offer is not None and offer[1]:
-            ahead = offer
+        if offer is not None and offer.place:
+            ahead = offer.operation, offer.place
         if ahead is None:
             place = self._ask(event)
             for run in islice(self._core.ready, RUNS_AHEAD_MAX):
@@ -268,12 +268,13 @@ class HostedRun:
                 if other is not None and other is not self:
                     other.ask_ahead()
             answer = self._answer(place)
-            is_in_order = offer is None or not offer[1]  # An early turn may have crossed this one.
+            is_in_order = True
         else:
             answer = self._answer(ahead[1])
             is_in_order = event["type"] == "result" and event["id"] == ahead[0] and "value" in event
         self._pipe.offered.pop(self._number, None)
-        if not is_in_order:
+        # The early turn may also have crossed this one.
+        if not is_in_order or (offer is not None and offer.place and not offer.counts):
             called = CodeAction("has got", "an outcome out of turn")
             self.activation.ending = RunOutcome(Status.FAILED, b"", called, hold=RELOAD)
             return []
@@ -309,24 +310,25 @@ class HostedRun:
             turn["should_continue"] = True
         return self._pipe.ask(self._number, turn)
 
-    def offer_turn(self, operation: int, task: StepTask) -> int | None:
+    def offer_turn(self, operation: int, task: StepTask) -> Offer | None:
         """See `Runs.offer_turn`."""
         activation = self.activation
-        if self._offer is not None and self._offer[1]:
-            self._offer = 0, self._offer[1]  # The code has got the value of a dropped attempt.
-            return None
+        if self._offer is not None:
+            return None  # Early commands do not say to which attempt they belong.
         if self._has_handlers or not awaits_only(activation, task):
             return None
         if self._patches.applied(activation) is not None:
             return None
-        place = self._pipe.offered[self._number] = []
-        self._offer = operation, place
-        return max(self._core.log.now_us(), activation.machine.now_us)
+        self._offer = Offer(operation, max(self._core.log.now_us(), activation.machine.now_us))
+        self._pipe.offered[self._number] = self._offer.place
+        return self._offer
 
     def ask_ahead(self) -> None:
         """Send the run's next turn now, if it is certain."""
-        if self._ahead is not None or self._has_handlers or (self._offer and self._offer[1]):
+        if self._ahead is not None or self._has_handlers:
             return
+        if self._offer is not None and (self._offer.place or not self._offer.counts):
+            return  # The program has taken that turn early, or still may.
         result = next_step_result(self.activation)
         if result is not None and (operation := self._ids.get(result.position)) is not None:
             event = {"type": "result", "id": operation, "value": Raw(result.payload or b"null")}

@@ -197,13 +197,15 @@ def clock_ms():
 class Program:
     """Starts a host, and answers it from a thread."""
 
+    arguments = ("-m", "fusee.cli", "host")
+
     def __init__(self, workflows, **fields):
         self.workflows = {workflow.__name__: workflow for workflow in workflows or ()}
         self.runs, self.attempts, self.received = {}, {}, []
         self.most_turns_in_a_read = 0
         self.news, self._replies = queue.Queue(), defaultdict(queue.Queue)
         self._ids, self._lock = itertools.count(1), threading.Lock()
-        command = [sys.executable, "-m", "fusee.cli", "host"]
+        command = [sys.executable, *self.arguments]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.hello = json.loads(self.process.stdout.readline())
         declared = None if workflows is None else [{"name": name} for name in self.workflows]

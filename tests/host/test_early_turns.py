@@ -1,10 +1,12 @@
 """A program may take the turn of a step's result early. Only what the engine confirms counts."""
 
 import itertools
+import threading
 
 import pytest
 
 from fusee.base.limits import PAYLOAD_BYTES_MAX
+from tests.host import forwarding_host
 from tests.host.conftest import eventually
 from tests.host.driver import HANG_S, Cancelled, Failure, Program, Stopped
 
@@ -17,9 +19,13 @@ async def flow(ctx):
     return await CODES[ctx.begin["id"]](ctx)
 
 
+class Successor(Program):
+    arguments = ("-m", forwarding_host.__name__)
+
+
 @pytest.fixture(scope="module")
 def program():
-    opened = Program([flow], dir=":memory:")
+    opened = Successor([flow], dir=":memory:")
     yield opened
     opened.kill()
 
@@ -127,6 +133,57 @@ def test_a_cancellation_that_crosses_an_early_turn_reaches_replayed_code(program
     assert program.result(run_id) == "cleaned up"
     assert events(program)[:4] == ["begin", "cancel", "begin", "cancel"]
     assert len(calls) == 1
+
+
+def test_a_forwarded_value_discards_the_early_turn_of_the_own_attempt(program):
+    def charge(_value, attempt):
+        send_early(program, attempt, [{"type": "return", "value": "own"}])
+        program.send("stray", run=0, site=attempt.message["key"].partition("/")[0])
+        return "own"
+
+    async def code(ctx):
+        return await ctx.step("charge", charge)
+
+    assert program.result(start(program, code)) == "forwarded"
+
+
+def test_the_early_turn_of_an_overtaken_attempt_does_not_count_for_the_next(program):
+    attempts, is_over = [], threading.Event()
+
+    def charge(_value, attempt):
+        attempts.append(attempt)
+        if len(attempts) == 1:
+            program.send("stray", run=1, site=attempt.message["key"].partition("/")[0])
+            assert is_over.wait(HANG_S)
+            return "first"
+        send_early(program, attempts[0], [{"type": "return", "value": "first"}])
+        return "second"
+
+    async def code(ctx):
+        return await ctx.step("charge", charge)
+
+    result = program.result(start(program, code))
+    is_over.set()
+
+    assert result == "second"
+
+
+def test_an_attempt_that_has_expired_comes_again_without_the_offer(program):
+    """A turn may have withdrawn the offer meanwhile, and the program would take it for new."""
+    offers = []
+
+    def look(_value, attempt):
+        offers.append("early" in attempt.message)
+        if len(offers) == 1:
+            attempt.send("finish", expired=True)
+            attempt.send = lambda *_, **__: None
+
+    async def code(ctx):
+        await ctx.step("look", look)
+
+    program.result(start(program, code))
+
+    assert offers == [True, False]
 
 
 @pytest.mark.parametrize("case", ["timeout", "heartbeat", "handler", "wait", "plain"])
