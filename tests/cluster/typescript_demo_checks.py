@@ -12,18 +12,20 @@ from cluster.local.typescript_demo import SHOP
 from tests.support.children import run
 
 pytestmark = pytest.mark.real
-BUGS = {
-    # The service rejects or loses 7 % of the calls, and their retries now have other keys.
-    "payments.js": ('"idempotency-key": s.key', '"idempotency-key": crypto.randomUUID()'),
-    "main.js": ("Engine.open({", 'Engine.open({ dir: ":memory:",'),
-}
+LOSE_FIRST_ANSWER = 'if (kind === "charge" && s.attempt === 1) throw new Error("lost");'
+BUGS = [
+    ("payments.js", '"idempotency-key": s.key', '"idempotency-key": crypto.randomUUID()'),
+    # Each charge is retried, because the service loses too few answers to rely on.
+    ("payments.js", "if (response.ok)", f"{LOSE_FIRST_ANSWER} if (response.ok)"),
+    ("main.js", "Engine.open({", 'Engine.open({ dir: ":memory:",'),
+]
 
 
 def test_the_demo_finds_double_charges_and_lost_orders(tmp_path):
     shop = shutil.copytree(SHOP.parent, tmp_path / "dist")
     for name in ("node_modules", "package.json"):
         (tmp_path / name).symlink_to(SHOP.parents[1] / name)
-    for name, (right, wrong) in BUGS.items():
+    for name, right, wrong in BUGS:
         code = (shop / name).read_text()
         assert right in code
         (shop / name).write_text(code.replace(right, wrong))

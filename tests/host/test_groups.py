@@ -50,9 +50,10 @@ def open_group(tmp_path):
             programs[health] = Replica(workflows, dir=str(tmp_path / me), settings=settings)
         seeds = "--seed=" + ",".join(replicas.values())
         early = programs[health]
+        replies = early._replies[0]
         early.send("call", id=0, method="GET", path="/count")
         command("cluster", "init", seeds, *init_options)
-        assert early._replies[0].get(timeout=HANG_S)["status"] == 200  # It has waited for a group.
+        assert replies.get(timeout=HANG_S)["status"] == 200  # It has waited for a group.
         return programs, seeds
 
     yield start

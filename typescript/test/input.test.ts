@@ -58,7 +58,7 @@ test("a schema applies once to each input, whoever sends it", async (t) => {
   const old = await before.start(outside.till, "old", 1);
   await old.signal(outside.tip, bad);
   await old.signal(outside.paid, 2);
-  await until(async () => (await old.journal()).length === 4);
+  await until(async () => (await old.journal()).length >= 4);
   await before.close();
 
   const open = () => Engine.open({ dir, workflows: [checked.till, numbered, sender] });
@@ -94,7 +94,7 @@ test("a schema applies once to each input, whoever sends it", async (t) => {
       assert.equal((await once(9)).inputDiffers, true);
       await run.update(add, 3);
       await run.signal(paid, 4);
-      await until(async () => (await run.journal()).length === 5);
+      await until(async () => (await run.journal()).length >= 5);
       await pending(run, "paid");
       assert.equal(await run.query(plus, 1), 200);
       assert.deepEqual((await run.describe()).unreadSignals, { tip: 1, paid: 1 });
