@@ -69,7 +69,7 @@ def serve(level: Any, asked: BinaryIO, told: BinaryIO) -> None:
         request = msgspec.json.decode(line)
         options = make_options(level, request["ask"])
         for seed in range(request["from"], request["to"]):
-            gc.disable()
+            gc.disable()  # A collection may make a run log an error, and so change the trace.
             try:
                 outcome = run_seed(level, seed, options)
             finally:

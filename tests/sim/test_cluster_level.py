@@ -21,7 +21,9 @@ from sim.levels import cluster
 
 ROOT = Path(__file__).parents[2]
 TRACES = """
+import gc
 from sim.levels import cluster
+gc.disable()  # As in a campaign: a collection may make a run log an error that nothing awaited.
 print([cluster.run_seed(seed).trace_hash for seed in range(4)])
 """
 

@@ -14,5 +14,6 @@ def test_a_seed_is_clean(level, seed):
     assert outcome.counters["steps"] >= level.WORK["steps"]
 
 
+@pytest.mark.usefixtures("without_collections")
 def test_a_seed_repeats_exactly():
     assert database.run_seed(3) == database.run_seed(3)

@@ -26,6 +26,7 @@ def descriptors_open() -> int:
 
 
 @pytest.mark.parametrize("level", [full, cluster], ids=["full", "cluster"])
+@pytest.mark.usefixtures("without_collections")
 def test_seeds_are_clean_and_die_and_fail_below_sqlite(level):
     """Which seed meets which fault changes with the engine, so seeds run until all were met."""
     options = level.Options(workload="files")

@@ -53,6 +53,7 @@ def test_a_group_matches_the_model_across_failovers():
     assert sum(outcome.counters.get("ended:completed", 0) for outcome in outcomes) > 0
 
 
+@pytest.mark.usefixtures("without_collections")
 def test_a_seed_repeats_exactly():
     assert model.run_seed(1) == model.run_seed(1)
 

@@ -13,7 +13,9 @@ from fusee.testing.world.outcome import SeedVerdict
 from sim.levels import model_server, server
 
 TRACES = """
+import gc
 from sim.levels import model_server, server
+gc.disable()  # As in a campaign: a collection may make a run log an error that nothing awaited.
 print([level.run_seed(seed).trace_hash for level in (server, model_server) for seed in (1, 2)])
 """
 

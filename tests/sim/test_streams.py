@@ -15,6 +15,7 @@ def test_a_seed_with_encryption_remote_steps_and_large_items_is_clean(level):
     assert all(outcome.counters[name] >= level.WORK[name] for name in ("items", "restarts", "read"))
 
 
+@pytest.mark.usefixtures("without_collections")
 def test_a_seed_with_an_upgrade_is_clean_and_repeats_exactly():
     outcome = streams.run_seed(7)
 
