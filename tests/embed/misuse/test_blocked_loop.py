@@ -10,6 +10,7 @@ import sys
 import threading
 import traceback
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -42,9 +43,8 @@ class Onlooker:
     def look_on(self, seconds: float) -> None:
         """Let time pass between two looks, while whoever calls this does not return."""
         for passing_s in (seconds, 0.0):
-            looking = threading.Thread(target=self.look)
-            looking.start()
-            looking.join()
+            with ThreadPoolExecutor(1) as pool:
+                pool.submit(self.look).result()  # One line, so that each look finds the same place.
             self.clock.now_us += round(passing_s * 1e6)
 
 
