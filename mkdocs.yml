@@ -56,6 +56,7 @@ not_in_nav: |
   /ansible/
   /bench/
   /cluster/
+  /conformance/
   /sim/
   /tests/
   /tla/
