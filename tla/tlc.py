@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 import subprocess
 import tempfile
@@ -71,7 +72,18 @@ class Tlc:
                 )
             except subprocess.TimeoutExpired:
                 return TOO_LONG, f"the search did not finish within {self.limit_s} s"
-        return done.returncode, done.stdout
+        return result_of(done.returncode, done.stdout), done.stdout
+
+
+def result_of(code: int, output: str) -> int:
+    """Return TLC's exit code, unless a thread of TLC has failed after the counterexample.
+
+    TLC deletes its queue of states when it has finished. If its writer is still busy then, that
+    thread fails, and exits with 1.
+    """
+    _, _, after_end = output.partition("\nFinished in ")
+    has_violation = re.search(r"^Error: Invariant \w+ is violated", output, re.MULTILINE)
+    return VIOLATED if code == 1 and has_violation and "StatePoolWriter" in after_end else code
 
 
 def find_tlc() -> Tlc | None:

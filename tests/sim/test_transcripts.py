@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from tla.tlc import MISSING, find_tlc
+from tla.tlc import MISSING, VIOLATED, find_tlc, result_of
 from tla.traces import explained, transcript
 
 TLC = find_tlc()
@@ -32,3 +32,12 @@ def test_the_model_explains_a_transcript_up_to_a_batch_that_nobody_ordered():
 
     assert explained(TLC, seen)[0] == len(seen)
     assert explained(TLC, [*seen[:place], wrong, *seen[place + 1 :]])[0] == place
+
+
+def test_a_counterexample_counts_although_the_writer_of_tlc_fails_after_the_search():
+    violation = "Error: Invariant Fresh is violated.\n"
+    end = "34740 states left on queue.\nFinished in 28s\n"
+    failure = "Error: when writing the disk (StatePoolWriter.run):\n"
+
+    assert result_of(1, violation + end + failure) == VIOLATED
+    assert result_of(1, end + failure) == result_of(1, violation + failure + end) == 1
