@@ -27,6 +27,7 @@ export async function start({ dir, command }, countDown) {
   const inspector = new Session(); // It opens no port.
   return {
     run: (id, steps) => engine.run(chain, id, steps),
+    close: () => engine.close(),
 
     /** Starts runs that wait for a signal, until there are so many. Returns the engine's count. */
     async fill(total) {

@@ -34,4 +34,5 @@ for await (const line of createInterface({ input: process.stdin })) {
   const [method, ...given] = JSON.parse(line);
   console.log(JSON.stringify(await methods[method](...given)));
 }
+await driver.close?.(); // The CPU time of a child that nobody waits for would count as foreign.
 process.exit(0);
