@@ -12,6 +12,7 @@ import asyncio
 import signal
 import sys
 import time
+from collections.abc import Callable, Coroutine
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -117,6 +118,20 @@ async def run(directory: Path, given: argparse.Namespace) -> int:
     return 0 if holds else 1
 
 
+def run_demo(place: Path | None, demo: Callable[[Path], Coroutine[None, None, int]]) -> int:
+    """Run a demo in a fresh directory, say why it has stopped early, and return the exit code."""
+    try:
+        return asyncio.run(demo(fresh_directory(place or OWN_PLACE, ours=place is None)))
+    except (KeyboardInterrupt, asyncio.CancelledError):
+        print("\nstopped; all of the demo's processes have ended", file=sys.stderr)
+        return 130
+    except TimeoutError:
+        print(f"\nthe demo did not finish within {DEADLINE_S:g} s", file=sys.stderr)
+    except (DemoBroken, NotReady, NoSuccessor) as error:
+        print(f"\n{error}", file=sys.stderr)
+    return 1
+
+
 def main() -> int:
     """Run the demo; return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__)
@@ -126,17 +141,7 @@ def main() -> int:
     parser.add_argument("--rate", type=float, default=30, help="orders per second")
     parser.add_argument("--plain", action="store_true", help="use loopback ports, not namespaces")
     given = parser.parse_args()
-    try:
-        directory = fresh_directory(given.dir or OWN_PLACE, ours=given.dir is None)
-        return asyncio.run(run(directory, given))
-    except (KeyboardInterrupt, asyncio.CancelledError):
-        print("\nstopped; all of the demo's processes have ended", file=sys.stderr)
-        return 130
-    except TimeoutError:
-        print(f"\nthe demo did not finish within {DEADLINE_S:g} s", file=sys.stderr)
-    except (DemoBroken, NotReady, NoSuccessor) as error:
-        print(f"\n{error}", file=sys.stderr)
-    return 1
+    return run_demo(given.dir, lambda directory: run(directory, given))
 
 
 if __name__ == "__main__":

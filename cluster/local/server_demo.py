@@ -18,12 +18,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from cluster.local.children import Child
-from cluster.local.demo import DEADLINE_S, OWN_PLACE, Timeline, judge, say
-from cluster.local.group import NotReady, payment_service
+from cluster.local.demo import DEADLINE_S, Timeline, judge, run_demo, say
+from cluster.local.group import payment_service
 from cluster.local.load import Customers
 from cluster.local.ports import free_ports
 from cluster.local.server import LocalServer
-from examples.checkout.__main__ import DemoBroken, fresh_directory, shown
+from examples.checkout.__main__ import shown
 from examples.checkout.payment_client import URL_VARIABLE
 
 if TYPE_CHECKING:
@@ -147,17 +147,7 @@ def main() -> int:
     parser.add_argument("--rounds", type=int, default=1, help="how often to inject each fault")
     parser.add_argument("--rate", type=float, default=30, help="orders per second")
     given = parser.parse_args()
-    try:
-        directory = fresh_directory(given.dir or OWN_PLACE, ours=given.dir is None)
-        return asyncio.run(run(directory.absolute(), given.rounds, given.rate))
-    except (KeyboardInterrupt, asyncio.CancelledError):
-        print("\nstopped; all of the demo's processes have ended", file=sys.stderr)
-        return 130
-    except TimeoutError:
-        print(f"\nthe demo did not finish within {DEADLINE_S:g} s", file=sys.stderr)
-    except (DemoBroken, NotReady) as error:
-        print(f"\n{error}", file=sys.stderr)
-    return 1
+    return run_demo(given.dir, lambda place: run(place.absolute(), given.rounds, given.rate))
 
 
 if __name__ == "__main__":

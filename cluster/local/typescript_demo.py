@@ -21,8 +21,15 @@ from typing import TYPE_CHECKING
 
 from cluster.local.bootstrap import found
 from cluster.local.children import ROOT, Child
-from cluster.local.demo import DEADLINE_S, ORDERS_BETWEEN_KILLS_S, OWN_PLACE, Timeline, judge, say
-from cluster.local.group import LOOK_S, Group, NotReady, Replica, leaders, payment_service
+from cluster.local.demo import (
+    DEADLINE_S,
+    ORDERS_BETWEEN_KILLS_S,
+    Timeline,
+    judge,
+    run_demo,
+    say,
+)
+from cluster.local.group import LOOK_S, Group, Replica, leaders, payment_service
 from cluster.local.layout import plain_places
 from cluster.local.links import Links
 from cluster.local.load import Customers
@@ -181,19 +188,10 @@ def main() -> int:
     given = parser.parse_args()
     if not given.rate > 0 or given.rounds < 1:
         parser.error("--rate and --rounds must be positive")
-    try:
-        if not Path(given.shop).exists():
-            raise DemoBroken(f"{given.shop} is missing; `make demo-typescript` builds the shop")
-        directory = fresh_directory(given.dir or OWN_PLACE, ours=given.dir is None)
-        return asyncio.run(run(directory, given))
-    except (KeyboardInterrupt, asyncio.CancelledError):
-        print("\nstopped; all of the demo's processes have ended", file=sys.stderr)
-        return 130
-    except TimeoutError:
-        print(f"\nthe demo did not finish within {DEADLINE_S:g} s", file=sys.stderr)
-    except (DemoBroken, NotReady) as error:
-        print(f"\n{error}", file=sys.stderr)
-    return 1
+    if not Path(given.shop).exists():
+        print(f"\n{given.shop} is missing; `make demo-typescript` builds the shop", file=sys.stderr)
+        return 1
+    return run_demo(given.dir, lambda directory: run(directory, given))
 
 
 if __name__ == "__main__":
