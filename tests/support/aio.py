@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 import functools
 import gc
-from collections.abc import Callable, Coroutine
-from contextlib import closing
+from collections.abc import Callable, Coroutine, Iterator
+from contextlib import closing, contextmanager
 from typing import Any, ParamSpec
 
 import pytest
@@ -62,10 +62,21 @@ class LoopAhead(asyncio.SelectorEventLoop):
     """A loop whose clock the test may put forward."""
 
     ahead_s = 0.0
+    _stopped_at: float | None = None
 
     def time(self) -> float:
         """Return what the clock says."""
-        return super().time() + self.ahead_s
+        return (self._stopped_at or super().time()) + self.ahead_s
+
+    @contextmanager
+    def stopped_clock(self) -> Iterator[None]:
+        """Let only `ahead_s` move the clock, for a test that counts timers or nears a deadline."""
+        self._stopped_at = super().time()
+        try:
+            yield
+        finally:
+            self.ahead_s -= super().time() - self._stopped_at
+            self._stopped_at = None
 
 
 def in_loop_ahead(test: Callable[[LoopAhead], Coroutine[Any, Any, None]]) -> Callable[[], None]:

@@ -43,7 +43,7 @@ class Direction:
         self._pipes = pipes
         self._deliver = deliver
         self._held: list[bytes | None] | None = None
-        self._has_ended = False
+        self._has_ended = self._is_mute = False
 
     def send(self, data: bytes | None) -> None:
         if self._held is not None:
@@ -56,6 +56,11 @@ class Direction:
         """Deliver nothing that is sent from now on, until `resume`."""
         self._held = []
 
+    def mute(self) -> None:
+        """Like `hold`, but also lose the bytes in transit. Only the end can still arrive."""
+        self.hold()
+        self._is_mute = True
+
     def resume(self, *, drops: bool = False) -> None:
         held, self._held = self._held or [], None
         for data in held:
@@ -64,7 +69,7 @@ class Direction:
 
     def _arrive(self, data: bytes | None) -> None:
         self._pipes.in_transit -= 1
-        if not self._has_ended:
+        if not self._has_ended and (data is None or not self._is_mute):
             self._has_ended = data is None
             self._deliver(data)
 

@@ -45,7 +45,8 @@ class Hangs:
             return
         worker = self.workers[-1]
         pipe = self.site.pipe(worker)
-        pipe.to_server.hold()
+        # A heartbeat in transit would arrive after the report, and so withdraw it (HG-2).
+        pipe.to_server.mute()
         pipe.to_worker.hold()
         self.sample(worker, SAMPLES_PER_LEASE)
         self.site._pipes[worker].last = pipe

@@ -241,11 +241,12 @@ async def test_while_nobody_answers_some_ask_for_all(loop: LoopAhead):
         group.depose()
         run = third.engine.get(waiter, "a")
         asking = [asyncio.ensure_future(run.describe()) for _ in range(count)]
-        await spin(50)
-        sent = third.line.sent
-        for _ in range(20):
-            loop.ahead_s += PAUSE_S_MAX
+        with loop.stopped_clock():
             await spin(50)
+            sent = third.line.sent
+            for _ in range(20):
+                loop.ahead_s += PAUSE_S_MAX
+                await spin(50)
         assert not any(task.done() for task in asking)
         assert 0 < third.line.sent - sent <= 20 * TRIES_MAX
 
