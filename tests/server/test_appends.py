@@ -138,8 +138,11 @@ async def write_history(worker):
     await worker.append(group("chain", 2, DELETES), start("chain", 3), turn("chain", 3))
     await worker.append(start("gone"), close("gone"), group("gone", 1, DELETES))
     await worker.append(start("sending"), close("sending", marks=CLOSES | OUTBOX))
-    await worker.append(start("sent"), close("sent", marks=CLOSES | OUTBOX))
-    await worker.append(group("sent", 1, OUTBOX), start("waits"), park("waits", 0))
+    # One batch, because a store that has only the first two groups errs towards "sending".
+    await worker.append(
+        start("sent"), close("sent", marks=CLOSES | OUTBOX), group("sent", 1, OUTBOX)
+    )
+    await worker.append(start("waits"), park("waits", 0))
     await worker.append(start("late"), park("late", 300), start("soon"), park("soon", 100))
 
 
