@@ -182,14 +182,14 @@ sim: sim-fresh sim-fixed ## simulate new seeds of one node, fixed seeds of group
 	@$(BIN)/python -m sim.scenarios
 	@$(BIN)/python -m sim.bugs --canary payload_hash_not_checked
 
-# CI runs only these two parts of `make sim`, because the tests include the scenarios and the canary.
-sim-fresh: $(DEV)
-	@$(BIN)/python -m sim.swarm --level byte --seeds fresh --minutes 1
-	@$(BIN)/python -m sim.swarm --level full --seeds fresh --minutes 1
-	@$(BIN)/python -m sim.swarm --level store --seeds fresh --minutes 0.5
-
 SEED_SECONDS ?= 60
 SWARM := $(FAST_PYTHON) -m sim.swarm --seed-seconds $(SEED_SECONDS)
+
+# CI runs only these two parts of `make sim`, because the tests include the scenarios and the canary.
+sim-fresh: $(DEV)
+	@$(SWARM) --level byte --seeds fresh --minutes 1
+	@$(SWARM) --level full --seeds fresh --minutes 1
+	@$(SWARM) --level store --seeds fresh --minutes 0.5
 
 # A range that does not start at 0 continues the seeds that the level's tests in tests/sim run.
 sim-fixed: $(DEV)

@@ -38,14 +38,14 @@ def test_a_run_without_a_failure_prints_all_output_once(tmp_path):
 
     assert code == 0
     assert "FAILED" not in output
-    for target in ("test", "docs", "tla", "sim-fixed", "sim-fresh", "test-ansible"):
+    for target in ("test", "docs", "tla", "sim-fixed", "sim-fresh", "test-ansible", "test-s3"):
         assert output.count(f"\n{target}: line 100\n") == 1
 
 
 def test_the_end_of_a_failed_stage_or_job_is_repeated_after_the_last_stage(tmp_path):
     code, output = run_ci(tmp_path, "test-slow tla")
 
-    end = output.partition("sim-fresh: line 100\n")[2]
+    end = output.partition("== models (the rest)")[2].partition("\n")[2]
     assert code == 1
     assert end.count("ended with exit code 7") == end.count(" FAILED in ") == 2
     for target in ("test-slow", "tla"):
