@@ -57,6 +57,10 @@ class Machines:
     def hear(self, slot):
         return self.processes[slot].stdout.readline().strip()
 
+    def wait_for_members(self):
+        """Wait until all listen again. `cluster init` waits only for a majority."""
+        assert [self.hear(slot) for slot in range(3)] == ["member"] * 3
+
     def commit(self, slot, text):
         stdin = self.processes[slot].stdin
         stdin.write(text + "\n")
@@ -103,7 +107,7 @@ def test_a_group_from_empty_directories_to_a_failover_and_back(fusee, machines):
 
     first = fusee("cluster", "init", "--seed", seeds)
     assert first.exit_code == 0, first.stderr
-    assert [machines.hear(slot) for slot in range(3)] == ["member"] * 3
+    machines.wait_for_members()
     again = fusee("cluster", "init", "--seed", seeds)
     assert again.stdout.splitlines()[:4] == first.stdout.splitlines()[:4]
 
@@ -150,6 +154,7 @@ def test_an_engine_that_ran_alone_goes_on_as_a_group(fusee, machines):
     founded = fusee("cluster", "init", "--from", log, "--seed", seeds, "-o", "json")
     assert founded.exit_code == 0, founded.stderr
     assert json.loads(founded.stdout)["members"][0]["name"] == "r1"
+    machines.wait_for_members()
 
     def is_level(look):  # A group is healthy though a disk is a little behind.
         return {replica["durable_op"] for replica in look["replicas"]} == {look["commit_op"]}
@@ -170,6 +175,7 @@ def test_what_was_reserved_survives_its_process_and_is_released_or_used(fusee, m
     aborted = fusee("cluster", "init", "--abort", "--seed", seeds)
     assert (aborted.exit_code, aborted.stdout) == (0, "nothing was reserved\n")
     assert fusee("cluster", "init", "--seed", seeds).exit_code == 0
+    machines.wait_for_members()
     too_late = fusee("cluster", "init", "--abort", "--seed", seeds)
     assert too_late.exit_code == 5
     assert "has already joined the group" in too_late.stderr
@@ -180,6 +186,7 @@ def test_a_replica_that_lost_its_directory_does_not_come_back_by_init(fusee, mac
     for slot in range(3):
         machines.start(slot)
     assert fusee("cluster", "init", "--seed", seeds).exit_code == 0
+    machines.wait_for_members()
     machines.kill(1)
     (machines.path / "r1").rename(machines.path / "lost")
     assert machines.start(1) == "blank"
@@ -231,7 +238,7 @@ def test_a_blank_replica_takes_the_place_of_a_lost_one_under_load(fusee, machine
     for slot in range(3):
         machines.start(slot)
     assert fusee("cluster", "init", "--seed", seeds).exit_code == 0
-    assert [machines.hear(slot) for slot in range(3)] == ["member"] * 3
+    machines.wait_for_members()
     look = until(fusee, machines.addresses[0], "healthy")
     lost = (look["primary"]["replica"] + 1) % 3
     left = [slot for slot in range(3) if slot != lost]
