@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 from typing import TYPE_CHECKING
 
-from fusee.base.limits import MIB
 from fusee.io.disk.write_methods import short_write, sync_file
 
 if TYPE_CHECKING:
@@ -17,8 +16,6 @@ if TYPE_CHECKING:
 
 UNFINISHED = ".new"
 """The suffix of a file that is still being created. A leftover file of this kind may be removed."""
-FLUSH_BYTES = 1 * MIB
-"""A file is flushed after each such amount of chunks, because the log's writes wait for a flush."""
 
 
 def create_file(dir_fd: int, name: str, chunks: Iterable[bytes | memoryview]) -> None:
@@ -42,13 +39,8 @@ def abandon_file(dir_fd: int, fd: int, name: str) -> None:
 def fill_file(dir_fd: int, fd: int, name: str, chunks: Iterable[bytes | memoryview]) -> None:
     """Write, flush and close a file from `begin_file`. On failure, the file is removed."""
     try:
-        unflushed_bytes = 0
         for chunk in chunks:
-            if unflushed_bytes >= FLUSH_BYTES:
-                sync_file(fd)
-                unflushed_bytes = 0
             _write_all(fd, chunk)
-            unflushed_bytes += len(chunk)
         sync_file(fd)
         drop_cache(fd)
     except BaseException:

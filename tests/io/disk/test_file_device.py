@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import os
 import resource
-import stat
 import sys
 import tempfile
 from pathlib import Path
@@ -48,22 +47,6 @@ def test_what_was_written_is_read(device):
     device.create("a", [blocks("x", "y", "z")])
     device.write("a", BLOCK_SIZE, blocks("w"))
     assert device.read("a", 0, 3 * BLOCK_SIZE) == blocks("x", "w", "z")
-
-
-@linux_only
-def test_a_large_file_is_flushed_in_parts(device, monkeypatch):
-    flushed, fsync = [], os.fsync
-
-    def noting_size(fd):
-        if stat.S_ISREG((status := os.fstat(fd)).st_mode):
-            flushed.append(status.st_size / MIB)
-        fsync(fd)
-
-    monkeypatch.setattr(os, "fsync", noting_size)
-
-    device.create("a", [bytes(MIB // 2)] * 5)
-
-    assert flushed == [1, 2, 2.5]
 
 
 def test_a_frame_built_in_the_buffer_is_written(device):
