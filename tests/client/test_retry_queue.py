@@ -28,10 +28,11 @@ class Callers:
 @in_loop_ahead
 async def test_when_those_who_try_do_not_come_back_all_follow(loop: LoopAhead):
     callers = Callers(RetryQueue(loop))
-    for _ in range(5):
+    with loop.stopped_clock():
+        for _ in range(5):
+            await spin()
+            loop.ahead_s += PAUSE_S_MAX
         await spin()
-        loop.ahead_s += PAUSE_S_MAX
-    await spin()
     assert COUNT < callers.tries < 2 * COUNT
 
     callers.are_taken = True
