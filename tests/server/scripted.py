@@ -24,7 +24,7 @@ from fusee.record.kinds import Closed, Parked, Scheduled, Started, Status
 from fusee.server import Server
 from fusee.wire import worker_messages as m
 from fusee.wire.packets import encode_hello, encode_packets, worker_decoder
-from tests.support.aio import in_loop_ahead, let_pass, spin
+from tests.support.aio import advance, in_loop_ahead
 
 LEASE_S = 600
 V1, V2 = ("order", "1"), ("order", "2")
@@ -57,9 +57,8 @@ async def pass_time(seconds, *alive):
     while seconds > 0:
         for worker in alive:
             await worker.beat()
-        let_pass(min(seconds, LEASE_S / 5))
+        await advance(min(seconds, LEASE_S / 5), 10)
         seconds -= LEASE_S / 5
-        await spin()
 
 
 class Site:

@@ -9,15 +9,22 @@ from __future__ import annotations
 import asyncio
 import functools
 import gc
+import threading
+import time
 from collections.abc import Callable, Coroutine, Iterator
 from contextlib import closing, contextmanager
 from typing import Any, ParamSpec
+from weakref import WeakSet
 
 import pytest
 
 P = ParamSpec("P")
 TIME_LIMIT_S = 300.0
 """No test here takes that long on the busiest machine, so this tells one that hangs."""
+DISK_JOBS = ("fusee-calibration", "fusee-finder", "fusee-segment", "fusee-store")
+DISK_WAIT_S_MAX = 5.0
+"""A thread that is at the disk for longer is one that a test has blocked."""
+_blocked: WeakSet[threading.Thread] = WeakSet()
 
 
 def in_loop(test: Callable[P, Coroutine[Any, Any, None]]) -> Callable[P, None]:
@@ -106,6 +113,31 @@ def let_pass(seconds: float) -> None:
     loop = asyncio.get_running_loop()
     assert isinstance(loop, LoopAhead)
     loop.ahead_s += seconds
+
+
+async def advance(seconds: float, rounds: int) -> None:
+    """Put the clock forward once no thread uses the disk, and then let the loop turn.
+
+    A test moves its clock a thousand times as fast as the real one. Without the wait, one slow
+    write would outlast a lease or a call's timeout.
+    """
+    deadline = time.monotonic() + DISK_WAIT_S_MAX
+    while busy := list(filter(_uses_disk, threading.enumerate())):
+        if time.monotonic() > deadline:
+            _blocked.update(busy)
+        await asyncio.sleep(0.001)
+        await spin(rounds)
+    let_pass(seconds)
+    await spin(rounds)
+
+
+def _uses_disk(thread: threading.Thread) -> bool:
+    if thread in _blocked:
+        return False
+    if thread.name == "fusee-writer":
+        work = getattr(thread, "_target", None)  # A thread drops it when it ends.
+        return work is not None and work.__self__.busy
+    return thread.name in DISK_JOBS
 
 
 async def spin(rounds: int = 10) -> None:

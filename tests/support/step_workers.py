@@ -5,7 +5,7 @@ import json
 
 from fusee.api.requests import PollStepsRequest
 from fusee.wire.calls import StepPoll, StepReport
-from tests.support.aio import let_pass, spin
+from tests.support.aio import advance
 
 
 class ScriptedWorker:
@@ -60,8 +60,7 @@ class ScriptedWorker:
 async def pass_time(seconds):
     """Move the loop's clock in small steps, between which calls are answered and repeated."""
     for _ in range(round(seconds * 2)):
-        let_pass(0.5)
-        await spin(25)
+        await advance(0.5, 25)
 
 
 async def in_time(work):

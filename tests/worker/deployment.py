@@ -17,7 +17,7 @@ from fusee.sdk.registry import Registry
 from fusee.server import Server
 from fusee.testing.world.threads import NoPeriodicCheck
 from fusee.worker.backend import open_worker_backend
-from tests.support.aio import let_pass, spin
+from tests.support.aio import advance, spin
 from tests.support.memory_worlds import MORNING_US
 from tests.support.pipes import Pipes
 
@@ -26,7 +26,7 @@ GRACE_S = 20.0
 
 
 class LoopClock:
-    """Both times follow the event loop's, which `let_pass` moves."""
+    """Both times follow the event loop's, which `pass_time` moves."""
 
     def __init__(self):
         self._time = asyncio.get_running_loop().time
@@ -46,9 +46,8 @@ async def until(claim):
 async def pass_time(seconds):
     """Move the clock in steps that are small enough for heartbeats to go on."""
     while seconds > 0:
-        let_pass(min(seconds, 1.0))
+        await advance(min(seconds, 1.0), 15)
         seconds -= 1.0
-        await spin(15)
 
 
 async def in_time(work):
