@@ -242,6 +242,9 @@ def test_a_quota_that_ends_before_the_disk_refuses_starts_and_stops_nothing():
                     await engine.run(shop.chain, f"chain-{engine.runtime.pump.iterations}", 1)
                 except StorageFull as error:
                     refused = error
+                # These segments are so small that runs could fill one while a thread starts.
+                while upkeep_of(engine)._working:
+                    await asyncio.sleep(0)
             await run.signal("approve", "yes")
             assert (await run.result())[-2] == "yes"
             device.is_spent = False
