@@ -27,6 +27,9 @@ from typing import Any
 
 from tests.real.helpers import Helper
 
+LINES_LATE_MAX = 8
+"""So many lines after the n-th, answers stop, or a victim could finish before a late kill."""
+
 
 class Outside(Helper):
     """The tests' client of the outside process."""
@@ -105,7 +108,7 @@ class _Book:
         before, self.count = self.count, self.count + len(lines)
         if before < self._tell_at <= self.count:
             _send(reached=self.count)
-        return answers
+        return [] if 0 < self._tell_at < self.count - LINES_LATE_MAX else answers
 
     def close(self) -> None:
         os.close(self._fd)

@@ -134,7 +134,7 @@ def test_a_lie_about_one_frame_is_found_once_a_later_frame_is_durable(tmp_path):
         for at in (2, 3, 4):
             path = place.directory()
             place.mount.order("lie", at=at)
-            life = place.live(path, kill_at=35, sizes=TINY)
+            life = place.live(path, kill_at=30, sizes=TINY)
             assert life.was_killed, life
             written = place.mount.order("counts")["segment_writes"]
             assert written > at, "there is a later frame"
