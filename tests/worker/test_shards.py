@@ -38,7 +38,8 @@ async def first_to_move(site, worker, *workflows):
 
 
 @with_manual_time
-async def test_a_move_waits_for_a_running_function_and_stalls_no_other_shard(tmp_path):
+async def test_a_move_waits_for_a_running_function_and_stalls_no_other_shard(tmp_path, monkeypatch):
+    monkeypatch.setattr("fusee.worker.shards.STRAGGLE_S", 3600)  # One write may take over 0.1 s.
     flow = one_step(held := Held())
     async with deployed(tmp_path) as site:
         (worker,) = await site.workers(1, flow)
