@@ -19,6 +19,7 @@ from fusee.io.disk.write_methods import Method
 from fusee.log.device import NoSpace
 from fusee.runtime.admin_target import OwnerTarget
 from fusee.runtime.backends.standalone import LogMaintenanceService, abandon
+from tests.support.aio import until
 from tests.support.crash_device import CrashDevice, Failure
 from tests.support.engines import engine_on, formatted
 from tests.support.ledger import UncheckedService
@@ -243,8 +244,7 @@ def test_a_quota_that_ends_before_the_disk_refuses_starts_and_stops_nothing():
                 except StorageFull as error:
                     refused = error
                 # These segments are so small that runs could fill one while a thread starts.
-                while upkeep_of(engine)._working:
-                    await asyncio.sleep(0)
+                await until(lambda: not upkeep_of(engine)._working)
             await run.signal("approve", "yes")
             assert (await run.result())[-2] == "yes"
             device.is_spent = False
