@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from fusee.testing.world.outcome import SeedOutcome, SeedVerdict
+from sim.unsupported import UNSUPPORTED, UnsupportedPython
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -133,12 +134,17 @@ class Worker:
         self._errors.close()
 
     def lost(self, how: str) -> SeedOutcome:
-        """Return the outcome of the seed in which it was lost. Raises `WorkerFailed`."""
+        """Return the outcome of the seed in which it was lost.
+
+        Raises `WorkerFailed` or `UnsupportedPython` if the worker cannot run any seed.
+        """
         code = self.process.wait()
         self._errors.seek(0)
         lines = self._errors.read().decode(errors="replace").splitlines()
         if not self._is_ready:
             raise WorkerFailed("\n".join(lines) or f"a worker ended with code {code}")
+        if code == UNSUPPORTED:
+            raise UnsupportedPython("\n".join(lines))
         seed = self.expected.popleft()
         if how == "died":
             text = f"the process of this seed died by signal {-code}"
@@ -196,6 +202,10 @@ class Campaign:
         finally:
             for worker in (*self._workers, *self._checkers.values()):
                 worker.close()
+
+    def running_seeds(self) -> set[int]:
+        """Return the seed that each worker is in, or is about to begin."""
+        return {worker.expected[0] for worker in self._workers if worker.expected}
 
     def _feed(self) -> bool:
         """Give work to who has none or little; return whether anything is under way."""

@@ -3,6 +3,7 @@
     python -m sim.swarm --seeds 0:10000                 these seeds
     python -m sim.swarm --seeds fresh --minutes 2       new seeds each time; prints the first
     python -m sim.swarm --seeds 17:18 --without torn    one seed, without one family of faults
+    python -m sim.swarm --level all --seeds fresh --minutes 30    every level, one after the other
 
 Exit codes: 0 clean; 1 a seed failed, or the campaign's coverage is too low; 2 usage error; 130
 Ctrl-C, after printing the results so far; 141 the output pipe was closed.
@@ -17,6 +18,7 @@ import secrets
 import shutil
 import sys
 import time
+import traceback
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -25,6 +27,7 @@ import sim.bug_injection
 import sim.bugs
 from sim.command_exit import INTERRUPTED, ended
 from sim.job import Job, SeedOptions
+from sim.unsupported import UnsupportedPython
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -36,6 +39,9 @@ if TYPE_CHECKING:
 CLEAN, FAILED, USAGE = 0, 1, 2
 SHRINK_S = 120.0
 _FRESH_BITS = 40
+_SHARE_MINUTES_MIN = 0.001
+"""The share of a level when the levels before it have used up the time."""
+_ONE_LEVEL_OPTIONS = ("workload", "bug", "without", "events", "clients", "json")
 
 
 class BadUsage(Exception):
@@ -70,10 +76,10 @@ def make_parser() -> argparse.ArgumentParser:
     add(
         "--level",
         default="byte",
-        help="a level in sim/levels (default: byte), or the name of a module",
+        help="a level in sim/levels (default: byte), the name of a module, or all",
     )
     add("--workload", help="the workload, for levels that have several")
-    add("--minutes", type=float, help="stop after this many minutes")
+    add("--minutes", type=float, help="stop after this many minutes; all levels share them")
     add("--jobs", type=int, default=os.cpu_count() or 1, help="worker processes; default: cores")
     add("--bug", metavar="NAME", help="inject a deliberate bug; see python -m sim.bugs --list")
     add(
@@ -105,23 +111,14 @@ def make_parser() -> argparse.ArgumentParser:
     return parser
 
 
-def make_job(given: argparse.Namespace, level: Any) -> Job:
-    """Check what is asked for against the level. Raises `BadUsage`."""
-    from sim.levels import option_names
-
-    without = tuple(family for text in given.without for family in text.split(","))
-    ask = SeedOptions(without, given.events, given.clients, given.workload)
-    words = {"without": "--without", "events_max": "--events", "clients_max": "--clients"}
-    unknown = sorted(set(ask.values()) - option_names(level))
-    if unknown:
-        raise BadUsage(f"level {level.NAME} has no {words.get(unknown[0], '--' + unknown[0])}")
-    for family in without:
-        if family not in level.FAMILIES:
-            known = ", ".join(sorted(level.FAMILIES))
-            raise BadUsage(f"--without {family}: level {level.NAME} has {known}")
-    workloads = getattr(level, "WORKLOADS", ())
-    if given.workload is not None and given.workload not in workloads:
-        raise BadUsage(f"--workload {given.workload}: level {level.NAME} has {list(workloads)}")
+def check_arguments(given: argparse.Namespace) -> None:
+    """Check the arguments that do not depend on the level. Raises `BadUsage`."""
+    parse_seeds(given.seeds)
+    if given.seeds == "fresh" and given.minutes is None:
+        raise BadUsage("--seeds fresh has no end: say for how many --minutes")
+    for option in _ONE_LEVEL_OPTIONS:
+        if given.level == "all" and getattr(given, option) not in (None, []):
+            raise BadUsage(f"--{option} needs one level, not --level all")
     if given.jobs < 1 or given.failures < 1 or given.recheck < 0 or given.seed_seconds <= 0:
         raise BadUsage("--jobs, --failures and --seed-seconds are at least 1, --recheck 0")
     if given.clients is not None and given.clients < 1:
@@ -141,6 +138,25 @@ def make_job(given: argparse.Namespace, level: Any) -> Job:
                 sim.bug_injection.check_fits(bug)
         except (sim.bugs.UnknownBug, sim.bug_injection.BugDoesNotFit) as error:
             raise BadUsage(f"--bug: {error}") from None
+
+
+def make_job(given: argparse.Namespace, level: Any) -> Job:
+    """Check what is asked for against the level. Raises `BadUsage`."""
+    from sim.levels import option_names
+
+    without = tuple(family for text in given.without for family in text.split(","))
+    ask = SeedOptions(without, given.events, given.clients, given.workload)
+    words = {"without": "--without", "events_max": "--events", "clients_max": "--clients"}
+    unknown = sorted(set(ask.values()) - option_names(level))
+    if unknown:
+        raise BadUsage(f"level {level.NAME} has no {words.get(unknown[0], '--' + unknown[0])}")
+    for family in without:
+        if family not in level.FAMILIES:
+            known = ", ".join(sorted(level.FAMILIES))
+            raise BadUsage(f"--without {family}: level {level.NAME} has {known}")
+    workloads = getattr(level, "WORKLOADS", ())
+    if given.workload is not None and given.workload not in workloads:
+        raise BadUsage(f"--workload {given.workload}: level {level.NAME} has {list(workloads)}")
     return Job(given.level, given.bug, ask, given.seed_seconds)
 
 
@@ -157,12 +173,17 @@ def load_level(name: str) -> Any:
 
 
 def run_campaign(given: argparse.Namespace, job: Job, seeds: range, living: ProgressLine) -> Tally:
-    """Run the seeds, reporting the first failing ones as they come."""
+    """Run the seeds, reporting the first failing ones as they come.
+
+    When the time is up, the campaign waits for the seeds that are running. Otherwise a short
+    campaign would pass although a seed hangs, or without any seed.
+    """
     from sim.runner import Campaign
 
     tally = living.tally
     deadline_s = None if given.minutes is None else time.monotonic() + given.minutes * 60
     failed: list[SeedOutcome] = []
+    last_seeds: set[int] | None = None
 
     def on_outcome(outcome: SeedOutcome) -> None:
         tally.add(outcome)
@@ -173,8 +194,11 @@ def run_campaign(given: argparse.Namespace, job: Job, seeds: range, living: Prog
                 living.say(f"going on behind seed {outcome.seed}: {outcome.violations[0]}")
 
     def tick() -> None:
+        nonlocal last_seeds
         living.tick()
-        if deadline_s is not None and time.monotonic() >= deadline_s:
+        if last_seeds is None and deadline_s is not None and time.monotonic() >= deadline_s:
+            last_seeds = campaign.running_seeds()
+        if last_seeds is not None and last_seeds.isdisjoint(campaign.running_seeds()):
             campaign.is_stopping = True
 
     campaign = Campaign(
@@ -262,11 +286,9 @@ def write_json(path: Path, tally: Tally, job: Job, level: Any, elapsed_s: float)
     path.write_text(json.dumps(about | tally.summary(work_of(level)), indent=2) + "\n")
 
 
-def run(given: argparse.Namespace) -> int:
-    """Run what was asked for; return the exit code. Raises `BadUsage`."""
+def run_level(given: argparse.Namespace) -> tuple[int, Tally]:
+    """Run one level; return the exit code and totals. Raises `BadUsage`, `UnsupportedPython`."""
     seeds = parse_seeds(given.seeds)
-    if given.seeds == "fresh" and given.minutes is None:
-        raise BadUsage("--seeds fresh has no end: say for how many --minutes")
     level = load_level(given.level)
     job = make_job(given, level)
     from sim.report import ProgressLine
@@ -285,19 +307,58 @@ def run(given: argparse.Namespace) -> int:
     shrinks = not (given.no_shrink or tally.was_interrupted)
     report_failures(tally, job, level, living, shrinks=shrinks)
     if tally.was_interrupted:
-        return INTERRUPTED
+        return INTERRUPTED, tally
     shortcomings = faults_of(tally, job, level)
     for text in shortcomings:
         living.say(text)
-    return FAILED if tally.failures or shortcomings else CLEAN
+    return FAILED if tally.failures or shortcomings else CLEAN, tally
+
+
+def try_level(given: argparse.Namespace) -> tuple[int, str]:
+    """Run one of several levels; return its exit code and its line of the summary."""
+    try:
+        code, tally = run_level(given)
+    except UnsupportedPython as lacking:
+        return CLEAN, f"not run: {lacking}"
+    except BrokenPipeError:
+        raise
+    except Exception as error:
+        traceback.print_exc()
+        return FAILED, f"FAILED to run: {error!r:.200}"
+    verdict = {CLEAN: "clean", FAILED: "FAILED", INTERRUPTED: "interrupted"}[code]
+    failing = "".join(f"; seed {one.seed}: {one.verdict}" for one in tally.failures)
+    return code, f"{verdict}, {tally.seeds:,} seeds{failing}"
+
+
+def run_all_levels(given: argparse.Namespace) -> int:
+    """Run each level for an equal share of the time that is left; return the exit code."""
+    from sim.levels import names
+
+    levels, start_s = names(), time.monotonic()
+    worst = CLEAN
+    summary: list[str] = []
+    for done, name in enumerate(levels):
+        one = argparse.Namespace(**vars(given) | {"level": name})
+        if given.minutes is not None:
+            left = given.minutes - (time.monotonic() - start_s) / 60
+            one.minutes = max(left / (len(levels) - done), _SHARE_MINUTES_MIN)
+        print(f"level {name} ({done + 1} of {len(levels)})", flush=True)
+        code, text = try_level(one)
+        worst = max(worst, code)
+        summary.append(f"{name}: {text}")
+        if code == INTERRUPTED:
+            break
+    print("", *summary, sep="\n")
+    return worst
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command line."""
     given = make_parser().parse_args(arguments)
     try:
-        return run(given)
-    except BadUsage as error:
+        check_arguments(given)
+        return run_all_levels(given) if given.level == "all" else run_level(given)[0]
+    except (BadUsage, UnsupportedPython) as error:
         print(f"sim.swarm: {error}", file=sys.stderr)
         return USAGE
 

@@ -24,6 +24,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO
 
 import sim.bug_injection
 import sim.bugs
+from sim.unsupported import UNSUPPORTED, UnsupportedPython
 
 if TYPE_CHECKING:
     from sim.bug_injection import Finder
@@ -40,7 +41,7 @@ def run_seed(level: Any, seed: int, options: Any) -> Any:
 
     try:
         outcome = level.run_seed(seed, options)
-    except (KeyboardInterrupt, SystemExit):
+    except (KeyboardInterrupt, SystemExit, UnsupportedPython):
         raise
     except BaseException as error:
         lines = "".join(format_exception(error)).splitlines()
@@ -113,8 +114,12 @@ def main() -> int:
     except Exception as error:
         print("".join(format_exception(error)), file=sys.stderr)
         return HANDED_OVER
-    with suppress(BrokenPipeError):
-        serve(level, sys.stdin.buffer, told)
+    try:
+        with suppress(BrokenPipeError):
+            serve(level, sys.stdin.buffer, told)
+    except UnsupportedPython as lacking:
+        print(lacking, file=sys.stderr)
+        return UNSUPPORTED
     return 0
 
 

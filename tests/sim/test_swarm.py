@@ -6,9 +6,11 @@ import json
 import re
 import shlex
 import sys
+from pathlib import Path
 
 import pytest
 
+import sim.levels
 from sim.runner import HASH_SEED
 from sim.swarm import CLEAN, FAILED, USAGE, main
 from tests.sim import tiny_level
@@ -126,6 +128,67 @@ def test_fresh_seeds_begin_where_they_say_and_end_in_time(capsys):
     assert re.match(r"seeds from \d+ on\n", out)
 
 
+@pytest.mark.slow
+def test_a_seed_that_hangs_when_the_time_is_up_is_reported(capsys):
+    more = ["--minutes", "0.001", "--seed-seconds", "1", "--jobs", "1", "--no-shrink"]
+    code, out = swarm(capsys, "hangs", *more, seeds="5:9")
+
+    assert code == FAILED
+    assert "seed 5: stuck" in out
+
+
+@pytest.fixture
+def odd_levels(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Write the package `odd`, with levels that fail, cannot be imported, or cannot run here."""
+    head = f"from {LEVEL} import *\nfrom sim.unsupported import *\ndef run_seed(seed, options): "
+    package = tmp_path / "odd"
+    package.mkdir()
+    (package / "failing.py").write_text(head + "1 / 0")
+    (package / "lacking.py").write_text(head + "raise UnsupportedPython('it has no VFS')")
+    (package / "unimportable.py").write_text("raise ImportError('a name has moved')")
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
+
+
+@pytest.mark.usefixtures("odd_levels")
+@pytest.mark.parametrize(
+    ("first", "code", "said"),
+    [
+        ("odd.failing", FAILED, r"FAILED, 1 seeds; seed \d+: crashed"),
+        ("odd.unimportable", FAILED, r"FAILED to run: ImportError\('a name has moved'\)"),
+        ("odd.lacking", CLEAN, "not run: it has no VFS"),
+    ],
+)
+def test_no_level_keeps_the_next_from_its_seeds(capsys, monkeypatch, first, code, said):
+    monkeypatch.setattr(sim.levels, "names", lambda: [first, LEVEL])
+    command = "--level all --seeds fresh --minutes 0.001 --jobs 1 --no-shrink"
+
+    assert main(shlex.split(command)) == code
+    summary = rf"\n{first}: {said}\n{LEVEL}: clean, [1-9][\d,]* seeds\n$"
+    assert re.search(summary, capsys.readouterr().out)
+
+
+@pytest.mark.usefixtures("odd_levels")
+def test_a_single_level_that_this_python_cannot_run_does_not_pass(capsys):
+    assert main(["--level", "odd.lacking", "--seeds", "1", "--jobs", "1"]) == USAGE
+    assert "it has no VFS" in capsys.readouterr().err
+
+
+def test_every_module_of_the_levels_gets_its_share_of_the_time_that_is_left(monkeypatch):
+    levels = sorted(path.stem for path in Path(sim.levels.__path__[0]).glob("[!_]*.py"))
+    shares: dict[str, float] = {}
+
+    def end_at_once(given):
+        shares[given.level] = given.minutes
+        return CLEAN, "clean"
+
+    monkeypatch.setattr("sim.swarm.try_level", end_at_once)
+
+    assert main(["--level", "all", "--seeds", "fresh", "--minutes", "600"]) == CLEAN
+    expected = {name: 600 / (len(levels) - done) for done, name in enumerate(levels)}
+    assert shares == pytest.approx(expected, rel=0.01)
+
+
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
@@ -133,6 +196,8 @@ def test_fresh_seeds_begin_where_they_say_and_end_in_time(capsys):
         ("--seeds 5:5", "from a number up to a larger one"),
         ("--seeds fresh", "has no end: say for how many --minutes"),
         ("--seeds 1 --level nothing", "--level nothing: there is"),
+        ("--seeds fresh --level all", "has no end: say for how many --minutes"),
+        ("--seeds 1 --level all --events 0", "--events needs one level, not --level all"),
         ("--seeds 1 --without smoke", "level tiny has lost, rot, torn"),
         ("--seeds 1 --workload shop", "level tiny has ['clean', "),
         ("--seeds 1 --bug none", "there is no bug 'none'"),
