@@ -25,12 +25,12 @@ from fusee.cli.app_loader import interceptors_option, load_interceptors, load_mo
 from fusee.cli.exit_codes import ExitCode
 from fusee.cli.key_option import command_cipher, key_option
 from fusee.cli.options import LOG_FORMAT, log_level_option
-from fusee.client.step_connection import StepApi
-from fusee.client.step_worker import StepWorker
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
 from fusee.runtime.systemd import SystemdNotifier
 from fusee.sdk.registry import chain_of
 from fusee.sdk.step import pool_steps_in
+from fusee.step_worker.connection import StepApi
+from fusee.step_worker.worker import StepWorker
 from fusee.telemetry.export import exporting
 
 if TYPE_CHECKING:

@@ -21,14 +21,14 @@ import fusee
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, Retry, workflow
 from fusee.cli.main import cli
-from fusee.client.step_connection import StepApi
-from fusee.client.step_worker import StepWorker
 from fusee.executor.pools import LOSSES_MAX
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.net.dev_certificates import Authority
 from fusee.runtime.config import EngineConfig, WebConfig
 from fusee.sdk.step import pool_steps_in
 from fusee.server import Server
+from fusee.step_worker.connection import StepApi
+from fusee.step_worker.worker import StepWorker
 from tests.support.aio import in_loop
 from tests.support.children import environment
 from tests.support.web import Client

@@ -41,7 +41,7 @@ _FRAME = lazy_pattern(r'(?m)^  File "(.*)", line (\d{1,9}|None), in (.*)(?:\n   
 # The paths are those of the machine and the release that recorded the failure.
 _OF_FUSEE = lazy_pattern(
     r"/fusee/(base|client|embed|engine|executor|io|journal|loop|record|runtime|sdk|telemetry"
-    r"|testing|worker)/"
+    r"|step_worker|testing|worker)/"
     r"|/([Ll]ib|python3\.\d+t?)/(asyncio/|concurrent/futures/|threading\.py$)"
 )
 _OF_LIBRARY = lazy_pattern(r"/(site|dist)-packages/|/lib(64)?/python3\.\d+t?/|^<frozen ")

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from fusee import ConfigError
-from fusee.client.step_connection import Connection, StepApi
+from fusee.step_worker.connection import Connection, StepApi
 
 BODY = b'{"attempts": [], "stop": ["%s"], "lease": 10.0}' % (b"t" * 20_000)
 OK = b"HTTP/1.1 200 OK\r\n"

@@ -50,25 +50,25 @@ from fusee.base.errors import (
 from fusee.base.exceptions import add_note
 from fusee.base.limits import MIB
 from fusee.base.logging import logger
-from fusee.client.step_connection import PAUSE_S_MIN, Connection
-from fusee.client.step_items import ItemSender
 from fusee.executor.attempt import ObservedStep, refused_write
 from fusee.executor.heartbeats import CHECKS_PER_TIMEOUT
 from fusee.record.codec.payload import too_large
 from fusee.record.encryption.cipher import key_id_of
 from fusee.record.failure.encode import describe_failure, encode_failure
 from fusee.sdk.current import CURRENT, decode_details, encode_details
+from fusee.step_worker.connection import PAUSE_S_MIN, Connection
+from fusee.step_worker.items import ItemSender
 from fusee.telemetry import has_provider
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Generator, Iterable, Mapping
 
     from fusee.api.step_documents import Kind
-    from fusee.client.step_connection import Answer, GivenAttempt, StepApi
     from fusee.executor.item_buffer import ItemBuffer
     from fusee.record.encryption.cipher import Cipher
     from fusee.sdk.interceptors import InterceptorChain
     from fusee.sdk.step import StepSpec
+    from fusee.step_worker.connection import Answer, GivenAttempt, StepApi
 
     _Encrypt = Callable[[Kind, str, bytes], bytes]
 

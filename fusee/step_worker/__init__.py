@@ -1,0 +1,1 @@
+"""The step worker of `fusee work`, which runs remote steps through the HTTP API."""
