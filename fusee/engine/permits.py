@@ -6,10 +6,10 @@ finding one of them free and another taken, it reserves the free one against you
 
     bucket   the permits of one limit and key
     lane     the attempts that wait for the same buckets, oldest first
-    gate     one keyed bucket, or all unkeyed buckets of a lane together
+    set      one keyed bucket, or all unkeyed buckets of a lane together
 
-Each lane waits at one of its gates that has no room. A returned permit therefore costs a look at
-the oldest lane of a few gates, however many attempts and keys are waiting (LM-3).
+Each lane waits at one of its sets that has no room. A returned permit therefore costs a look at
+the oldest lane of a few sets, however many attempts and keys are waiting (LM-3).
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ class _Limit:
 class _Bucket:
     """The permits of one limit and key. It exists only while it differs from a new one."""
 
-    __slots__ = ("due_ns", "full_ns", "gates", "key", "limit", "recorded_ns", "reserved", "taken")
+    __slots__ = ("due_ns", "full_ns", "key", "limit", "recorded_ns", "reserved", "sets", "taken")
 
     def __init__(self, limit: _Limit, key: str | None) -> None:
         self.limit = limit
@@ -133,7 +133,7 @@ class _Bucket:
         """The numbers of the waiters that have reserved a permit, ascending."""
         self.due_ns: int | None = None
         """When the table looks at this bucket again."""
-        self.gates: dict[_Gate, None] = {}
+        self.sets: dict[_BucketSet, None] = {}
 
     def has_room(self, number: int, now_ns: int) -> bool:
         """Return whether there is room for a waiter, besides what older ones have reserved."""
@@ -163,7 +163,7 @@ class _Bucket:
         return self.full_ns - spare * self.limit.interval_ns
 
 
-class _Gate:
+class _BucketSet:
     """Some buckets, and a heap of the lanes that wait until all of them have room."""
 
     __slots__ = ("buckets", "lane_count", "lanes")
@@ -173,7 +173,7 @@ class _Gate:
         self.lanes: list[tuple[int, _Lane]] = []
         """By the number of a lane's first waiter. A lane that has become empty is removed later."""
         self.lane_count = 0
-        """How many lanes need this gate, wherever they wait."""
+        """How many lanes need this set, wherever they wait."""
 
     def oldest(self) -> int | None:
         """Return the number of the first waiter of the first lane, or None if there is none."""
@@ -206,11 +206,11 @@ class _Wait(msgspec.Struct):
 class _Lane:
     """The numbers of the waiters that need the same buckets, oldest first."""
 
-    __slots__ = ("buckets", "gates", "wait", "waiters")
+    __slots__ = ("buckets", "sets", "wait", "waiters")
 
-    def __init__(self, buckets: tuple[_Bucket, ...], gates: list[_Gate]) -> None:
+    def __init__(self, buckets: tuple[_Bucket, ...], sets: list[_BucketSet]) -> None:
         self.buckets = buckets
-        self.gates = gates
+        self.sets = sets
         self.waiters: OrderedDict[int, None] = OrderedDict()
         self.wait: _Wait | None = None
         """How the first waiter has fared, if it needs several buckets and has had to wait."""
@@ -243,7 +243,7 @@ class PermitTable(Generic[W]):
         self._limits: dict[str, _Limit] = {}
         self._registered: set[str] = set()
         self._overrides: dict[str, LimitRule] = {}
-        self._gates: dict[tuple[_Bucket, ...], _Gate] = {}
+        self._sets: dict[tuple[_Bucket, ...], _BucketSet] = {}
         self._lanes: dict[tuple[_Bucket, ...], _Lane] = {}
         self._numbers = count()
         self._waiting: dict[W, tuple[int, _Lane]] = {}
@@ -320,7 +320,7 @@ class PermitTable(Generic[W]):
     def end_withholding(self) -> None:
         """Hand out permits again now."""
         self.withheld_until_ns = 0
-        buckets = [bucket for members in self._gates for bucket in members]
+        buckets = [bucket for members in self._sets for bucket in members]
         self._dispatch(buckets, self._monotonic_ns())
 
     def rule_of(self, name: str) -> LimitRule | None:
@@ -419,7 +419,7 @@ class PermitTable(Generic[W]):
         for limit in _limits_of(buckets):
             limit.waiting += 1
         if is_new:
-            heappush(lane.gates[0].lanes, (number, lane))
+            heappush(lane.sets[0].lanes, (number, lane))
             self._dispatch(buckets, now_ns)
 
     def adopt(self, waiter: W, uses: Iterable[LimitUse]) -> None:
@@ -488,7 +488,7 @@ class PermitTable(Generic[W]):
         changed: list[_Bucket] = []
         if 0 < self.withheld_until_ns <= now_ns:
             self.withheld_until_ns = 0
-            changed += (bucket for buckets in self._gates for bucket in buckets)
+            changed += (bucket for buckets in self._sets for bucket in buckets)
         while due and due[0][0] <= now_ns:
             due_ns, _, bucket = heappop(due)
             if bucket.due_ns == due_ns:
@@ -507,25 +507,25 @@ class PermitTable(Generic[W]):
     # ------------------------------------------------------------ granting
 
     def _dispatch(self, changed: Iterable[_Bucket], now_ns: int) -> None:
-        """Serve the lanes that wait at the gates of these buckets, oldest waiter first."""
+        """Serve the lanes that wait at the sets of these buckets, oldest waiter first."""
         touched = dict.fromkeys(changed)
-        gates = list({gate: None for bucket in touched for gate in bucket.gates})
-        # The number of each gate's oldest waiter. A gate without room drops out, because nothing
+        sets = list({bucket_set: None for bucket in touched for bucket_set in bucket.sets})
+        # The number of each set's oldest waiter. A set without room drops out, because nothing
         # here makes room.
-        heads = [(n, at) for at, gate in enumerate(gates) if (n := gate.oldest()) is not None]
+        heads = [(n, at) for at, one in enumerate(sets) if (n := one.oldest()) is not None]
         heapify(heads)
         while heads:
             number, at = heappop(heads)
-            gate = gates[at]
-            lane = gate.lanes[0][1]
-            if (full := self._full_bucket(gate, number, now_ns)) is not None:
+            bucket_set = sets[at]
+            lane = bucket_set.lanes[0][1]
+            if (full := self._full_bucket(bucket_set, number, now_ns)) is not None:
                 if len(lane.buckets) > 1 and self._note_wait(lane, number, full, now_ns):
                     touched.update(dict.fromkeys(lane.buckets))
                 continue
-            heappop(gate.lanes)
+            heappop(bucket_set.lanes)
             touched.update(dict.fromkeys(lane.buckets))
             blocking = None
-            for other in lane.gates:
+            for other in lane.sets:
                 if (full := self._full_bucket(other, number, now_ns)) is not None:
                     self._note_wait(lane, number, full, now_ns)
                     blocking = other
@@ -533,17 +533,17 @@ class PermitTable(Generic[W]):
             else:
                 self._grant(number, now_ns)
             if lane.waiters:
-                heappush((blocking or gate).lanes, (next(iter(lane.waiters)), lane))
-            if (following := gate.oldest()) is not None:
+                heappush((blocking or bucket_set).lanes, (next(iter(lane.waiters)), lane))
+            if (following := bucket_set.oldest()) is not None:
                 heappush(heads, (following, at))
         for bucket in touched:
             self._settle(bucket, now_ns)
         if self._unwritten and not self._writing:
             self._write(now_ns)
 
-    def _full_bucket(self, gate: _Gate, number: int, now_ns: int) -> _Bucket | None:
-        """Return a bucket of a gate that has no room for a waiter, or None if all have room."""
-        for bucket in gate.buckets:
+    def _full_bucket(self, bucket_set: _BucketSet, number: int, now_ns: int) -> _Bucket | None:
+        """Return a bucket of a set that has no room for a waiter, or None if all have room."""
+        for bucket in bucket_set.buckets:
             if self.withheld_until_ns or not bucket.has_room(number, now_ns):
                 return bucket
         return None
@@ -592,7 +592,7 @@ class PermitTable(Generic[W]):
 
     def _settle(self, bucket: _Bucket, now_ns: int) -> None:
         """Schedule the next look at a bucket, or drop it if it is like a new one."""
-        if bucket.gates:
+        if bucket.sets:
             due_ns = bucket.next_room_ns(now_ns)
         elif bucket.taken or bucket in self._unwritten:
             return
@@ -645,7 +645,7 @@ class PermitTable(Generic[W]):
         if self._unwritten:
             self._write(self._monotonic_ns())
 
-    # ------------------------------------------------------------ buckets, gates and lanes
+    # ------------------------------------------------------------ buckets, sets and lanes
 
     def _bucket_of(self, use: LimitUse) -> _Bucket:
         limit = self._limit_of(use.rule)
@@ -659,20 +659,20 @@ class PermitTable(Generic[W]):
     def _add_lane(self, buckets: tuple[_Bucket, ...]) -> _Lane:
         unkeyed = tuple(bucket for bucket in buckets if bucket.key is None)
         keyed = [(bucket,) for bucket in buckets if bucket.key is not None]
-        gates: list[_Gate] = []
+        sets: list[_BucketSet] = []
         for members in [unkeyed, *keyed] if unkeyed else keyed:
-            gate = self._gates.get(members)
-            if gate is None:
-                gate = self._gates[members] = _Gate(members)
+            bucket_set = self._sets.get(members)
+            if bucket_set is None:
+                bucket_set = self._sets[members] = _BucketSet(members)
                 for bucket in members:
-                    bucket.gates[gate] = None
-            gate.lane_count += 1
-            gates.append(gate)
-        lane = self._lanes[buckets] = _Lane(buckets, gates)
+                    bucket.sets[bucket_set] = None
+            bucket_set.lane_count += 1
+            sets.append(bucket_set)
+        lane = self._lanes[buckets] = _Lane(buckets, sets)
         return lane
 
     def _remove(self, waiter: W) -> _Lane:
-        """Take a waiter out of its lane, and drop the lane and its gates if they are unused."""
+        """Take a waiter out of its lane, and drop the lane and its sets if they are unused."""
         number, lane = self._waiting.pop(waiter)
         del self._by_number[number], lane.waiters[number]
         if lane.wait is not None and lane.wait.number == number:
@@ -682,15 +682,15 @@ class PermitTable(Generic[W]):
         if lane.waiters:
             return lane
         del self._lanes[lane.buckets]
-        for gate in lane.gates:
-            gate.lane_count -= 1
-            if len(gate.lanes) > 2 * gate.lane_count:
-                gate.lanes = [entry for entry in gate.lanes if entry[1].waiters]
-                heapify(gate.lanes)
-            if not gate.lane_count:
-                del self._gates[gate.buckets]
-                for bucket in gate.buckets:
-                    del bucket.gates[gate]
+        for bucket_set in lane.sets:
+            bucket_set.lane_count -= 1
+            if len(bucket_set.lanes) > 2 * bucket_set.lane_count:
+                bucket_set.lanes = [entry for entry in bucket_set.lanes if entry[1].waiters]
+                heapify(bucket_set.lanes)
+            if not bucket_set.lane_count:
+                del self._sets[bucket_set.buckets]
+                for bucket in bucket_set.buckets:
+                    del bucket.sets[bucket_set]
         return lane
 
 

@@ -41,7 +41,7 @@ class Driver:
 
     def is_empty(self) -> bool:
         table = self.table
-        parts = [table._gates, table._lanes, table._waiting, table._by_number, table._due]
+        parts = [table._sets, table._lanes, table._waiting, table._by_number, table._due]
         return not any([*parts, table._held, *(one.buckets for one in table._limits.values())])
 
 
@@ -181,7 +181,7 @@ def test_withdrawn_waiters_and_names_that_are_no_longer_used_take_no_memory():
         driver.request(number, LimitUse(NARROW), LimitUse(LimitRule(f"made-up-{number}", 1), "k"))
         driver.table.withdraw(number)
 
-    assert sum(len(gate.lanes) for gate in driver.table._gates.values()) <= 3
+    assert sum(len(one.lanes) for one in driver.table._sets.values()) <= 3
     assert len(driver.table.describe()) <= LIMIT_NAMES_MAX
 
 
