@@ -270,7 +270,7 @@ class AttemptState(StepTask, eq=False, kw_only=True):
     """Set if the primary is deposed while the function runs. It then receives the result (LD-6)."""
     relay: AttemptRelay | None = None
     is_remote: bool = False
-    """The function runs on an earlier owner of the shard; see `engine.remote_attempts`."""
+    """The function runs on an earlier owner of the shard; see `engine.stragglers`."""
 
     @property
     def key(self) -> str:

@@ -28,8 +28,8 @@ from fusee.client.forwarding import RequestLost, TooManyRequests
 from fusee.client.outcome_forwarder import ENVELOPE_BYTES
 from fusee.engine.ops.step import cancel_attempt
 from fusee.engine.outcome_transfer import outcome_of, pending_attempts
-from fusee.engine.remote_attempts import add_remote, drop_remote
 from fusee.engine.run_state import AttemptState, RunState
+from fusee.engine.stragglers import add_remote, drop_remote
 from fusee.wire.calls import StepOutcome
 from fusee.wire.worker_messages import (
     STRAGGLERS_MAX,
