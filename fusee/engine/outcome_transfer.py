@@ -224,9 +224,9 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
         for outcome in offered:
             position = outcome.step.position
             task = run.in_flight.get(position)
-            if task is not None and task.is_remote and task.attempt == outcome.step.attempt:
+            if task is not None and task.is_straggler and task.attempt == outcome.step.attempt:
                 pending.pop(position, None)
-                _accept_remote(core, task, outcome)
+                _accept_straggler(core, task, outcome)
                 continue
             if outcome.is_heartbeat or outcome.has_items or not _is_complete(core, run, outcome):
                 continue
@@ -240,8 +240,8 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
                 _record(core, run, outcome)
 
 
-def _accept_remote(core: Core, task: AttemptState, outcome: StepOutcome) -> None:
-    """Record what the function of a remote attempt has reported, as if it ran here (SV-20)."""
+def _accept_straggler(core: Core, task: AttemptState, outcome: StepOutcome) -> None:
+    """Record what a straggler has reported, as if it ran here (SV-20)."""
     run, position = task.run, task.position
     if outcome.is_heartbeat:
         last = run.heartbeats.get(position) if run.heartbeats else None
@@ -250,18 +250,18 @@ def _accept_remote(core: Core, task: AttemptState, outcome: StepOutcome) -> None
     elif outcome.has_items:
         _accept_items(core, task, outcome)
     elif _is_complete(core, run, outcome):  # Otherwise the step runs again when its call has ended.
-        _finish_remote(core, task, outcome)
+        _finish_straggler(core, task, outcome)
 
 
 def _accept_items(core: Core, task: AttemptState, outcome: StepOutcome) -> None:
-    """Append the items of a remote attempt, or stop its function."""
+    """Append the items of a straggler, or stop it."""
     try:
         items = msgspec.msgpack.decode(outcome.payload, type=list[Item])
         if take_items(core, task, outcome.writer, outcome.written, items):
             return
     except REFUSALS as error:
         failure = call_at_level(task.started.format_level, encode_failure, error)
-        _finish_remote(core, task, StepOutcome(outcome.step, True, failure))
+        _finish_straggler(core, task, StepOutcome(outcome.step, True, failure))
     core.steps.cancel(task)
 
 
@@ -270,7 +270,7 @@ def _is_complete(core: Core, run: RunState, outcome: StepOutcome) -> bool:
     return count_of(core, run, outcome.step.position, outcome.writer) == outcome.written
 
 
-def _finish_remote(core: Core, task: AttemptState, outcome: StepOutcome) -> None:
+def _finish_straggler(core: Core, task: AttemptState, outcome: StepOutcome) -> None:
     run, position = task.run, task.position
     if task.call.finish is not None:
         del run.in_flight[position]
@@ -314,7 +314,7 @@ def _record(core: Core, run: RunState, outcome: StepOutcome) -> None:
         schedule_retry(core, run, result)
     else:
         record_undelivered(core, run, result)
-    if own_copy is not None and not own_copy.is_remote:
+    if own_copy is not None and not own_copy.is_straggler:
         cancel_attempt(core, own_copy)
     if run.held is None:
         core.queue(run)

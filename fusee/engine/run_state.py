@@ -269,7 +269,7 @@ class AttemptState(StepTask, eq=False, kw_only=True):
     forward: Callable[[OpResult | AttemptFailed], None] | None = None
     """Set if the primary is deposed while the function runs. It then receives the result (LD-6)."""
     relay: AttemptRelay | None = None
-    is_remote: bool = False
+    is_straggler: bool = False
     """The function runs on an earlier owner of the shard; see `engine.stragglers`."""
 
     @property

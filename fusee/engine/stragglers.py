@@ -1,6 +1,6 @@
-"""Remote attempts: those whose function runs on an earlier owner of the run's shard (SV-20).
+"""Wait for stragglers: step functions that run on an earlier owner of the run's shard (SV-20).
 
-A remote attempt is in `RunState.in_flight` like any other. So the engine starts no second copy,
+Each has an attempt in `RunState.in_flight`, like any other. So the engine starts no second copy,
 does not park the run, and lets a cancellation wait for the function as its `on_cancel` says. The
 attempt ends when its outcome arrives (`outcome_transfer.accept`), or when it is dropped.
 """
@@ -24,21 +24,21 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class _RemoteCall:
+class _StragglerCall:
     """The part of a `StepCall` that the engine reads of an attempt that has begun."""
 
     on_cancel: OnCancel
     finish: Callable[..., None] | None
 
 
-def add_remote(run: RunState, position: int, attempt: int, on_cancel: OnCancel) -> None:
+def await_straggler(run: RunState, position: int, attempt: int, on_cancel: OnCancel) -> None:
     """Make a run whose code is not loaded wait for an attempt, if its journal still does."""
     if not run.is_open or position in run.in_flight:
         return
     step = pending_attempts(run, [position]).get(position)
     pending = step or pending_attempts(run, [position], with_completions=True).get(position)
     if pending is not None and pending.attempt == attempt:
-        call = cast("StepCall", _RemoteCall(on_cancel, None if step else finish_start))
+        call = cast("StepCall", _StragglerCall(on_cancel, None if step else finish_start))
         run.in_flight[position] = AttemptState(
             run.workflow_id,
             run.ordinal,
@@ -49,14 +49,14 @@ def add_remote(run: RunState, position: int, attempt: int, on_cancel: OnCancel) 
             None,
             run.facts(),
             run=run,
-            is_remote=True,
+            is_straggler=True,
         )
 
 
-def drop_remote(core: Core, run: RunState, position: int, attempt: int) -> None:
-    """Stop waiting for a remote attempt that has sent no outcome. The step then runs here."""
+def drop_straggler(core: Core, run: RunState, position: int, attempt: int) -> None:
+    """Stop waiting for a straggler that has sent no outcome. The step then runs here."""
     task = run.in_flight.get(position)
-    if task is None or not task.is_remote or task.attempt != attempt:
+    if task is None or not task.is_straggler or task.attempt != attempt:
         return
     del run.in_flight[position]
     program = run.program

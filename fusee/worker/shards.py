@@ -32,7 +32,7 @@ from fusee.runtime.backends.handover import UNWIND_S
 from fusee.wire.worker_messages import Released
 from fusee.worker.loader import ShardLoader
 from fusee.worker.parking import RemoteParker
-from fusee.worker.stragglers import RemoteStragglers
+from fusee.worker.stragglers import AwaitedStragglers
 
 if TYPE_CHECKING:
     import asyncio
@@ -95,7 +95,7 @@ class ShardOwner:
         self._index = index
         self._detached = detached
         self._stragglers = stragglers
-        self.remote = RemoteStragglers(core, parts.runner, link)
+        self.awaited = AwaitedStragglers(core, parts.runner, link)
         self._on_removed = on_removed
         self._on_gone = on_gone
         self._parker = parts.scheduler.parking = RemoteParker(core, index)
@@ -105,7 +105,7 @@ class ShardOwner:
         self._guard: CrashLoopGuard | None = None
         self._releases: dict[int, _Release] = {}
         self._reclaim_timer: asyncio.TimerHandle | None = None
-        core.restrict_to(index.shards, self.remote)
+        core.restrict_to(index.shards, self.awaited)
         core.table.on_recalled = self._on_recalled
         core.table.on_released = self._on_left_memory
         core.table.on_dropped = index.forget
@@ -116,7 +116,7 @@ class ShardOwner:
         core = self._core
         if core.detached and unwind_some(core, UNWOUND_MAX):
             core.wake()
-        self.remote.after_iteration()
+        self.awaited.after_iteration()
         if self._postponed and not self._loader.is_loading:
             postponed, self._postponed = self._postponed, {}
             for shard, grace_s in postponed.items():
@@ -135,7 +135,7 @@ class ShardOwner:
 
     def _end_reclaiming(self) -> None:
         self._detached.interrupt(_ALL_SHARDS - self._index.shards)
-        self.remote.end_unconfirmed()
+        self.awaited.end_unconfirmed()
 
     def gain(self, grant: Grant) -> None:
         """Take calls for these shards at once, and load their active runs gradually."""
@@ -150,7 +150,7 @@ class ShardOwner:
             self._guard = CrashLoopGuard(core, may_blame=may_blame)
             self._guard.install()
         self._guard.begin_takeover()
-        self.remote.add(grant.stragglers, leases)
+        self.awaited.add(grant.stragglers, leases)
         self._index.add_shards(leases)
         self._loader.load(list(leases))
         self._parker.read_again()
@@ -169,7 +169,7 @@ class ShardOwner:
         for shard, batch in batches.items():
             if batch:
                 self._log.leases[shard] = grant.leases[shard]
-                self.remote.add(grant.stragglers, (shard,))
+                self.awaited.add(grant.stragglers, (shard,))
                 self._index.add_shards((shard,))
                 done = partial(self._stragglers.on_recorded, shard, batch)
                 self._record_borrowed(shard, deque(outcome for _, outcome in batch), done)
@@ -197,7 +197,7 @@ class ShardOwner:
             table.undo_recall(run)
             raise
         self._detached.attach(run)
-        self.remote.attach(run)
+        self.awaited.attach(run)
 
     def _on_left_memory(self, run: RunState) -> None:
         self._core.table.open_count -= 1
@@ -219,7 +219,7 @@ class ShardOwner:
         if not wanted:
             return
         runs = self._remove(wanted)
-        self.remote.release(wanted, runs)
+        self.awaited.release(wanted, runs)
         if self._guard is not None and core.crash_guard is not None:
             if core.closing:
                 self._guard.uninstall()  # The runtime has ended the trials that it should end.
@@ -319,7 +319,7 @@ class ShardOwner:
             core.meter.end_reign()
         runs = [run for release in self._releases.values() for run in release.runs]
         runs += self._remove(_ALL_SHARDS)
-        self.remote.end_session()
+        self.awaited.end_session()
         self._stragglers.end_session()
         self._runner.end_session()
         self._detached.detach(runs, transferable(withdraw_uncommitted(runs, undecided)))

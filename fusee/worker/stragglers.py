@@ -4,8 +4,8 @@
                ── items, heartbeat details and the outcome, as calls ──>
                <── StopStragglers ── server <──
 
-`OwnStragglers` is the side of the worker on which the function runs, and `RemoteStragglers` that of
-the owner. One worker is on both sides if the shard comes back to it.
+`OwnStragglers` is the side of the worker on which the function runs, and `AwaitedStragglers` that
+of the owner. One worker is on both sides if the shard comes back to it.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from fusee.client.outcome_forwarder import ENVELOPE_BYTES
 from fusee.engine.ops.step import cancel_attempt
 from fusee.engine.outcome_transfer import outcome_of, pending_attempts
 from fusee.engine.run_state import AttemptState, RunState
-from fusee.engine.stragglers import add_remote, drop_remote
+from fusee.engine.stragglers import await_straggler, drop_straggler
 from fusee.wire.calls import StepOutcome
 from fusee.wire.worker_messages import (
     STRAGGLERS_MAX,
@@ -256,8 +256,8 @@ class OwnStragglers:
         self._all_sent.set()
 
 
-class RemoteStragglers:
-    """The stragglers of this worker's shards. Their runs have them as remote attempts.
+class AwaitedStragglers:
+    """The stragglers of this worker's shards, for which their runs wait.
 
     This is the engine's `StepExecutor`: it is the runner, except that it can cancel those too.
     """
@@ -280,9 +280,9 @@ class RemoteStragglers:
                 self._by_run[step.workflow_id, step.ordinal][step] = True
 
     def attach(self, run: RunState) -> None:
-        """Give a run that has just been read from the server its remote attempts."""
+        """Make a run that has just been read from the server wait for its stragglers."""
         for step in self._by_run.get((run.workflow_id, run.ordinal), ()):
-            add_remote(run, step.position, step.attempt, step.on_cancel)
+            await_straggler(run, step.position, step.attempt, step.on_cancel)
 
     def end(self, steps: Iterable[Straggler]) -> None:
         """Stop waiting for stragglers. A step that has no outcome by now runs again."""
@@ -294,12 +294,12 @@ class RemoteStragglers:
                 del self._by_run[key]
             run = self._core.table.remembered(step.workflow_id)
             if isinstance(run, RunState) and run.ordinal == step.ordinal:
-                drop_remote(self._core, run, step.position, step.attempt)
+                drop_straggler(self._core, run, step.position, step.attempt)
 
     def cancel(self, task: StepTask) -> None:
         """See `StepExecutor.cancel`."""
         assert isinstance(task, AttemptState)
-        if task.is_remote:
+        if task.is_straggler:
             self._to_stop.append(_name_of(task))
             self._core.wake()
         else:
@@ -314,7 +314,7 @@ class RemoteStragglers:
     def release(self, shards: Collection[int], runs: Iterable[RunState]) -> None:
         """Forget the stragglers of shards that are being released. The server still has them."""
         for run in runs:
-            for position in [at for at, task in run.in_flight.items() if task.is_remote]:
+            for position in [at for at, task in run.in_flight.items() if task.is_straggler]:
                 del run.in_flight[position]
         for key in [key for key in self._by_run if shard_of(key[0], SHARD_COUNT) in shards]:
             del self._by_run[key]
