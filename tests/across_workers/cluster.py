@@ -13,9 +13,10 @@ from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT
 from fusee.server import Server
 from fusee.wire.worker_messages import EndReason, SessionEnd
+from tests.support.waiting import until
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterator, Callable
+    from collections.abc import AsyncIterator
     from pathlib import Path
 
 
@@ -43,11 +44,6 @@ class Cluster:
         self.server.coordinator.cut_off(self.sessions[worker], end)
 
 
-async def until(condition: Callable[[], object]) -> None:
-    while not condition():
-        await asyncio.sleep(0.002)
-
-
 @asynccontextmanager
 async def cluster_of(path: Path, flows: list[Any], **options: Any) -> AsyncIterator[Cluster]:
     async with asyncio.timeout(60), AsyncExitStack() as stack:
@@ -61,5 +57,7 @@ async def cluster_of(path: Path, flows: list[Any], **options: Any) -> AsyncItera
             for name in "ab"
         ]
         cluster = Cluster(server, workers)
-        await until(lambda: [len(one.leases) for one in cluster.sessions] == [32, 32])
+        await until(
+            lambda: [len(one.leases) for one in cluster.sessions] == [32, 32], every_s=0.002
+        )
         yield cluster

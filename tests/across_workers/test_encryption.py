@@ -14,7 +14,7 @@ from fusee.server import Server
 from fusee.server.coordinator import Coordinator
 from fusee.server.session import Session
 from fusee.wire.packets import encode_packets
-from tests.across_workers.cluster import cluster_of, until
+from tests.across_workers.cluster import cluster_of
 from tests.encryption.canaries import (
     KEY,
     LOGGED,
@@ -27,6 +27,7 @@ from tests.encryption.canaries import (
     exercise,
     repeated,
 )
+from tests.support.waiting import until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -103,7 +104,10 @@ def test_a_worker_with_a_key_shuts_out_those_without_one(tmp_path: Path) -> None
             with pytest.raises(fusee.KeyMissing):
                 await client.start(repeated, "b", canary("input"))
             sessions = server.coordinator.sessions
-            await until(lambda: sorted(len(one.leases) for one in sessions.values()) == [0, 64])
+            await until(
+                lambda: sorted(len(one.leases) for one in sessions.values()) == [0, 64],
+                every_s=0.002,
+            )
         async with Server.open(tmp_path) as server:
             with pytest.raises(fusee.EngineError, match="the engine has no key"):
                 async with Engine.open(server.url, workflows=WORKFLOWS):

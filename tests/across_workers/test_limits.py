@@ -9,7 +9,8 @@ from typing import TYPE_CHECKING, Any
 import fusee
 from fusee import Context, Engine
 from fusee.server import Server
-from tests.across_workers.cluster import cluster_of, until
+from tests.across_workers.cluster import cluster_of
+from tests.support.waiting import until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -54,7 +55,7 @@ def test_two_workers_share_a_limit_and_its_changes(tmp_path: Path) -> None:
             await until_counted(engine, 2, 6)
             await cluster.workers[1].limits.set("db", 3)
             await until_counted(engine, 3, 5)
-            await until(lambda: work.running == 3)
+            await until(lambda: work.running == 3, every_s=0.002)
             work.go.set()
             await asyncio.gather(*(run.result() for run in runs))
             await until_counted(engine, 0, 0)
@@ -102,7 +103,7 @@ def test_a_worker_keeps_its_permits_when_its_session_ends(tmp_path: Path) -> Non
             engine = cluster.workers[1]
             ids = cluster.id_on(0), cluster.id_on(1)
             first = await engine.start(work.job, ids[0])
-            await until(lambda: work.running)
+            await until(lambda: work.running, every_s=0.002)
             second = await engine.start(work.job, ids[1])
             await until_counted(engine, 1, 1)
             cluster.end_session(0)
@@ -123,7 +124,7 @@ def test_a_restarted_server_learns_the_permits_that_are_out(tmp_path: Path) -> N
             ids = [cluster.id_on(int(n < 2)) for n in range(5)]
             runs = [await engine.start(work.job, one) for one in ids]
             await until_counted(engine, 2, 3)
-            await until(lambda: work.running == 2)
+            await until(lambda: work.running == 2, every_s=0.002)
             await cluster.server.close()
             async with Server.open(tmp_path, lease="60s"):
                 await until_counted(engine, 2, 3)

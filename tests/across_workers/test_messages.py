@@ -21,7 +21,8 @@ from fusee.engine.outbox.messages import (
 from fusee.engine.outbox.remote import RemoteOutbox
 from fusee.worker import dispatcher
 from fusee.worker.message_sender import MessageSender
-from tests.across_workers.cluster import Cluster, cluster_of, until
+from tests.across_workers.cluster import Cluster, cluster_of
+from tests.support.waiting import until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -186,7 +187,7 @@ def test_each_message_takes_effect_once_if_a_worker_is_lost(
             )
             ordinals = [(await run.describe()).ordinal for run in runs]
             assert ordinals == [1, 4, 1]
-            await until(lambda: lost)
+            await until(lambda: lost, every_s=0.002)
 
     asyncio.run(main())
 
@@ -203,7 +204,7 @@ def test_a_waiter_follows_a_chain_on_another_worker(
             lost = lose_worker(monkeypatch, cluster, kind, stage, int(kind is ChildResult))
 
             assert await engine.run(attacher, parent, target) == [5, 7]
-            await until(lambda: lost)
+            await until(lambda: lost, every_s=0.002)
 
     asyncio.run(main())
 
@@ -239,7 +240,7 @@ def test_a_parent_that_is_terminated_before_a_receipt_stops_its_child(
             with monkeypatch.context() as patch:
                 patch.setattr(RemoteOutbox, "finish", lambda *call: answered.append(call))
                 run = await engine.start(keeper, parent, child)
-                await until(lambda: answered)
+                await until(lambda: answered, every_s=0.002)
                 await run.terminate()
                 cluster.end_session(0)
             await engine.delete(parent)  # It waits for the close policy.

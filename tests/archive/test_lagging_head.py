@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 import threading
-import time
 from collections import Counter
 from pathlib import Path
 from types import SimpleNamespace
@@ -19,6 +18,7 @@ from fusee.base.measurements import ArchiveMeasurements
 from tests.archive.helpers import archive_at, archived, document, fusee, open_engine, runs_in
 from tests.archive.shop import order
 from tests.support.aio import in_loop
+from tests.support.waiting import wait_until
 
 
 async def archive_orders(engine, names):
@@ -117,11 +117,6 @@ class Writer:
 
 def start_thread(job, name):
     threading.Thread(target=job, name=name).start()
-
-
-def wait_until(claim):
-    while not claim():
-        time.sleep(0.002)
 
 
 def test_the_head_follows_the_segments_within_its_bound(url, ops):

@@ -7,7 +7,6 @@ import json
 import shutil
 import subprocess
 import sys
-import time
 from contextlib import contextmanager
 
 import pytest
@@ -25,9 +24,9 @@ from tests.archive.helpers import archived, document, fusee, runs_in
 from tests.archive.shop import WORKFLOWS, order
 from tests.support import children
 from tests.support.clusters import NAMES, free_addresses
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
-HANG_S = 180
 
 
 class Group:
@@ -61,13 +60,11 @@ class Group:
         lines = [line.split() for text in texts for line in text.split("\n")[:-1]]
         return [line[1:] for line in lines if line[:1] == [word]]
 
+    def logs(self):
+        return "\n".join(path.read_text()[-2000:] for path in self.folder.glob("*.out"))
+
     def until(self, claim):
-        deadline = time.monotonic() + HANG_S
-        while not (found := claim()):
-            logs = (path.read_text()[-2000:] for path in self.folder.glob("*.out"))
-            assert time.monotonic() < deadline, "\n".join(logs)
-            time.sleep(0.1)
-        return found
+        return wait_until(claim, every_s=0.1, details=self.logs)
 
     def init(self, *options):
         self.until(lambda: fusee("cluster", "init", *self.seed, *options).exit_code == 0)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import json
 import shutil
 from contextlib import contextmanager
@@ -27,7 +26,7 @@ from tests.archive.helpers import (
 from tests.archive.shop import order
 from tests.archive.test_lagging_head import archive_orders
 from tests.archive.test_problems import open_observed
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.problems import Surfaces
 
 
@@ -42,13 +41,8 @@ def swapped(url, *, is_copy=False):
     away.rename(place)
 
 
-async def until(claim):
-    while not claim():
-        await asyncio.sleep(0.01)
-
-
 async def healed(url):
-    await until(lambda: len(archive_at(url).read_head().ranges()) == 2)
+    await until(lambda: len(archive_at(url).read_head().ranges()) == 2, every_s=0.01)
 
 
 def check_restores(url, runs, early_op):

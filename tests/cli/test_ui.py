@@ -14,6 +14,7 @@ from tests.support import talk
 from tests.support import ui_shop as shop
 from tests.support.clusters import replicas
 from tests.support.trimmed_directories import trim
+from tests.support.waiting import wait_until
 from tests.support.web import Client
 from tests.web.test_actions import followed, outcomes_in
 from tests.web.test_ui import Browser
@@ -95,8 +96,8 @@ def test_a_page_that_needs_an_engine_does_not_call_a_trimmed_directory_damaged(
 def test_it_shows_a_group_from_one_seed(start_fusee, tmp_path):
     def look(seed):
         _, browser = start_ui(start_fusee, "--seed", seed)
-        shop.until(lambda: b"count-1" in browser.get("run?id=a").data)
-        shop.until(lambda: b"Healthy" in browser.get("cluster").data)
+        wait_until(lambda: b"count-1" in browser.get("run?id=a").data)
+        wait_until(lambda: b"Healthy" in browser.get("cluster").data)
 
     async def main():
         async with replicas(tmp_path, *shop.WORKFLOWS) as group:

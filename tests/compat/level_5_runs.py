@@ -19,6 +19,7 @@ from fusee.api.requests import NamespaceRequest
 from fusee.record.kinds import Hung
 from tests.compat import workflows as app
 from tests.compat.level_4_runs import when
+from tests.support.waiting import until
 
 ONCE = RateLimit("once", 1, per="3650d")
 add = Signal[int]("add")
@@ -185,11 +186,6 @@ FIRST, SECOND = (datetime(2024, 2, 29, hour, tzinfo=UTC) for hour in (9, 10))
 SCHEDULES = ("begun-at-4", "begun-at-5")
 
 
-async def until(claim):
-    while not await claim():
-        await asyncio.sleep(0.01)
-
-
 async def record_runs(engine):
     """Bring the runs into their states, and return what a later engine needs to know."""
     log = engine.runtime.core.log
@@ -294,7 +290,7 @@ async def check_schedule_goes_on(engine, name, triggered):
     assert triggered in info.running_ids
     for hour in (9, 10):
         run_id = f"{name}@2024-02-29T{hour:02d}:00:00Z"
-        await until(partial(engine.count, f"id = '{run_id}'"))
+        await until(partial(engine.count, f"id = '{run_id}'"), every_s=0.01)
         await engine.get(report, run_id).signal(app.go, "go")
         assert await engine.get(report, run_id).result() == f"2024-02-29T{hour + 1}:00:00+01:00"
 
@@ -391,7 +387,7 @@ async def check_runs_finish(engine, said):
         return [limit.waiting for limit in await engine.limits.list()] == [1]
 
     await engine.start(rationed, "second-ration")
-    await until(is_rationed)
+    await until(is_rationed, every_s=0.01)
 
     for name in SCHEDULES:
         await check_schedule_goes_on(engine, name, said["triggered"][name])

@@ -153,7 +153,8 @@ def record(version, commit):
     assert not target.exists(), f"{target} is released and must not change"
     with tempfile.TemporaryDirectory() as folder:
         code, place = unpack_release(Path(folder, "code"), commit), Path(folder, "fixture")
-        shutil.copytree(Path(__file__).parent, code / "tests" / "compat")
+        for part in ("compat", "support"):
+            shutil.copytree(Path(__file__).parents[1] / part, code / "tests" / part)
         (code / "tests" / "__init__.py").touch()
         place.mkdir()
         writers = [

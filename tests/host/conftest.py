@@ -1,10 +1,9 @@
 """Hosts for the tests. Most tests share one in memory, because each start takes a second."""
 
-import time
-
 import pytest
 
-from tests.host.driver import HANG_S, Program
+from tests.host.driver import Program
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -20,15 +19,7 @@ def open_host():
         program.kill()
 
 
-def eventually(condition):
-    until_s = time.monotonic() + HANG_S
-    while not (value := condition()):
-        assert time.monotonic() < until_s
-        time.sleep(0.005)
-    return value
-
-
 def held(program, run_id):
     """Wait until a run is held, and return its description as text."""
-    eventually(lambda: program.call("GET", f"/runs/{run_id}")["held"])
+    wait_until(lambda: program.call("GET", f"/runs/{run_id}")["held"])
     return str(program.call("GET", f"/runs/{run_id}"))

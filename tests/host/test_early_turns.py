@@ -7,8 +7,8 @@ import pytest
 
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from tests.host import forwarding_host
-from tests.host.conftest import eventually
 from tests.host.driver import HANG_S, Cancelled, Failure, Program, Stopped
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
 CODES, NUMBERS = {}, itertools.count()
@@ -127,7 +127,7 @@ def test_a_cancellation_that_crosses_an_early_turn_reaches_replayed_code(program
             return "the state after the early turn"
 
     run_id = start(program, code)
-    eventually(lambda: calls)
+    wait_until(lambda: calls)
     program.call("POST", f"/runs/{run_id}/cancel")
 
     assert program.result(run_id) == "cleaned up"

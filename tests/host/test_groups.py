@@ -11,10 +11,10 @@ from click.testing import CliRunner
 
 from cluster.local.ports import free_ports
 from fusee.cli.main import cli
-from tests.host.conftest import eventually
 from tests.host.driver import HANG_S, Continue, Failure, Program, clock_ms
 from tests.support.probes import probe
 from tests.support.release import SERVER_RELEASE, release_environment, unpack_release
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -63,7 +63,7 @@ def open_group(tmp_path):
 
 def primary_of(programs):
     alive = [health for health, one in programs.items() if one.process.poll() is None]
-    return programs[eventually(lambda: [h for h in alive if probe(h, "/primary")[0] == 200])[0]]
+    return programs[wait_until(lambda: [h for h in alive if probe(h, "/primary")[0] == 200])[0]]
 
 
 def wait_until_it_waits(program, run_id):
@@ -71,7 +71,7 @@ def wait_until_it_waits(program, run_id):
         status, info = program.ask("call", method="GET", path=f"/runs/{run_id}")
         return status == 200 and "'go'" in str(info["pending"])
 
-    eventually(waits)
+    wait_until(waits)
 
 
 def test_control_calls_children_and_continuing_work_across_an_upgrade_and_a_failover(open_group):
@@ -138,7 +138,7 @@ def test_an_attempt_that_expires_in_the_pipe_begins_once_and_only_on_the_primary
     def wait_for_successor(program, message):
         stale.append(message)
         program.process.send_signal(signal.SIGSTOP)
-        eventually(lambda: any(one["key"] == message["key"] for one in calls))
+        wait_until(lambda: any(one["key"] == message["key"] for one in calls))
         program.process.send_signal(signal.SIGCONT)
 
     programs, _ = open_group([flow], "2s")
@@ -176,7 +176,7 @@ def test_with_an_older_server_the_shards_of_a_killed_host_wait_for_its_lease(ope
         try:
             workers = [open_host([flow], **url) for _ in range(2)]
             workers[0].start(flow, "o")
-            attempt, _ = eventually(lambda: calls)[0]
+            attempt, _ = wait_until(lambda: calls)[0]
             workers.sort(key=lambda one: attempt not in one.attempts.values())
 
             workers[0].kill()

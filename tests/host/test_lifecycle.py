@@ -11,9 +11,10 @@ import pytest
 
 import fusee
 from cluster.local.ports import free_ports
-from tests.host.conftest import eventually, held
+from tests.host.conftest import held
 from tests.host.driver import HANG_S, Stopped, Until, clock_ms
 from tests.support.probes import probe
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
 COMMAND = [sys.executable, "-m", "fusee.cli"]
@@ -54,11 +55,11 @@ def test_after_the_death_of_either_side_a_step_repeats_with_its_key_and_input(op
     order = order_with(charge, seen)
     first = open_host([order], dir=str(tmp_path))
     first.start(order, "o")
-    eventually(lambda: calls)
+    wait_until(lambda: calls)
 
     first.kill()
     second = open_host([order], dir=str(tmp_path))
-    eventually(lambda: len(calls) == 2)
+    wait_until(lambda: len(calls) == 2)
     assert second.die() != 0
 
     assert open_host([order], dir=str(tmp_path)).result("o") == 3
@@ -91,7 +92,7 @@ def versions():
 
 def start_until_it_waits(program, flow, run_id):
     program.start(flow, run_id, signal={"name": "early"})
-    eventually(lambda: "'go'" in str(program.call("GET", f"/runs/{run_id}/journal")))
+    wait_until(lambda: "'go'" in str(program.call("GET", f"/runs/{run_id}/journal")))
 
 
 @pytest.mark.slow
@@ -249,7 +250,7 @@ def test_encryption_probes_and_the_command_work_and_a_parked_run_is_evicted(open
     program = open_host([waiter], dir=str(tmp_path / "data"), settings=settings)
 
     program.start(waiter, "w")
-    eventually(lambda: any(message["type"] == "evict" for message in program.received))
+    wait_until(lambda: any(message["type"] == "evict" for message in program.received))
     assert not program.runs
     command("runs", "signal", "w", "go", '"CANARY"', "--dir", tmp_path / "data", "--key-file", key)
 
@@ -288,9 +289,9 @@ def test_a_group_goes_on_after_its_primary_is_killed(open_host, tmp_path):
         for me in replicas
     ]
     command("cluster", "init", *(f"--seed={address}" for address in replicas.values()))
-    eventually(lambda: programs[0].ask("call", method="GET", path="/count")[0] == 200)
+    wait_until(lambda: programs[0].ask("call", method="GET", path="/count")[0] == 200)
     programs[0].start(flow, "o")
-    attempt, began_ms = eventually(lambda: calls)[0]
+    attempt, began_ms = wait_until(lambda: calls)[0]
     primary = next(one for one in programs if attempt in one.attempts.values())
 
     primary.kill()
@@ -308,7 +309,7 @@ def test_the_shards_of_a_killed_hosted_worker_wait_for_its_deadline(open_host, t
     try:
         client, workers = open_host(None, **url), [open_host([flow], **url) for _ in range(2)]
         client.start(flow, "o")
-        attempt, _ = eventually(lambda: calls)[0]
+        attempt, _ = wait_until(lambda: calls)[0]
 
         next(one for one in workers if attempt in one.attempts.values()).kill()
 
@@ -337,7 +338,7 @@ def test_turns_that_are_sent_ahead_keep_each_runs_order_live_and_on_replay(open_
     for run_id in ids:
         program.start(chain, run_id, int(run_id))
     for run_id in ids:
-        eventually(lambda: "'go'" in str(program.call("GET", f"/runs/{run_id}/journal")))  # noqa: B023
+        wait_until(lambda: "'go'" in str(program.call("GET", f"/runs/{run_id}/journal")))  # noqa: B023
     assert program.close() == 0
 
     program = open_host([chain], dir=str(tmp_path))
@@ -364,7 +365,7 @@ def test_a_blocked_program_is_logged_and_holds_no_run_and_spans_are_exported(
     program = open_host([slow], dir=":memory:", settings={"blocked_after": 0.04})
     program.start(slow, "s")
 
-    eventually(lambda: (info := program.call("GET", "/runs/s"))["held"] or info["closed_at"])
+    wait_until(lambda: (info := program.call("GET", "/runs/s"))["held"] or info["closed_at"])
     assert program.call("GET", "/runs/s")["status"] == "completed"
     assert program.close() == 0
     log, trace = capfd.readouterr().err, program.attempts[1].message["trace"]["traceparent"]

@@ -4,8 +4,9 @@ import threading
 
 import pytest
 
-from tests.host.conftest import eventually, held
+from tests.host.conftest import held
 from tests.host.driver import HANG_S, Cancelled, Continue, Failure, Program, Stopped, Until
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
 DECLINED = {
@@ -66,7 +67,7 @@ def test_a_step_gets_its_input_key_and_headers_and_the_run_is_evicted_at_its_end
 
     assert given == {"a": [1, "é\n"]}
     assert (message["key"], message["headers"]) == ("keyed/1/1", {"tenant": "t"})
-    eventually(lambda: message["run"] not in host.runs)
+    wait_until(lambda: message["run"] not in host.runs)
 
 
 def test_an_error_keeps_its_name_stack_data_and_cause_through_retries(host):
@@ -255,7 +256,7 @@ def test_a_completion(host):
         return await ctx.op("completion", lambda given, _: tokens.append(given["token"]), name="a")
 
     start(host, approval)
-    host.call("POST", f"/completions/{eventually(lambda: tokens)[0]}", "yes")
+    host.call("POST", f"/completions/{wait_until(lambda: tokens)[0]}", "yes")
 
     assert host.result("approval") == "yes"
 
@@ -328,7 +329,7 @@ def test_a_call_outside_a_turn_holds_the_run_and_so_can_an_error(host):
         raise Failure({"type": "TypeError", "message": "x"}, hold=True)
 
     start(host, fetching)
-    host.send("stray", run=eventually(lambda: loads)[0], site="shop.ts:9 in pay")
+    host.send("stray", run=wait_until(lambda: loads)[0], site="shop.ts:9 in pay")
 
     assert "shop.ts:9 in pay outside a turn" in held(host, "fetching")
     assert "hold_on:TypeError" in held(host, start(host, buggy))
@@ -350,7 +351,7 @@ def test_a_queued_attempt_still_finds_its_function_after_its_run_is_unloaded(hos
     release.set()
 
     assert ran.wait(HANG_S)
-    eventually(lambda: all(one.begin["id"] != "unloaded" for one in list(host.runs.values())))
+    wait_until(lambda: all(one.begin["id"] != "unloaded" for one in list(host.runs.values())))
 
 
 def test_the_schemas_and_unknown_routes(host):

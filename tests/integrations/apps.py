@@ -8,7 +8,6 @@ import asyncio
 import functools
 import inspect
 import os
-import time
 from importlib import import_module
 from itertools import count
 
@@ -21,6 +20,7 @@ import fusee
 from bench.engines.servers import Servers, run_tool, start_postgresql
 from fusee.integrations import sqlalchemy as integration
 from fusee.integrations.connection import run_inline
+from tests.support.waiting import until, wait_until
 
 HAS_POSTGRESQL = "POSTGRESQL_HOME" in os.environ
 if HAS_POSTGRESQL:
@@ -150,8 +150,10 @@ class App:
 
     async def pause_until(self, claim):
         """Wait inside a transaction or a step."""
-        while not claim():
-            await asyncio.sleep(0.002) if self.is_async else time.sleep(0.002)  # noqa: ASYNC251
+        if self.is_async:
+            await until(claim, every_s=0.002)
+        else:
+            wait_until(claim)
 
 
 class Sql:
@@ -254,11 +256,6 @@ class DjangoApp(App):
                 return run_inline(function(DjangoSql(db, self.alias)))
         finally:
             self._disconnect()
-
-
-async def until(claim):
-    while not claim():
-        await asyncio.sleep(0.02)
 
 
 def calling(step, **options):

@@ -20,7 +20,8 @@ import sqlalchemy as sa
 
 import fusee
 from fusee import Cluster, Context, Engine, Signal
-from tests.integrations.apps import ASYNC, open_app, until
+from tests.integrations.apps import ASYNC, open_app
+from tests.support.waiting import until
 
 approve = Signal[int]("approve")
 
@@ -134,8 +135,8 @@ def watch_writes(app, point):
 
 async def settle(ledger, engine):
     """Wait until the outbox is empty and all runs have ended."""
-    await until(ledger.is_outbox_empty)
-    await until(lambda: not engine.runtime.core.table.open_count)
+    await until(ledger.is_outbox_empty, every_s=0.02)
+    await until(lambda: not engine.runtime.core.table.open_count, every_s=0.02)
 
 
 async def live(ledger, directory, number, fatal, report):

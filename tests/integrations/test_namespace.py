@@ -13,9 +13,9 @@ from fusee.api.requests import NamespaceRequest
 from fusee.integrations.pruning import next_marks
 from tests.archive.helpers import archived, beside, document, new_base, report_when
 from tests.embed.group.test_calls import three
-from tests.integrations.apps import calling, on_sqlite, until, with_one_driver
+from tests.integrations.apps import calling, on_sqlite, with_one_driver
 from tests.integrations.test_steps import entering, failure_of
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.worker.deployment import deployed
 
 DAY_US = 86_400_000_000
@@ -193,7 +193,7 @@ async def test_a_result_stays_while_the_backup_could_restore_its_run(app, tmp_pa
             await asyncio.sleep(0.3)
         app.query("UPDATE fusee_results SET check_us = 0")
         async with app.db.relay(engine, keep=0):
-            await until(lambda: keys(app) == ["b/1/1"])
+            await until(lambda: keys(app) == ["b/1/1"], every_s=0.02)
 
 
 def test_a_mark_from_before_the_backup_began_is_set_again():

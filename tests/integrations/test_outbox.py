@@ -22,13 +22,12 @@ from tests.encryption.canaries import KEY, OTHER_KEY, canaries_in, canary
 from tests.integrations.apps import (
     needs_postgresql,
     on_sqlite,
-    until,
     with_driver,
     with_each_driver,
     with_one_driver,
 )
 from tests.metrics.test_counters import measured, scraped
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.locked_store import locked_store
 
 item = Signal[str]("item")
@@ -102,7 +101,7 @@ async def test_only_a_transaction_that_commits_starts_and_signals(app):
         with suppress(LookupError):
             await app.transact(lambda sql, name=name: order(sql, name))
     async with opened() as engine, app.db.relay(engine):
-        await until(lambda: not rows_of(app))
+        await until(lambda: not rows_of(app), every_s=0.02)
 
         assert await ids_in(engine) == app.entries() == ["done"]
         assert await engine.get(cart, "done").result() == ["done", "tea"]
@@ -139,7 +138,9 @@ async def test_several_relays_deliver_the_rows_of_each_id_once_and_in_order(app)
     await app.transact(fill)
     async with opened() as engine, app.db.relay(engine), app.db.relay(engine), app.db.relay(engine):
         for name in "abc":
-            await until(lambda name=name: name not in {row[0] for row in rows_of(app)})
+            await until(
+                lambda name=name: name not in {row[0] for row in rows_of(app)}, every_s=0.02
+            )
             assert await engine.get(cart, name).result() == [name, *words]
 
 
@@ -172,11 +173,11 @@ async def test_a_leased_row_holds_back_only_its_own_id_until_the_lease_lapses(ap
     await app.transact(lambda sql: sql.start(cart, "b", "b"))
 
     async with opened() as engine, app.db.relay(engine, poll=0.01):
-        await until(lambda: len(rows_of(app)) == 2)
+        await until(lambda: len(rows_of(app)) == 2, every_s=0.02)
         assert await ids_in(engine) == ["b"]
 
         app.query("UPDATE fusee_outbox SET due_us = 1")
-        await until(lambda: not rows_of(app))
+        await until(lambda: not rows_of(app), every_s=0.02)
         assert await engine.get(cart, "a").result() == ["a", "tea"]
 
     # The dead relay wakes up, and a new row has got the ID of its row.
@@ -221,15 +222,15 @@ async def test_a_row_that_commits_after_a_higher_one_is_delivered(app):
 
     async with opened() as engine:
         committing = asyncio.create_task(app.transact(slow))
-        await until(lambda: written)
+        await until(lambda: written, every_s=0.02)
         await app.transact(lambda sql: sql.start(cart, "high", "high"))
         async with app.db.relay(engine):
-            await until(lambda: not rows_of(app))
+            await until(lambda: not rows_of(app), every_s=0.02)
             assert await ids_in(engine) == ["high"]
 
             go.append(True)
             await committing
-            await until(lambda: not rows_of(app))
+            await until(lambda: not rows_of(app), every_s=0.02)
         assert await ids_in(engine) == ["high", "low"]
 
 
@@ -265,7 +266,7 @@ async def test_a_start_of_an_unknown_workflow_waits_for_a_deploy_and_keeps_its_p
     assert [error.split(":")[0] for *_, error in rows_of(app)] == ["UnknownWorkflow", ""]
 
     async with Engine.open(":memory:", workflows=[unreleased]) as engine, app.db.relay(engine):
-        await until(lambda: not rows_of(app))
+        await until(lambda: not rows_of(app), every_s=0.02)
         assert await engine.get(unreleased, "a").result() == "tea"
 
 
@@ -286,7 +287,7 @@ async def test_the_metrics_count_waiting_and_refused_rows_while_a_relay_runs(app
     async with measured(opened()) as engine:
         await app.db.relay(engine).drain()
         async with app.db.relay(engine):
-            await until(lambda: engine.runtime.measurements.outboxes)
+            await until(lambda: engine.runtime.measurements.outboxes, every_s=0.02)
             waiting, refused, age_s = usage()
 
         assert (waiting, refused, age_s // 3600) == (2, 1, 1)
@@ -309,10 +310,10 @@ async def test_a_relay_that_stops_while_it_connects_closes_the_connection(app, m
         monkeypatch.setattr(type(relay._driver), "connect", connect_slowly)
         monkeypatch.setattr("fusee.integrations.relay.STOP_S", 0)
         async with relay:
-            await until(lambda: connections)
+            await until(lambda: connections, every_s=0.02)
         has_stopped.set()
 
-        await until(lambda: connections[0].closed)
+        await until(lambda: connections[0].closed, every_s=0.02)
         assert len(connections) == 1
 
 
@@ -379,7 +380,7 @@ async def test_starts_wait_in_their_queue_by_priority_and_are_debounced(app):
         await app.transact(write)
         await app.db.relay(engine).drain()
         await engine.queues.resume("reports")
-        await until(lambda: "draft" in reported)
+        await until(lambda: "draft" in reported, every_s=0.02)
 
     assert reported == ["high", "low", "draft"]
     ((name, is_refused, error),) = rows_of(app)
@@ -395,7 +396,9 @@ async def test_the_name_of_a_queue_is_checked_against_those_that_a_relay_has_see
     monkeypatch.setattr("fusee.sdk.queues.DEFINED_NAMES", set())  # As in a web tier.
     await start("before any relay", "reports")
     async with Engine.open(":memory:", workflows=[cart, report]) as engine, app.db.relay(engine):
-        await until(lambda: app.query("SELECT * FROM fusee_results") and not rows_of(app))
+        await until(
+            lambda: app.query("SELECT * FROM fusee_results") and not rows_of(app), every_s=0.02
+        )
 
     with pytest.raises(fusee.UnknownQueue, match=r"no queue 'exports' \(known: reports\)"):
         await start("unknown", "exports")
@@ -442,7 +445,7 @@ async def test_starts_of_one_key_join_their_queue_in_order_whatever_delays_them(
         reported.clear()
         engine.runtime.local.wrap(disturb, StartRequest)
         async with app.db.relay(engine, poll=0.01), app.db.relay(engine, poll=0.01):
-            await until(lambda: len(reported) == len(names))
+            await until(lambda: len(reported) == len(names), every_s=0.02)
 
     assert reported == names
 
@@ -510,7 +513,7 @@ async def test_with_a_key_the_arguments_are_encrypted(app, caplog):
 
         await app.transact(lambda sql: sql.start(cart, "b", "from a process without the key"))
         async with app.database(key=[OTHER_KEY, KEY]).relay(engine):
-            await until(lambda: not rows_of(app))
+            await until(lambda: not rows_of(app), every_s=0.02)
         assert await engine.get(cart, "a").result() == [canary("input"), canary("signal")]
     assert canaries_in(caplog.text) == set()
     assert "row 3 of fusee_outbox is not encrypted" in caplog.text
@@ -525,10 +528,13 @@ async def test_a_commit_wakes_the_relay_even_after_its_connection_was_lost(app):
     async with opened() as engine, app.db.relay(engine, poll="1h"):
         earlier = []
         for name in "ab":
-            await until(lambda: app.query(f"SELECT pid {listeners}") not in ([], earlier))  # noqa: B023
+            await until(
+                lambda: app.query(f"SELECT pid {listeners}") not in ([], earlier),  # noqa: B023
+                every_s=0.02,
+            )
             await asyncio.sleep(0.05)  # Usually the relay is waiting again by now.
             await app.transact(lambda sql, name=name: sql.start(cart, name, name))
-            await until(lambda: not rows_of(app))
+            await until(lambda: not rows_of(app), every_s=0.02)
             earlier = app.query(f"SELECT pid {listeners}")
             app.query(f"SELECT pg_terminate_backend(pid) {listeners}")
 
@@ -544,7 +550,7 @@ def test_synchronous_code_starts_a_relay_that_ends_with_its_engine(app):
         app.db.relay(engine).start()
     with engine:
         (relay := app.db.relay(engine)).start()
-        asyncio.run(until(lambda: not rows_of(app)))
+        asyncio.run(until(lambda: not rows_of(app), every_s=0.02))
         assert engine.sync.get(cart, "a").result() == ["anna"]
     relay.stop()
 

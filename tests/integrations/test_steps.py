@@ -17,11 +17,10 @@ from tests.integrations.apps import (
     calling,
     needs_postgresql,
     open_app,
-    until,
     with_each_driver,
     with_one_driver,
 )
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 
 @dataclass
@@ -155,7 +154,7 @@ async def test_a_deploy_that_changes_the_arguments_still_finds_the_result(app, t
 
     async with Engine.open(tmp_path / "d", workflows=[old := release(Old)], drain=0) as engine:
         await engine.start(old, "a")
-        await until(app.entries)
+        await until(app.entries, every_s=0.02)
 
     async with Engine.open(tmp_path / "d", workflows=[new := release(New)]) as engine:
         assert await engine.get(new, "a").result() == "Old"
@@ -180,9 +179,9 @@ async def test_two_calls_with_one_key_overlap_and_both_return_one_result(app, tm
         Engine.open(two, workflows=[workflow]) as new,
     ):
         first = await old.start(workflow, "a", "a")
-        await until(lambda: calls)
+        await until(lambda: calls, every_s=0.02)
         second = await new.start(workflow, "a", "a")
-        await until(lambda: new.runtime.runner.running)
+        await until(lambda: new.runtime.runner.running, every_s=0.02)
         await asyncio.sleep(0.05)  # It usually waits for the key by now; the result is the same.
         go.append(True)
 
@@ -233,7 +232,7 @@ async def test_a_step_that_ends_after_its_timeout_is_rolled_back(app):
     async with Engine.open(":memory:", workflows=[workflow := calling(enter)]) as engine:
         ended.append(await failure_of(engine.run(workflow, "a", "a")))
         is_late.append(True)
-        await until(lambda: not engine.runtime.runner.running)
+        await until(lambda: not engine.runtime.runner.running, every_s=0.02)
 
     assert isinstance(ended[0], fusee.StepTimeout)
     assert app.entries() == []
@@ -444,7 +443,7 @@ async def test_a_step_that_is_cancelled_during_its_commit_reports_what_has_happe
     committing = "SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"
     async with Engine.open(":memory:", workflows=[order]) as engine:
         run = await engine.start(order, "a")
-        await until(lambda: app.query(committing) or app.entries())
+        await until(lambda: app.query(committing) or app.entries(), every_s=0.02)
         await run.signal("cancel")
 
         assert (await run.result(), app.entries()) == ("a 1", ["a"])
@@ -465,7 +464,7 @@ async def test_a_step_without_retries_waits_while_the_database_is_down(app, post
         await engine.run(everywhere, "fills the pools")
         with postgresql.outage():
             run = await engine.start(everywhere, "a")
-            await until(lambda: len(engine.runtime.runner.running) == len(steps))
+            await until(lambda: len(engine.runtime.runner.running) == len(steps), every_s=0.02)
             await asyncio.sleep(0.05)
         await run.result()
     for one in apps:

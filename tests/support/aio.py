@@ -18,6 +18,8 @@ from weakref import WeakSet
 
 import pytest
 
+from tests.support.waiting import until as until  # noqa: PLC0414 - tests import it from here
+
 P = ParamSpec("P")
 TIME_LIMIT_S = 300.0
 """No test here takes that long on the busiest machine, so this tells one that hangs."""
@@ -143,10 +145,4 @@ def _uses_disk(thread: threading.Thread) -> bool:
 async def spin(rounds: int = 10) -> None:
     """Let the loop turn a few times."""
     for _ in range(rounds):
-        await asyncio.sleep(0)
-
-
-async def until(claim: Callable[[], bool]) -> None:
-    """Let the loop turn until something holds."""
-    while not claim():
         await asyncio.sleep(0)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -17,6 +16,7 @@ from fusee.cli.main import cli
 from tests.support import children
 from tests.support.clusters import free_addresses
 from tests.support.release import ROOT
+from tests.support.waiting import wait_until
 
 HANG_S = 180
 """Only ends a test that hangs."""
@@ -95,10 +95,8 @@ class OrderGroup:
         return json.loads(self.command(*arguments, "-o", "json").stdout)
 
     def until(self, claim: Callable[[], object]) -> None:
-        deadline = time.monotonic() + HANG_S
-        while not claim():
-            assert time.monotonic() < deadline, self.logs()
-            time.sleep(0.05)
+        """Wait for something that the processes do. A failure shows their logs."""
+        wait_until(claim, every_s=0.05, details=self.logs)
 
     def until_blank(self, *names: str) -> None:
         self.until(lambda: all("belongs to no group yet" in self.log(name) for name in names))

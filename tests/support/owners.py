@@ -12,6 +12,7 @@ from fusee import Engine
 from fusee.admin.messages import OwnerInfo
 from fusee.admin.socket.server import AdminServer
 from tests.support import dev_shop as shop
+from tests.support.waiting import wait_until
 
 
 class Loop:
@@ -64,18 +65,13 @@ class LiveEngine:
             info = await self.engine.get("", workflow_id).describe()
             return position in {p.position for p in info.pending}
 
-        self._until(look)
+        wait_until(lambda: self.call(look))
 
     def until_held(self, workflow_id):
         async def look():
             return (await self.engine.get("", workflow_id).describe()).held is not None
 
-        self._until(look)
-
-    def _until(self, claim):
-        # Each look lets the engine's loop turn; the test's own timeout bounds it.
-        while not self.call(claim):
-            pass
+        wait_until(lambda: self.call(look))
 
     def close(self):
         self.call(self.engine.close)

@@ -11,6 +11,7 @@ from decimal import Decimal
 import fusee
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, Retry, SearchKey, Signal, WebConfig, workflow
+from tests.support.waiting import wait_until
 
 approved = Signal[bool]("approved")
 customer = SearchKey[str]("Customer")
@@ -93,17 +94,10 @@ WORKFLOWS = [checkout, shipment, counting, refund_workflow("notify_customer")]
 SMALL, LARGE = Order("tea", Decimal("9.90")), Order("espresso-machine", Decimal("649.00"))
 
 
-def until(is_true):
-    deadline = time.monotonic() + 300
-    while not is_true():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)
-
-
 def start_waiting(engine, workflow_id):
     """Start a checkout, and return it once it waits for its approval."""
     run = engine.sync.start(checkout, workflow_id, LARGE)
-    until(lambda: [one.kind for one in run.describe().pending] == ["wait"])
+    wait_until(lambda: [one.kind for one in run.describe().pending] == ["wait"])
     return run
 
 
@@ -130,10 +124,10 @@ def filled_shop(directory):
     old = refund_workflow("reverse_charge")
     with Engine.open(directory, workflows=[old]) as engine:
         run = engine.sync.start(old, "refund-311")
-        until(lambda: [one.kind for one in run.describe().pending] == ["wait"])
+        wait_until(lambda: [one.kind for one in run.describe().pending] == ["wait"])
     with served_ui(directory) as (engine, port):
         engine.sync.get(old, "refund-311").signal(approved, True)
-        until(lambda: engine.sync.get(old, "refund-311").describe().held)
+        wait_until(lambda: engine.sync.get(old, "refund-311").describe().held)
         engine.sync.run(checkout, "order-1040", SMALL)
         run_failing(engine, "order-1041")
         failures[LARGE.sku] = 2

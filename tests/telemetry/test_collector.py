@@ -7,7 +7,6 @@ import re
 import socket
 import subprocess
 import sys
-import time
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -17,13 +16,9 @@ from click.testing import CliRunner
 from cluster.local.ports import free_ports
 from fusee.cli.main import cli
 from tests.support.children import ROOT, environment
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
-
-
-def until(claim):
-    while not claim():
-        time.sleep(0.02)
 
 
 @pytest.fixture
@@ -40,7 +35,7 @@ def collector(tmp_path):
     ]
     with output.open("w") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
         try:
-            until(lambda: process.poll() is not None or is_listening(http))
+            wait_until(lambda: process.poll() is not None or is_listening(http), every_s=0.02)
             assert process.poll() is None, output.read_text()
             yield http, output.read_text
         finally:
@@ -80,10 +75,13 @@ def test_a_run_is_one_trace_across_a_kill(tmp_path, collector):
     (port, received), data = collector, tmp_path / "data"
     with fusee_run(data, port):
         runs(data, "start", "order", "a")
-        until(lambda: "step price" in received() and "start order" in received())
+        wait_until(lambda: "step price" in received() and "start order" in received(), every_s=0.02)
     with fusee_run(data, port, OTEL_SERVICE_NAME="shop", OTEL_METRIC_EXPORT_INTERVAL="100"):
         runs(data, "signal", "a", "go")
-        until(lambda: all(w in received() for w in ("run order", "signal go", "runs.finished")))
+        wait_until(
+            lambda: all(w in received() for w in ("run order", "signal go", "runs.finished")),
+            every_s=0.02,
+        )
         journal = json.loads(runs(data, "show", "a", "--journal", "-o", "json"))["journal"]
 
     spans = re.findall(r"Trace ID\s*: (\w+).*?Name\s*: ([^\n]+)", received(), re.DOTALL)

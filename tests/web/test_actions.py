@@ -18,6 +18,7 @@ import fusee
 from cluster.local.ports import free_ports
 from fusee import Context, Engine, WebConfig, workflow
 from tests.support import ui_shop as shop
+from tests.support.waiting import wait_until
 from tests.web.test_roles import SECRET, bearer
 from tests.web.test_ui import Browser
 
@@ -196,7 +197,7 @@ def test_a_schedule_is_paused_triggered_backfilled_and_resumed(served, caplog):
     assert "The resume is recorded" in page
     assert (page.count("<td>trigger </td>"), page.count(">INC-2</td>")) == (1, 1)
 
-    shop.until(lambda: engine.sync.count("schedule = 'n'") == 4)
+    wait_until(lambda: engine.sync.count("schedule = 'n'") == 4)
     assert not schedules.describe("n").is_paused
     assert "to schedule 'n', with the reason 'fixed'" in caplog.text
 

@@ -16,7 +16,7 @@ from fusee.cli.main import cli
 from tests.encryption.canaries import KEY
 from tests.support import incident
 from tests.support.browser import chromium, find_chromium
-from tests.support.ui_shop import until
+from tests.support.waiting import wait_until
 from tests.support.web import Client
 from tests.web.test_ui import Browser
 
@@ -33,7 +33,7 @@ class Served:
 
     def waiting(self, workflow_id):
         run = self.engine.start(incident.order, workflow_id)
-        until(lambda: run.describe().pending)
+        wait_until(lambda: run.describe().pending)
         return run
 
     def page(self, workflow_id, **parameters):
@@ -105,7 +105,7 @@ def test_the_users_frames_stand_out_and_those_of_fusee_are_folded(served):
 
 def test_each_attempt_has_its_traceback_as_text(served):
     run = served.engine.start(incident.retrying, "attempts", None, incident.HOSTILE)
-    until(lambda: len(run.describe().failed_attempts) >= 3)
+    wait_until(lambda: len(run.describe().failed_attempts) >= 3)
 
     page, shown = served.page("attempts"), served.show("attempts")
 
@@ -122,7 +122,7 @@ def test_each_attempt_has_its_traceback_as_text(served):
 def test_a_page_opens_at_the_failed_or_pending_one_of_3000_operations(served, is_retried):
     name = f"batch-{is_retried}"
     run = served.engine.start(incident.batch, name, 3000, 1234, is_retried)
-    until(lambda: served.engine.count(f"id = '{name}' AND run.error_type = 'KeyError'"))
+    wait_until(lambda: served.engine.count(f"id = '{name}' AND run.error_type = 'KeyError'"))
     assert run.describe().status == ("running" if is_retried else "failed")
 
     page = served.page(name)
@@ -135,8 +135,8 @@ def test_a_page_opens_at_the_failed_or_pending_one_of_3000_operations(served, is
 
 def test_children_show_their_status(served):
     served.engine.start(incident.family, "family")
-    until(lambda: served.engine.count("parent = 'family' AND run.error_type IS NOT NULL") == 2)
-    until(lambda: served.engine.count("parent = 'family' AND status = 'completed'"))
+    wait_until(lambda: served.engine.count("parent = 'family' AND run.error_type IS NOT NULL") == 2)
+    wait_until(lambda: served.engine.count("parent = 'family' AND status = 'completed'"))
 
     children = text_of(served.page("family"), "children")
 
@@ -147,7 +147,7 @@ def test_children_show_their_status(served):
 
 def test_a_retrying_run_says_first_what_fails_and_when_it_goes_on(served):
     run = served.engine.start(incident.batch, "next attempt", 2, 2, True)
-    until(lambda: run.describe().state == "retrying")
+    wait_until(lambda: run.describe().state == "retrying")
     page = served.page("next attempt")
     now = served.ui.get(html.unescape(re.search(r'"attempt-now" href="\./(.*?)"', page)[1]))
     run.pause()
@@ -179,7 +179,9 @@ def test_an_older_signal_of_the_wrong_type_is_explained_after_a_restart(tmp_path
         served.api.post("/runs/parked/signals/payed", True)
         form = served.ui.form(id="parked", do="signal").page
     with serve(tmp_path) as served:
-        until(lambda: served.engine.get(incident.order, "parked").describe().state == "waiting")
+        wait_until(
+            lambda: served.engine.get(incident.order, "parked").describe().state == "waiting"
+        )
         unread = text_of(served.page("parked"), "unread")
 
     assert text_of(form, "waits").startswith("The run waits for paid")
@@ -189,7 +191,7 @@ def test_an_older_signal_of_the_wrong_type_is_explained_after_a_restart(tmp_path
 
 def test_a_condition_is_shown_with_its_line(served):
     run = served.engine.start(incident.approval, "approval")
-    until(lambda: run.describe().conditions)
+    wait_until(lambda: run.describe().conditions)
     (place,) = run.describe().conditions
 
     assert text_of(served.page("approval"), "conditions") == f"Waits in ctx.condition{place}"
@@ -199,7 +201,7 @@ def test_a_condition_is_shown_with_its_line(served):
 def test_a_retried_run_links_to_its_successor_and_offers_no_action(served):
     run = served.waiting("again")
     run.signal(incident.paid, False)
-    until(lambda: run.describe().error)
+    wait_until(lambda: run.describe().error)
     assert actions_in(served.page("again")) >= {"retry", "reset"}
 
     run.reset(to=1, reapply="none")
@@ -262,7 +264,9 @@ def test_with_encryption_no_page_answer_or_log_line_has_a_traceback(tmp_path, ca
         failed = it.engine.start(incident.plain, "failed")
         retrying = it.engine.start(incident.retrying, "retrying", None, "secret")
         it.waiting("waiting")
-        until(lambda: failed.describe().error and len(retrying.describe().failed_attempts) >= 3)
+        wait_until(
+            lambda: failed.describe().error and len(retrying.describe().failed_attempts) >= 3
+        )
 
         warning = it.api.post("/runs/waiting/signals/paid", {"secret": 1}).json["warning"]
         names = ("failed", "retrying", "waiting")

@@ -31,6 +31,7 @@ from fusee.step_worker.connection import StepApi
 from fusee.step_worker.worker import StepWorker
 from tests.support.aio import in_loop
 from tests.support.children import environment
+from tests.support.waiting import wait_until
 from tests.support.web import Client
 
 KEY = bytes(range(32))
@@ -211,11 +212,6 @@ def working(*ports, slots=2, keys=(), token=""):
         yield failures
     finally:
         worker.close(drain_s=60)
-
-
-def wait_until(claim):
-    while not claim():
-        time.sleep(0.005)
 
 
 # ---------------------------------------------------------------- the step worker

@@ -36,7 +36,7 @@ from tests.support.aio import in_loop
 from tests.support.children import ROOT, environment
 from tests.support.clusters import replicas
 from tests.support.talk import DONE, FAIL, listening, new_id, parsed, say, summary
-from tests.support.ui_shop import until
+from tests.support.waiting import wait_until
 from tests.support.web import Client
 
 AWKWARD = ["a\n\nevent: end\ndata: 1\n\n", "\r\nb\r", "\u2028\u2029\x85\x1c\x00", " :é😀", ""]
@@ -124,7 +124,7 @@ def test_a_client_resumes_after_any_event_also_along_a_chain(served):
     engine, api = served
     runs = {"words": [1, 2]}, {"other": [0]}, {"words": [3]}
     run = engine.start(talk.recite, new_id(), *runs)
-    until(lambda: engine.get(talk.recite, run.id).describe().ordinal == 3)
+    wait_until(lambda: engine.get(talk.recite, run.id).describe().ordinal == 3)
     engine.get(talk.recite, run.id).terminate()
 
     whole = events_in(api.get(path_of(run.id) + "?run=1").data)
@@ -289,7 +289,7 @@ def test_a_client_that_never_reads_gets_a_bounded_amount_and_is_dropped(caplog):
         await EventResponse(endless(), counted, send_s_max=0.05)(scope, receive, send)
 
     with server_of(app) as port, never_reading(port, "/"):
-        until(lambda: taken and not counted.responses)
+        wait_until(lambda: taken and not counted.responses)
 
     assert len(taken) < 40  # The rest is in the buffers of the two sockets.
     assert [line for line in caplog.records if line.levelno >= logging.WARNING] == []
@@ -338,7 +338,7 @@ async def test_open_responses_have_a_bound_and_a_client_that_leaves_makes_room()
         with listening(port, "/open") as events:
             next(events)
             assert Client(port, "").send("HEAD", "/open").status == 503
-        until(lambda: Client(port, "").send("HEAD", "/open").status == 200)
+        wait_until(lambda: Client(port, "").send("HEAD", "/open").status == 200)
 
     uvicorn = pytest.importorskip("uvicorn")
     async with Engine.open(":memory:", workflows=talk.WORKFLOWS) as engine:

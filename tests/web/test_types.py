@@ -29,7 +29,8 @@ from fusee.sdk.registry import Registry
 from fusee.web.api.openapi import openapi_document
 from tests.server.scripted import with_manual_time
 from tests.support import web as shop
-from tests.worker.deployment import deployed, shards_of, until
+from tests.support.waiting import until
+from tests.worker.deployment import deployed, shards_of
 
 T = TypeVar("T")
 

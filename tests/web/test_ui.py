@@ -20,6 +20,7 @@ from fusee.web.access import AccessPolicy
 from fusee.web.server import WebServer
 from tests.support import ui_shop as shop
 from tests.support.clusters import replicas
+from tests.support.waiting import wait_until
 from tests.support.web import Client
 
 
@@ -192,7 +193,7 @@ def test_cancel_and_retry_reach_the_run(served):
     browser.form(id="a", do="cancel")()
     retried = browser.form(id="b", do="retry")()
 
-    shop.until(lambda: waiting.describe().status == "cancelled")
+    wait_until(lambda: waiting.describe().status == "cancelled")
     assert retried.headers["location"] == "./run?id=b&run=2&done=retry"
     assert engine.sync.get(shop.checkout, "b").result()["amount"] == "14"
 

@@ -17,7 +17,7 @@ from fusee.sdk.registry import Registry
 from fusee.server import Server
 from fusee.testing.world.threads import NoPeriodicCheck
 from fusee.worker.backend import open_worker_backend
-from tests.support.aio import advance, spin
+from tests.support.aio import advance, spin, until
 from tests.support.memory_worlds import MORNING_US
 from tests.support.pipes import Pipes
 
@@ -36,11 +36,6 @@ class LoopClock:
 
     def monotonic_ns(self):
         return int(self._time() * 1e9)
-
-
-async def until(claim):
-    while not claim():
-        await asyncio.sleep(0.001)
 
 
 async def pass_time(seconds):

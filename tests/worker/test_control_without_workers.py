@@ -13,8 +13,8 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.cli.main import cli
 from fusee.io.encryption.keys import format_key
 from tests.server.scripted import with_manual_time
-from tests.support.aio import spin
-from tests.worker.deployment import deployed, in_time, pass_time, until
+from tests.support.aio import spin, until
+from tests.worker.deployment import deployed, in_time, pass_time
 
 EFFECTS = []
 

@@ -17,8 +17,8 @@ from fusee import Context, workflow
 from fusee.base.limits import CRASHES_MAX
 from fusee.worker.hang_monitor import BLAME_SAMPLES, SAMPLES_PER_LEASE, HangMonitor
 from tests.server.scripted import with_manual_time
-from tests.support.aio import spin
-from tests.worker.deployment import deployed, pass_time, until
+from tests.support.aio import spin, until
+from tests.worker.deployment import deployed, pass_time
 
 LEASE_S = 6.0
 """Short, so that a run with a long step does not survive its trial between two hangs."""

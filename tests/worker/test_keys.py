@@ -12,7 +12,8 @@ from fusee.io.encryption.keys import id_of_key
 from fusee.offline.key_usage import key_ids_of
 from fusee.server.keys import ABSENCE_NS
 from tests.server.scripted import with_manual_time
-from tests.worker.deployment import LEASE_S, deployed, id_of, pass_time, shards_of, until
+from tests.support.waiting import until
+from tests.worker.deployment import LEASE_S, deployed, id_of, pass_time, shards_of
 from tests.worker.flows import sleeper, takes_two
 
 OLD, NEW, WRONG = (bytes([n]) * 32 for n in range(3))

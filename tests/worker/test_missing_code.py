@@ -18,6 +18,7 @@ from fusee.runtime.admin_target import OwnerTarget
 from fusee.sdk.schedules.messages import Put
 from fusee.sdk.schedules.state import Definition, Timing
 from tests.server.scripted import with_manual_time
+from tests.support.waiting import until
 from tests.worker.deployment import deployed, in_time, shards_of
 
 
@@ -56,11 +57,7 @@ async def chain_2(ctx: fusee.Context, number: int) -> int:
 
 
 async def soon(claim):
-    async def wait():
-        while not claim():
-            await asyncio.sleep(0.001)
-
-    await in_time(wait())
+    await in_time(until(claim, every_s=0.001))
 
 
 def missing_code(site):

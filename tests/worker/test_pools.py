@@ -14,7 +14,8 @@ from tests.embed.group.test_calls import three
 from tests.embed.steps.test_pools import embedding, started
 from tests.server.scripted import with_manual_time
 from tests.support.step_workers import ScriptedWorker, in_time, pass_time
-from tests.worker.deployment import deployed, id_of, shards_of, until
+from tests.support.waiting import until
+from tests.worker.deployment import deployed, id_of, shards_of
 
 
 async def assert_runs_on_alone(engine, token):

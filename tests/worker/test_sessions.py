@@ -12,10 +12,10 @@ from fusee.base.limits import SHARD_COUNT
 from fusee.wire.worker_messages import HeartbeatAck
 from fusee.worker.heartbeats import Heartbeats, ServerClock
 from tests.server.scripted import id_in, with_manual_time
-from tests.support.aio import spin
+from tests.support.aio import spin, until
 from tests.support.memory_worlds import ManualClock
 from tests.support.steps import Held
-from tests.worker.deployment import LEASE_S, deployed, pass_time, shards_of, until
+from tests.worker.deployment import LEASE_S, deployed, pass_time, shards_of
 from tests.worker.flows import BlockedThread, one_step, takes_two
 
 

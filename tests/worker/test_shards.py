@@ -12,9 +12,9 @@ import fusee
 from fusee import Context, workflow
 from fusee.base.limits import FORWARDED_CALLS_MAX, SHARD_COUNT
 from tests.server.scripted import id_in, with_manual_time
-from tests.support.aio import spin
+from tests.support.aio import spin, until
 from tests.support.steps import Held
-from tests.worker.deployment import GRACE_S, deployed, id_of, in_time, pass_time, shards_of, until
+from tests.worker.deployment import GRACE_S, deployed, id_of, in_time, pass_time, shards_of
 from tests.worker.flows import BlockedThread, one_step, sleeper, takes_two
 
 

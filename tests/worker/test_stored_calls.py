@@ -12,9 +12,9 @@ from fusee import Context, Engine, workflow
 from fusee.api.requests import ChangeStoredCallRequest, ListStoredCallsRequest
 from fusee.offline.key_usage import read_key_usage
 from tests.server.scripted import with_manual_time
-from tests.support.aio import spin
+from tests.support.aio import spin, until
 from tests.support.locked_store import locked_store
-from tests.worker.deployment import deployed, in_time, pass_time, until
+from tests.worker.deployment import deployed, in_time, pass_time
 from tests.worker.test_shards import never_done
 
 SECRET = "card-4242-4242"

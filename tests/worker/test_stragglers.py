@@ -14,7 +14,8 @@ from fusee.base.checksum import shard_of
 from fusee.base.limits import SHARD_COUNT
 from tests.server.scripted import id_in, with_manual_time
 from tests.support.steps import Held
-from tests.worker.deployment import GRACE_S, LEASE_S, deployed, pass_time, shards_of, until
+from tests.support.waiting import until
+from tests.worker.deployment import GRACE_S, LEASE_S, deployed, pass_time, shards_of
 from tests.worker.flows import BlockedThread, one_step, takes_two
 
 LONG = id_in({0})

@@ -11,7 +11,8 @@ from tests.embed.streams.writing import RESTART, entries, out
 from tests.server.scripted import with_manual_time
 from tests.support.step_workers import ScriptedWorker
 from tests.support.steps import Held
-from tests.worker.deployment import deployed, id_of, until
+from tests.support.waiting import until
+from tests.worker.deployment import deployed, id_of
 from tests.worker.flows import one_step
 from tests.worker.test_stragglers import KEY, LONG, both_moves, in_time, moved
 

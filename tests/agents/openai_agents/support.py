@@ -109,8 +109,3 @@ def ask(agent, question="hi", **arguments):
         return (await Runner.run(agent, question, **arguments)).final_output
 
     return converse(code)
-
-
-async def until(condition):
-    while not await condition():
-        await asyncio.sleep(0.002)

@@ -34,8 +34,8 @@ from tests.agents.openai_agents.support import (
     scripted,
     served,
     started,
-    until,
 )
+from tests.support.waiting import until
 
 tokens = fusee.Stream[str]("tokens")
 SCRIPT = turns(Reply(calls=[("weather", {"city": "Oslo"})]), Reply("It rains in Oslo."))
@@ -142,7 +142,7 @@ def test_the_next_attempt_waits_as_long_as_the_provider_asks(server):
             async def has_failed():
                 return (await run.describe()).failed_attempts
 
-            await until(has_failed)
+            await until(has_failed, every_s=0.002)
             return await run.describe()
 
     (attempt,) = asyncio.run(main()).failed_attempts
@@ -269,7 +269,7 @@ def test_a_rate_limit_holds_back_requests_but_not_tools():
                 pending = (await run.describe()).pending
                 return any(step.position == 3 and step.waits_for_limits for step in pending)
 
-            await until(waits)
+            await until(waits, every_s=0.002)
             return [entry.status for entry in await run.journal()]
 
     assert asyncio.run(main()) == ["value", "value", "scheduled"]

@@ -38,9 +38,9 @@ from tests.agents.openai_agents.support import (
     results,
     scripted,
     started,
-    until,
 )
 from tests.support.memory_worlds import opened
+from tests.support.waiting import until
 
 approved = fusee.Signal[bool]("approved")
 
@@ -291,7 +291,7 @@ def test_an_approval_survives_a_restart(decision, through_json, tmp_path):
 
     async def main():
         async with started(code, tmp_path) as run:
-            await until(lambda: has_entries(run, 2))
+            await until(lambda: has_entries(run, 2), every_s=0.002)
         assert paid == []
         async with started(code, tmp_path) as run:
             await run.signal(approved, decision)
@@ -352,7 +352,7 @@ def test_a_run_that_waits_in_a_tool_is_parked(is_streamed, caplog):
     async def main():
         async with opened(chat) as world:
             run = await world.engine.start(chat, "chat")
-            await until(lambda: has_entries(run, 2))
+            await until(lambda: has_entries(run, 2), every_s=0.002)
             await world.settle()
             world.scheduler.parking.park(world.run_of("chat"))
             world.advance(29 * 86_400)
@@ -384,7 +384,7 @@ def test_a_cancellation_stops_the_running_tool():
 
     async def main():
         async with started(lambda: Runner.run(agent, "hi")) as run:
-            await until(began)
+            await until(began, every_s=0.002)
             await run.cancel()
             with pytest.raises(fusee.WorkflowCancelled):
                 await run.result()

@@ -10,7 +10,8 @@ from agents.tracing.provider import DefaultTraceProvider
 
 import fusee
 from fusee.integrations.openai_agents import workflow_tool
-from tests.agents.openai_agents.support import assistant, call, finished, started, until
+from tests.agents.openai_agents.support import assistant, call, finished, started
+from tests.support.waiting import until
 
 go = fusee.Signal[None]("go")
 
@@ -68,7 +69,7 @@ def converse_with_restart(directory, at_restart=lambda: None):
             async def waits():
                 return len(await run.journal()) == 4
 
-            await until(waits)
+            await until(waits, every_s=0.002)
         at_restart()
         async with started(code, directory) as run:
             await run.signal(go, None)

@@ -13,8 +13,8 @@ import fusee
 from fusee import Context, Engine, current_step
 from fusee.testing import Simulator
 from sim.harness.engine_group import Group
-from tests.support.aio import in_loop
-from tests.worker.deployment import deployed, id_of, until
+from tests.support.aio import in_loop, until
+from tests.worker.deployment import deployed, id_of
 
 LONG = 300.0
 RESUMED = ["saved", 1]

@@ -13,7 +13,7 @@ import pytest
 from fusee import Context, workflow
 from tests.embed.stores.test_lost_stores import ALL, applied_op, doubled, let_lead, listens
 from tests.real.capabilities import needs
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import replicas
 
 pytestmark = pytest.mark.real
@@ -22,12 +22,6 @@ pytestmark = pytest.mark.real
 @workflow(retention="1m")
 async def brief(ctx: Context) -> None:
     return None
-
-
-async def soon(claim) -> None:
-    """Wait until something holds, and leave the GIL to the threads of the stores."""
-    while not claim():
-        await asyncio.sleep(0.001)
 
 
 @contextmanager
@@ -69,9 +63,12 @@ async def test_a_primary_gets_over_one_failed_write_of_its_store(tmp_path):
         engine = group.engines[name]
         with failing_writes(tmp_path / name / "runs.db-wal"):
             await engine.run(doubled, "first", 1)
-            await soon(lambda: engine.runtime.feeder.store.failure is not None)
+            await until(lambda: engine.runtime.feeder.store.failure is not None, every_s=0.001)
 
-        await soon(lambda: (store := engine.runtime.feeder.store).is_behind or not store.failure)
+        await until(
+            lambda: (store := engine.runtime.feeder.store).is_behind or not store.failure,
+            every_s=0.001,
+        )
 
         assert await engine.run(doubled, "second", 2) == 4
         assert await engine.run(doubled, "third", 3) == 6
@@ -85,13 +82,13 @@ async def test_a_flipped_bit_in_the_store_of_a_backup_stops_no_other_replica(tmp
         # Scrubbing takes a while to get behind these.
         await asyncio.gather(*(b.start(listens, f"open {n}", "") for n in range(1500)))
         await b.run(brief, "brief")
-        await soon(lambda: applied_op(a) >= b.runtime.backend.node.committed_op)
+        await until(lambda: applied_op(a) >= b.runtime.backend.node.committed_op, every_s=0.001)
         await group.close("a")
         lose_only_entry(tmp_path / "a" / "runs.db", "runs_expiring")
 
         a = await group.open("a")
         b.runtime.backend.thread.mark(b.runtime.core.log.now_us() + 61_000_000)
-        await soon(lambda: b.stopped or not (tmp_path / "a" / "runs.db").exists())
+        await until(lambda: b.stopped or not (tmp_path / "a" / "runs.db").exists(), every_s=0.001)
 
         assert a.runtime.feeder.store.index.open_count == 1500
         await a.start(listens, "late", "")
@@ -108,7 +105,7 @@ async def test_a_primary_whose_store_stays_locked_lets_another_one_lead(tmp_path
             other.execute("BEGIN IMMEDIATE")
             await engine.run(doubled, "first", 1)
 
-            await soon(lambda: engine.runtime.feeder.store.is_behind)
+            await until(lambda: engine.runtime.feeder.store.is_behind, every_s=0.001)
 
             assert await engine.run(doubled, "second", 2) == 4
             assert await engine.run(doubled, "third", 3) == 6
