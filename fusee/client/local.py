@@ -1045,11 +1045,11 @@ class LocalDispatcher:
             return await within(ending, request.timeout_s, request.workflow_id)
         table, workflow_id, asked = self.core.table, request.workflow_id, request.ordinal
         found = table.find(workflow_id, asked) or table.follow(workflow_id, asked)
+        if found and found.closed_status not in (None, _CONTINUED) and not request.is_exact:
+            found = table.follow(workflow_id, found.ordinal)  # It may have been reset.
         if found is None:
             raise await self.not_found(workflow_id, asked, hides_data=False)
         ordinal = asked or found.ordinal
-        if found.closed_status not in (None, _CONTINUED) and not request.is_exact:
-            found = table.follow(workflow_id, found.ordinal) or found  # It may have been reset.
         if request.timeout_s is not None:
             del found
             unlimited = self._result(requests.ResultRequest(workflow_id, ordinal))
@@ -1071,16 +1071,14 @@ class LocalDispatcher:
                     self._waiters.discard(future)
             elif isinstance(found, RunState):
                 await self.committed(found.last_ticket)
-            if found.closed_status is _TERMINATED and not request.is_exact:
-                found = table.follow(*key) or found
-                if found.ordinal != key[1]:  # A reset has ended the run.
-                    self._check_usable()
-                    continue
-            if found.closed_status is not _CONTINUED:
+            may_be_reset = found.closed_status is _TERMINATED and not request.is_exact
+            if found.closed_status is not _CONTINUED and not may_be_reset:
                 break
             following = table.follow(*key)
             if following is None:  # It was deleted while the waiters were being woken.
                 raise not_found(table, *key)
+            if following.ordinal == found.ordinal:
+                break
             self._check_usable()  # A call between two waits misses a stop or a failover.
             found, following = following, None
         if found.closed_status is _FAILED:

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 from fusee.base.errors import RunNotFound, WorkflowFinished
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun
-from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
     from fusee.base.errors import FuseeError
@@ -30,7 +29,7 @@ def not_found(table: RunTable, workflow_id: str, ordinal: int | None) -> RunNotF
     """Return the error for an ID that was never used, or whose run was deleted."""
     if ordinal is not None and table.find(workflow_id, ordinal) is not None:
         kept = table.newest_of_chain(workflow_id, ordinal)
-        if kept is not None and kept.closed_status is Status.CONTINUED:
+        if kept is not None and table.may_go_on(workflow_id, kept.ordinal, kept.closed_status):
             ordinal = kept.ordinal + 1  # This run exists, but the one that continues it is gone.
     last = table.last_ordinal(workflow_id)
     if 0 < (ordinal or last) <= last:

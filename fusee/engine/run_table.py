@@ -229,8 +229,19 @@ class RunTable:
         is_end = found is not None and found.closed_status is not Status.CONTINUED
         if is_end and ordinal == self.last_ordinal(workflow_id):
             return found  # Otherwise a reset or a retry may have continued it.
-        newest = self.newest_of_chain(workflow_id, ordinal)
-        return None if newest is None or newest.closed_status is Status.CONTINUED else newest
+        return self.end_of_chain(workflow_id, ordinal)
+
+    def end_of_chain(self, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
+        """Return the last run of a run's chain, or None if that may be gone."""
+        run = self.newest_of_chain(workflow_id, ordinal)
+        return None if run and self.may_go_on(workflow_id, run.ordinal, run.closed_status) else run
+
+    def may_go_on(self, workflow_id: str, ordinal: int, status: int | None) -> bool:
+        """Whether a run has continued as new, or a deleted run may have repaired it (CN-4)."""
+        if not status or status in (Status.COMPLETED, Status.CONTINUED):
+            return status == Status.CONTINUED
+        is_followed = ordinal < self.peek_last_ordinal(workflow_id)
+        return is_followed and self.committed_status(workflow_id, ordinal + 1) is None
 
     def newest_of_chain(self, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
         """Return the newest kept run among a run and those that continue it."""

@@ -12,7 +12,6 @@ from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.messages import ChildResult, ClosePolicyDue
 from fusee.engine.outbox.receiver import (
     Delivery,
-    current_run,
     is_parent,
     next_run,
     receive,
@@ -53,7 +52,7 @@ def result_for(core: Core, run: RunState, waiter: OpRef, *, is_waiting: bool) ->
         current, is_next = next_run(core, run.workflow_id, run.ordinal)
         ordinal = ordinal if current is None else current.ordinal
     elif core.table.remembered(run.workflow_id) is not run:
-        current = current_run(core, run.workflow_id, run.ordinal)
+        current = core.table.end_of_chain(run.workflow_id, run.ordinal)
     if current is not None and current.closed_status is None and not (is_own or is_waiting):
         return ChildResult(waiter, ordinal, is_own, None)
     outcome = watch(core, run.workflow_id, waiter, current, is_next=is_next)

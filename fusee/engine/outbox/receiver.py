@@ -65,7 +65,6 @@ from fusee.record.kinds import (
     Queued,
     QueueStage,
     Started,
-    Status,
     WaiterAdded,
 )
 
@@ -157,7 +156,7 @@ def _apply(core: Core, workflow_id: str, message: AnyMessage, delivery: Delivery
         if message.is_next:
             child, is_next = next_run(core, workflow_id, message.child)
         else:
-            child, is_next = current_run(core, workflow_id, message.child), False
+            child, is_next = core.table.end_of_chain(workflow_id, message.child), False
         return Receipt(outcome=watch(core, workflow_id, message.sender, child, is_next=is_next))
     if isinstance(message, ReopenChild):
         reopen_child(core, message)
@@ -172,20 +171,14 @@ def _append(core: Core, part: Part, receipt: Receipt, delivery: Delivery) -> Non
     delivery.on_appended()
 
 
-def current_run(core: Core, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
-    """Return the run that has taken a run's place through continue-as-new or reset, or itself."""
-    newest = core.table.newest_of_chain(workflow_id, ordinal)
-    return None if newest is None or newest.closed_status is Status.CONTINUED else newest
-
-
 def next_run(
     core: Core, workflow_id: str, ordinal: int
 ) -> tuple[RunState | FinishedRun | None, bool]:
     """Return where a call waits for the chain after a run's, and whether that is still to come."""
-    last = current_run(core, workflow_id, ordinal)
+    last = core.table.end_of_chain(workflow_id, ordinal)
     if last is None or last.closed_status is None:
         return last, True
-    return current_run(core, workflow_id, last.ordinal + 1), False
+    return core.table.end_of_chain(workflow_id, last.ordinal + 1), False
 
 
 def is_parent(call: OpRef, child: RunState | FinishedRun) -> bool:
@@ -282,7 +275,7 @@ def _debounce(
     if admitted.is_next:
         found, is_next = next_run(core, workflow_id, ordinal)
     else:
-        found, is_next = current_run(core, workflow_id, ordinal), False
+        found, is_next = core.table.end_of_chain(workflow_id, ordinal), False
     outcome = watch(core, workflow_id, waiter, found, is_next=is_next)
     return Receipt(ordinal=ordinal, outcome=outcome, is_next=admitted.is_next)
 
@@ -328,7 +321,7 @@ def _attach(
         )
     waiter = replace(message.sender, depth=0)
     receipt = Receipt(ordinal=found.ordinal, is_own=is_parent(waiter, found))
-    child = current_run(core, found.workflow_id, found.ordinal)
+    child = core.table.end_of_chain(found.workflow_id, found.ordinal)
     if child is None:
         raise not_found(core.table, found.workflow_id, found.ordinal)
     if not isinstance(child, RunState) or not child.is_open:
@@ -399,7 +392,7 @@ def _apply_close_policy(core: Core, workflow_id: str, message: ClosePolicyDue) -
 
 
 def _open_child(core: Core, workflow_id: str, ordinal: int) -> RunState | None:
-    child = current_run(core, workflow_id, ordinal) if ordinal else None
+    child = core.table.end_of_chain(workflow_id, ordinal) if ordinal else None
     return child if isinstance(child, RunState) and child.is_open else None
 
 

@@ -74,7 +74,8 @@ def find_page(
             raise _bad_offset(workflow_id, after)
         if not status or page.has_more:
             return page
-        if status != Status.CONTINUED and not _is_chain(table, workflow_id, ordinal, ordinal + 1):
+        may_go_on = table.may_go_on(workflow_id, ordinal, status)
+        if not may_go_on and not _is_chain(table, workflow_id, ordinal, ordinal + 1):
             return replace(page, status=status)
         if page.groups:
             return replace(page, has_more=True)
@@ -105,7 +106,7 @@ def find_latest(table: RunTable, workflow_id: str, ordinal: int | None, stream: 
                 page = ItemPage(newest, base + number, begin=begin, groups=groups)
                 break
     status = table.committed_status(workflow_id, newest)
-    if status is None or status == Status.CONTINUED:
+    if status is None or table.may_go_on(workflow_id, newest, status):
         raise MissingRun(newest + (status is not None))
     return replace(page, status=status)
 

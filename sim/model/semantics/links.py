@@ -15,7 +15,7 @@ from sim.model.semantics.chains import (
     result_at,
     start_refusal,
 )
-from sim.model.semantics.events import Result, about, require
+from sim.model.semantics.events import about, require
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -183,8 +183,6 @@ class Links:
         if is_gone and parent.reset and end.result.error == "RunNotFound":
             return  # A reset has made the parent wait again for a child that was deleted.
         results = [result_at(run, end.batch[-1]) for run in chain_of(child)]
-        if is_gone and any(run.closed and run.closed.reason == "reset" for run in chain_of(child)):
-            results.append(Result(error="WorkflowTerminated"))  # Only the reset's source is left.
         require(end.result in results, f"the child has only the results {results}")
 
     def _check_link(self, parent: RunModel, op: Operation) -> None:

@@ -92,10 +92,11 @@ class ReplyChecker:
         )
 
     def _may_have_lost_successor(self, request: Request) -> bool:
-        """If the run after a reset is deleted, a handle of its source leads to the source again."""
+        """A completed run answers for itself again once the run of its reset is deleted."""
         runs = self._system.by_id[request.workflow_id]
         named = runs[request.ordinal - 1 : request.ordinal] if request.ordinal else []
-        successors = {run.ordinal for one in named for run in chain_of(one) if run.reset}
+        chain = [run for one in named for run in chain_of(one) if run.next and run.closed]
+        successors = {run.ordinal + 1 for run in chain if run.closed.status == "completed"}
         return any(
             one.kind == "delete"
             and one.workflow_id == request.workflow_id

@@ -1,0 +1,6 @@
+DESCRIPTION = "A handle gets the end of a reset run once the run after it is deleted (CN-4)."
+MODULE = "fusee.engine.run_table"
+FRAGMENT = "        return self.end_of_chain(workflow_id, ordinal)"
+INSTEAD = "        return self.end_of_chain(workflow_id, ordinal) or (found if is_end else None)"
+LEVEL = "model"
+SCENARIO = "a_deleted_successor_is_not_found"
