@@ -1,6 +1,7 @@
 """Measure how each deliberate bug is caught: by its scenario, and after how many random seeds.
 
-A seed counts as a catch only if it passes without the bug.
+A seed counts as a catch only if it passes without the bug. A timeout counts only for a bug that
+declares a hang, because a slow machine would otherwise catch every bug.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import TYPE_CHECKING
 import sim.bugs
 import sim.levels
 from sim.job import Job, SeedOptions
-from sim.runner import Campaign, Worker, run_once
+from sim.runner import Campaign, Worker, has_timed_out, run_once
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
@@ -28,6 +29,9 @@ if TYPE_CHECKING:
 START_DISTANCE = 1_000_000
 RECHECK_EVERY = 10
 SCENARIO_S_MAX = 120.0
+SEED_S_MAX = 60.0
+TIMEOUTS_MAX = 3
+"""A search for a bug that declares no hang gives up when this many seeds have timed out."""
 OUTDATED = re.compile(r"\b(?:Attribute|Import|ModuleNotFound|Name|Type|UnboundLocal)Error\b.*")
 """What a bug raises whose own text no longer fits the code around it: anything would catch that."""
 
@@ -77,6 +81,11 @@ def table(rows: Iterable[Row]) -> str:
     return "\n".join("| " + " | ".join(row) + " |" for row in cells)
 
 
+def declares_hang(bugs: str) -> bool:
+    """Whether one of the bugs "a+b" says that it blocks its process."""
+    return any(bug.hangs for bug in sim.bugs.load_all(bugs))
+
+
 def play_scenario(name: str, bugs: str) -> str:
     """Play a scenario with bugs in a fresh process: "caught", "missed", or an error."""
     command = [sys.executable, "-m", "sim.scenarios", name, "--bug", bugs]
@@ -85,7 +94,9 @@ def play_scenario(name: str, bugs: str) -> str:
             command, capture_output=True, text=True, check=False, timeout=SCENARIO_S_MAX
         )
     except subprocess.TimeoutExpired:
-        return "caught"  # It hangs with the bug and ends without.
+        if declares_hang(bugs):
+            return "caught"
+        return f"error: timed out after {SCENARIO_S_MAX:g} s, and the bug does not declare HANGS"
     return verdict_of(ended.returncode, ended.stdout + ended.stderr)
 
 
@@ -99,27 +110,34 @@ def verdict_of(exit_code: int, output: str) -> str:
 def seeds_to_catch(
     bugs: str, level: str, start: int, seeds: int, stops: Event | None = None
 ) -> tuple[int | None, str]:
-    """Return how many seeds from a start on it takes, and what the first catch said."""
+    """Return how many seeds from a start on it takes, and what the first catch said.
+
+    Without a catch, return None, and a note if seeds have timed out.
+    """
     found: list[SeedOutcome] = []
-    good = Job(level)
+    good, bad = Job(level), Job(level, bugs, seed_s_max=SEED_S_MAX)
     sound: Worker | None = None
-    position = start
-    while position < start + seeds:
+    position, timeouts = start, 0
+    while position < start + seeds and timeouts < TIMEOUTS_MAX:
         found.clear()
-        stopped_at = _first_failure(Job(level, bugs), range(position, start + seeds), found, stops)
+        stopped_at = _first_failure(bad, range(position, start + seeds), found, stops)
         if stopped_at is None:
             break
         seed = found[0].seed
+        position = seed + 1
+        if has_timed_out(found[0]) and not declares_hang(bugs):
+            timeouts += 1
+            continue
         if sound is None:
             sound = Worker(good)
         outcome, sound = run_once(sound, seed, SeedOptions())
         if outcome.is_clean:
             sound.close()
             return seed - start + 1, found[0].violations[0] if found[0].violations else ""
-        position = seed + 1
     if sound is not None:
         sound.close()
-    return None, ""
+    note = f"{timeouts} seeds timed out, and the bug does not declare HANGS"
+    return None, note if timeouts else ""
 
 
 def _first_failure(
@@ -180,7 +198,7 @@ def measure(
 
 
 def notice(bug: Bug) -> str:
-    """Say how the bug of a checker is noticed: "noticed ...", or "unnoticed".
+    """Say how the bug of a checker is noticed: "noticed ...", or "unnoticed ...".
 
     Either the sound product is blamed in a scenario, or a bug of the product gets away in the
     scenario that is there to catch it. Each turns the tests red.
@@ -188,6 +206,8 @@ def notice(bug: Bug) -> str:
     if bug.noticed.startswith("canary:"):
         canary = sim.bugs.load(bug.noticed.removeprefix("canary:"))
         said = play_scenario(canary.scenario, f"{canary.name}+{bug.name}")
-        return f"noticed: {canary.name} gets away" if said == "missed" else "unnoticed"
-    said = play_scenario(bug.scenario, bug.name)
-    return "noticed: it blames a sound log" if said == "caught" else "unnoticed"
+        expected, how = "missed", f"{canary.name} gets away"
+    else:
+        said = play_scenario(bug.scenario, bug.name)
+        expected, how = "caught", "it blames a sound log"
+    return f"noticed: {how}" if said == expected else f"unnoticed: {said}"

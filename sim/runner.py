@@ -36,6 +36,7 @@ _LOW_SEEDS_AT_END = 2
 START_S_MAX = 60.0
 """How long a worker may take to import its level."""
 _STACKS_S = 1.0
+_TIMED_OUT = "this seed hangs: no outcome after"
 _decode = msgspec.json.Decoder(SeedOutcome).decode
 
 
@@ -151,7 +152,7 @@ class Worker:
             if code >= 0:
                 text = f"the process of this seed ended with code {code}"
             return SeedOutcome(seed, SeedVerdict.CRASHED, (text,), trace=tuple(lines[-60:]))
-        text = f"this seed hangs: no outcome after {self.job.seed_s_max:g} s"
+        text = f"{_TIMED_OUT} {self.job.seed_s_max:g} s"
         return SeedOutcome(seed, SeedVerdict.STUCK, (text,), trace=tuple(lines[-60:]))
 
 
@@ -268,6 +269,11 @@ class Campaign:
         self._left.extend(range(seed, seed + 1) for seed in left)
         if not self.is_stopping:
             self._workers.append(Worker(self._job))
+
+
+def has_timed_out(outcome: SeedOutcome) -> bool:
+    """Whether the real clock ended a seed, so that no checker has judged it."""
+    return any(text.startswith(_TIMED_OUT) for text in outcome.violations)
 
 
 def _ended_idle(worker: Worker) -> SeedOutcome:

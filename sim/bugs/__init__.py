@@ -14,6 +14,7 @@ defines:
     SCENARIO        the directed scenario that catches the bug every time
     FAILURE         optional: the failure of a replicated log that the bug reproduces
     EQUIVALENT      only if no random seed can catch the bug: why it breaks no guarantee
+    HANGS           only if the bug blocks its process: why; a timeout then counts as a catch
     NOTICED         only for a bug in a checker: how it is detected (sim/README.md)
 
 The bugs in `checkers` break a checker instead of the engine, and their names begin with
@@ -47,6 +48,7 @@ class Bug:
     equivalent: str = ""
     noticed: str = ""
     failure: str = ""
+    hangs: str = ""
 
 
 class UnknownBug(Exception):
@@ -87,6 +89,7 @@ def load(name: str) -> Bug:
             equivalent=getattr(module, "EQUIVALENT", "").strip(),
             noticed=getattr(module, "NOTICED", ""),
             failure=getattr(module, "FAILURE", ""),
+            hangs=getattr(module, "HANGS", "").strip(),
         )
     except AttributeError as error:
         raise UnknownBug(f"{module.__file__}: {error}") from None

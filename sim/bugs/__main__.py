@@ -83,7 +83,8 @@ def run_canary(bug: Bug, seeds: int) -> int:
 
     count, said = seeds_to_catch(bug.name, bug.level, 0, seeds)
     if count is None:
-        print(f"canary {bug.name}: not caught in {seeds:,} seeds; the checkers may be broken")
+        why = said or "the checkers may be broken"
+        print(f"canary {bug.name}: not caught in {seeds:,} seeds; {why}")
         return GOT_AWAY
     print(f"canary {bug.name}: caught after {count:,} seeds: {said.splitlines()[0][:120]}")
     return CAUGHT

@@ -9,10 +9,11 @@ from dataclasses import replace
 import pytest
 
 import sim.bug_injection
+import sim.bug_table
 import sim.bugs
 import sim.levels
 import sim.scenarios
-from sim.bug_table import Row, notice, play_scenario, table, verdict_of
+from sim.bug_table import Row, notice, play_scenario, seeds_to_catch, table, verdict_of
 from sim.bugs import Bug
 from sim.files import vfs
 from tests.support.unsupported import skipped_if_not_here
@@ -155,6 +156,50 @@ def test_every_bug_is_caught_by_its_scenario(name):
 @pytest.mark.parametrize("name", CHECKERS)
 def test_every_bug_of_a_checker_is_noticed(name):
     assert notice(sim.bugs.load(name)).startswith("noticed")
+
+
+def declare_hang(monkeypatch: pytest.MonkeyPatch, module: str) -> None:
+    monkeypatch.setattr(f"sim.bugs.{module}.HANGS", "It loops for ever.", raising=False)
+
+
+@pytest.mark.real
+def test_a_scenario_that_times_out_catches_only_a_bug_that_declares_a_hang(monkeypatch):
+    bug = sim.bugs.load("payload_hash_not_checked")
+    monkeypatch.setattr(sim.bug_table, "SCENARIO_S_MAX", 0)
+
+    assert play_scenario(bug.scenario, bug.name).startswith("error: timed out")
+    declare_hang(monkeypatch, f"log.{bug.name}")
+    assert play_scenario(bug.scenario, bug.name) == "caught"
+
+
+@pytest.mark.real
+@pytest.mark.parametrize("noticed", ["violation", "canary:"])
+def test_a_timeout_does_not_notice_the_bug_of_a_checker(monkeypatch, noticed):
+    bug = next(bug for bug in map(sim.bugs.load, CHECKERS) if bug.noticed.startswith(noticed))
+    monkeypatch.setattr(sim.bug_table, "SCENARIO_S_MAX", 0)
+
+    assert notice(bug).startswith("unnoticed: error: timed out")
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_a_seed_that_times_out_catches_only_a_bug_that_declares_a_hang(monkeypatch, tmp_path):
+    bug = sim.bugs.load("payload_hash_not_checked")
+    (tmp_path / "odd").mkdir()
+    (tmp_path / "odd" / "hanging.py").write_text(
+        f"import signal, sys, {bug.module}\n"
+        "from tests.sim.tiny_level import Options, run_seed\n"
+        "if '--bug' in sys.argv:\n"
+        "    def run_seed(seed, options):\n"
+        "        while True: signal.pause()\n"
+    )
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path), prepend=":")
+    monkeypatch.setattr(sim.bug_table, "SEED_S_MAX", 0.1)
+
+    said = "3 seeds timed out, and the bug does not declare HANGS"
+    assert seeds_to_catch(bug.name, "odd.hanging", 0, 100) == (None, said)
+    declare_hang(monkeypatch, f"log.{bug.name}")
+    assert seeds_to_catch(bug.name, "odd.hanging", 0, 100)[0] == 1
 
 
 def sim_command(*arguments: str) -> subprocess.CompletedProcess[str]:
