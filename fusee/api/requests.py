@@ -104,10 +104,10 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True):
 
     changes: bool
     """Whether it may change anything. If so, it needs a `generated_id` or its own `identity`."""
-    generated_id: str | None
+    generated_id: str | None = None
     """The field in which the first transport replaces None by a new idempotency key. A field named
     `request_id` gets 16 bytes, and any other gets text."""
-    retry: RetryForm
+    retry: RetryForm = "same"
     """How a retry differs from the first attempt:
 
     - "same": not at all.
@@ -135,7 +135,7 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True):
     - "any_worker": a worker that the server chooses.
     - "receiver": it only wraps another request, and the engine that receives it unwraps that.
     """
-    is_unlimited: bool
+    is_unlimited: bool = False
     """Whether it may wait without a time limit."""
     is_follow_up: bool = False
     """It concerns work that was accepted earlier, so it never gets `Overloaded` (CA-4)."""
@@ -326,12 +326,10 @@ class StartRequest(Request[StartReply], frozen=True, tag="start"):
 
     traits = Traits(
         changes=True,
-        generated_id=None,
         retry="since",
         level=FormatLevel.INITIAL,
         user_data="sent",
         executor="owner",
-        is_unlimited=False,
     )
 
     @property
@@ -403,7 +401,6 @@ class SignalRequest(Request[bool], frozen=True, tag="signal"):
         level=FormatLevel.INITIAL,
         user_data="sent",
         executor="owner",
-        is_unlimited=False,
     )
 
     def summary(self) -> tuple[str, ...]:
@@ -425,13 +422,7 @@ class QueryRequest(Request[bytes], frozen=True, tag="query"):
     payload: Payload
 
     traits = Traits(
-        changes=False,
-        generated_id=None,
-        retry="same",
-        level=FormatLevel.INITIAL,
-        user_data="returned",
-        executor="owner",
-        is_unlimited=False,
+        changes=False, level=FormatLevel.INITIAL, user_data="returned", executor="owner"
     )
 
     def answer_of(self, result: bytes) -> CallReply:
@@ -459,7 +450,6 @@ class UpdateRequest(Request[UpdateReply], frozen=True, tag="update"):
         level=FormatLevel.UPDATES,
         user_data="returned",
         executor="owner",
-        is_unlimited=False,
         feature="an update",
     )
 
@@ -480,8 +470,6 @@ class UpdateResultRequest(Request[UpdateReply], frozen=True, tag="update_result"
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.UPDATES,
         user_data="returned",
         executor="owner",
@@ -505,12 +493,10 @@ class DeleteRequest(Request[Deleted], frozen=True, tag="delete"):
 
     traits = Traits(
         changes=True,
-        generated_id=None,
         retry="same_run",
         level=FormatLevel.INITIAL,
         user_data="none",
         executor="owner",
-        is_unlimited=False,
     )
 
     @property
@@ -545,7 +531,6 @@ class ControlRequest(Request[ControlResult], frozen=True, tag="control"):
         level=FormatLevel.RUN_CONTROL,
         user_data="none",
         executor="owner_or_server",
-        is_unlimited=False,
         data_fields=("reason",),
         clear_fields=("request_id",),
     )
@@ -577,7 +562,6 @@ class ResultRequest(Request[tuple[int, Closed]], frozen=True, tag="result"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
         retry="same_run",
         level=FormatLevel.INITIAL,
         user_data="returned",
@@ -610,13 +594,7 @@ class ShowRequest(Request[tuple[RunInfo, list[JournalEntry]]], frozen=True, tag=
     everything else. An earlier release ignores this, and its whole description serves as well."""
 
     traits = Traits(
-        changes=False,
-        generated_id=None,
-        retry="same",
-        level=FormatLevel.INITIAL,
-        user_data="optional",
-        executor="owner_or_server",
-        is_unlimited=False,
+        changes=False, level=FormatLevel.INITIAL, user_data="optional", executor="owner_or_server"
     )
 
 
@@ -626,13 +604,7 @@ class NewestRequest(Request[int], frozen=True, tag="newest"):
     workflow_id: Id
 
     traits = Traits(
-        changes=False,
-        generated_id=None,
-        retry="same",
-        level=FormatLevel.INITIAL,
-        user_data="none",
-        executor="owner_or_server",
-        is_unlimited=False,
+        changes=False, level=FormatLevel.INITIAL, user_data="none", executor="owner_or_server"
     )
 
 
@@ -644,15 +616,7 @@ class ListRunsRequest(Request[RunPage], frozen=True, tag="runs"):
     cursor: str | None = None
     keys: dict[str, int] = {}
 
-    traits = Traits(
-        changes=False,
-        generated_id=None,
-        retry="same",
-        level=FormatLevel.INITIAL,
-        user_data="none",
-        executor="server",
-        is_unlimited=False,
-    )
+    traits = Traits(changes=False, level=FormatLevel.INITIAL, user_data="none", executor="server")
 
 
 class CountRunsRequest(Request[RunCount], frozen=True, tag="count"):
@@ -661,15 +625,7 @@ class CountRunsRequest(Request[RunCount], frozen=True, tag="count"):
     query: str
     keys: dict[str, int] = {}
 
-    traits = Traits(
-        changes=False,
-        generated_id=None,
-        retry="same",
-        level=FormatLevel.INITIAL,
-        user_data="none",
-        executor="server",
-        is_unlimited=False,
-    )
+    traits = Traits(changes=False, level=FormatLevel.INITIAL, user_data="none", executor="server")
 
 
 class BackupRequest(Request[ArchiveReport], frozen=True, tag="backup"):
@@ -680,12 +636,9 @@ class BackupRequest(Request[ArchiveReport], frozen=True, tag="backup"):
 
     traits = Traits(
         changes=True,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.BACKUP_CALLS,
         user_data="none",
         executor="server",
-        is_unlimited=False,
         feature="this command",
     )
 
@@ -703,12 +656,9 @@ class EndRestorePauseRequest(Request[bool], frozen=True, tag="end-restore-pause"
 
     traits = Traits(
         changes=True,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.BACKUP_CALLS,
         user_data="none",
         executor="server",
-        is_unlimited=False,
         feature="this command",
     )
 
@@ -726,12 +676,9 @@ class CompleteRequest(Request[None], frozen=True, tag="complete"):
 
     traits = Traits(
         changes=True,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.COMPLETIONS,
         user_data="sent",
         executor="owner",
-        is_unlimited=False,
         feature="a completion",
     )
 
@@ -747,12 +694,9 @@ class CheckTokenRequest(Request[None], frozen=True, tag="check-token"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.TOKEN_CHECKS,
         user_data="sent",
         executor="owner",
-        is_unlimited=False,
         feature="checking a token",
     )
 
@@ -765,12 +709,9 @@ class HeartbeatRequest(Request[None], frozen=True, tag="heartbeat"):
 
     traits = Traits(
         changes=True,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.COMPLETIONS,
         user_data="sent",
         executor="owner",
-        is_unlimited=False,
         feature="a heartbeat",
     )
 
@@ -786,13 +727,7 @@ class ListLimitsRequest(Request[list[LimitInfo]], frozen=True, tag="limits"):
     """Leave out the encrypted reasons, because the caller has no key."""
 
     traits = Traits(
-        changes=False,
-        generated_id=None,
-        retry="same",
-        level=FormatLevel.INITIAL,
-        user_data="optional",
-        executor="server",
-        is_unlimited=False,
+        changes=False, level=FormatLevel.INITIAL, user_data="optional", executor="server"
     )
 
 
@@ -812,12 +747,9 @@ class ChangeLimitRequest(Request[list[LimitInfo]], frozen=True, tag="change-limi
 
     traits = Traits(
         changes=True,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.LIMITS,
         user_data="none",
         executor="server",
-        is_unlimited=False,
         feature="changing a limit",
     )
 
@@ -831,12 +763,9 @@ class NamespaceRequest(Request[str], frozen=True, tag="namespace"):
 
     traits = Traits(
         changes=True,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.DATABASE,
         user_data="none",
         executor="server",
-        is_unlimited=False,
         is_follow_up=True,
         feature="the use of the application's database",
     )
@@ -853,12 +782,9 @@ class KeysInUseRequest(Request[list[bool]], frozen=True, tag="keys-in-use"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.DATABASE,
         user_data="none",
         executor="server",
-        is_unlimited=False,
         feature="the use of the application's database",
     )
 
@@ -873,12 +799,9 @@ class ListQueuesRequest(Request[list[QueueInfo]], frozen=True, tag="queues"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.QUEUES,
         user_data="optional",
         executor="server",
-        is_unlimited=False,
         feature="listing queues",
     )
 
@@ -897,12 +820,9 @@ class ChangeQueueRequest(Request[list[QueueInfo]], frozen=True, tag="change-queu
 
     traits = Traits(
         changes=True,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.QUEUES,
         user_data="none",
         executor="server",
-        is_unlimited=False,
         feature="changing a queue",
     )
 
@@ -929,8 +849,6 @@ class OutcomesRequest(Request[None], frozen=True, tag="outcomes"):
 
     traits = Traits(
         changes=True,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.FORWARDED_OUTCOMES,
         user_data="sent",
         executor="owner",
@@ -961,12 +879,10 @@ class MessagesRequest(Request[list[Receipt]], frozen=True, tag="messages"):
 
     traits = Traits(
         changes=True,
-        generated_id=None,
         retry="flagged",
         level=FormatLevel.SERVER_MODE,
         user_data="returned",
         executor="owner",
-        is_unlimited=False,
         is_internal=True,
     )
 
@@ -1006,13 +922,7 @@ class CheckStartRequest(Request[CheckedStart], frozen=True, tag="check-start"):
     """JSON that is no object is the first argument, as for a schedule."""
 
     traits = Traits(
-        changes=False,
-        generated_id=None,
-        retry="same",
-        level=FormatLevel.SERVER_MODE,
-        user_data="returned",
-        executor="any_worker",
-        is_unlimited=False,
+        changes=False, level=FormatLevel.SERVER_MODE, user_data="returned", executor="any_worker"
     )
 
     @property
@@ -1029,12 +939,9 @@ class CodeTypesRequest(Request[CodeTypes], frozen=True, tag="code-types"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.CODE_TYPES,
         user_data="none",
         executor="any_worker",
-        is_unlimited=False,
         feature="describing the types of the workers' code",
     )
 
@@ -1050,12 +957,9 @@ class EncryptedRequest(Request[bytes], frozen=True, tag="encrypted"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.ENCRYPTION,
         user_data="returned",
         executor="receiver",
-        is_unlimited=False,
         is_internal=True,
     )
 
@@ -1070,12 +974,10 @@ class RelayRequest(Request[bytes], frozen=True, tag="relay"):
 
     traits = Traits(
         changes=True,
-        generated_id=None,
         retry="flagged",
         level=FormatLevel.SERVER_MODE,
         user_data="none",
         executor="any_worker",
-        is_unlimited=False,
         is_internal=True,
         clear_fields=("message",),
     )
@@ -1113,11 +1015,9 @@ class ResetRequest(Request[ResetResult], frozen=True, tag="reset"):
     traits = Traits(
         changes=True,
         generated_id="request_id",
-        retry="same",
         level=FormatLevel.RESETS,
         user_data="sent",
         executor="owner",
-        is_unlimited=False,
         feature="reset()",
     )
 
@@ -1166,12 +1066,9 @@ class StoredTurnsRequest(Request[StoredTurns], frozen=True, tag="stored-turns"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.FORKS,
         user_data="returned",
         executor="owner",
-        is_unlimited=False,
         is_follow_up=True,
         is_internal=True,
     )
@@ -1191,11 +1088,9 @@ class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
     traits = Traits(
         changes=True,
         generated_id="request_id",
-        retry="same",
         level=FormatLevel.RESETS,
         user_data="sent",
         executor="owner",
-        is_unlimited=False,
         feature="retry()",
     )
 
@@ -1213,12 +1108,9 @@ class JournalPageRequest(Request[JournalPage], frozen=True, tag="journal-page"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.PAGES,
         user_data="optional",
         executor="owner_or_server",
-        is_unlimited=False,
         feature="the page of a run",
     )
 
@@ -1249,8 +1141,6 @@ class ReadItemsRequest(Request[ItemPage], frozen=True, tag="read-items"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.STREAMS,
         user_data="optional",
         executor="server",
@@ -1272,12 +1162,9 @@ class StatusCountsRequest(Request[StatusCounts], frozen=True, tag="status-counts
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.PAGES,
         user_data="none",
         executor="server",
-        is_unlimited=False,
         feature="counting by status",
     )
 
@@ -1291,12 +1178,9 @@ class OverviewRequest(Request[Overview], frozen=True, tag="overview"):
 
     traits = Traits(
         changes=False,
-        generated_id=None,
-        retry="same",
         level=FormatLevel.OVERVIEW,
         user_data="none",
         executor="server",
-        is_unlimited=False,
         feature="the overview",
     )
 
@@ -1305,12 +1189,9 @@ StoredBytes = Annotated[bytes, Meta(max_length=STORED_CALL_BYTES_MAX + KIB)]
 """An encoded start or signal. Its client has encrypted it, if the directory is encrypted."""
 _STORED_CALLS = Traits(
     changes=True,
-    generated_id=None,
-    retry="same",
     level=FormatLevel.STORED_CALLS,
     user_data="none",
     executor="server",
-    is_unlimited=False,
     feature="wait_for_worker=False",
 )
 
@@ -1389,12 +1270,9 @@ class ChangeStoredCallRequest(Request[bool], frozen=True, tag="change-stored-cal
 
 _AUDIT_TRAITS = Traits(
     changes=False,
-    generated_id=None,
-    retry="same",
     level=FormatLevel.AUDIT_TRAIL,
     user_data="none",  # The worker encrypts and decrypts the reasons.
     executor="server",
-    is_unlimited=False,
     is_follow_up=True,
     is_internal=True,
 )
@@ -1424,8 +1302,6 @@ class ReadAuditRequest(Request[list[list[AuditEntry]]], frozen=True, tag="read-a
 
 _BROKER_TRAITS = Traits(
     changes=False,
-    generated_id=None,
-    retry="same",
     level=FormatLevel.REMOTE_STEPS,
     user_data="none",  # Its sender has encrypted each document (RP-7).
     executor="server",

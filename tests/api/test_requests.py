@@ -22,15 +22,7 @@ from tests.embed.group.test_calls import three
 from tests.server.scripted import with_manual_time
 from tests.worker.deployment import deployed
 
-FACTS = {
-    "changes": False,
-    "generated_id": None,
-    "retry": "same",
-    "level": FormatLevel.INITIAL,
-    "user_data": "none",
-    "executor": "owner",
-    "is_unlimited": False,
-}
+FACTS = {"changes": False, "level": FormatLevel.INITIAL, "user_data": "none", "executor": "owner"}
 
 
 @fusee.workflow(name="a", version="a")
