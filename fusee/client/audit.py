@@ -17,8 +17,7 @@ from fusee.base.errors import RunNotFound, RunStoreDamaged, ScheduleNotFound
 from fusee.base.format_levels import FormatLevel
 from fusee.base.logging import logger
 from fusee.engine import audit_trail
-from fusee.engine.audit_trail import TRAIL_IDS, subject_of
-from fusee.engine.hidden_runs import append_hidden
+from fusee.engine.audit_trail import subject_of
 from fusee.record.kinds import Actor
 
 if TYPE_CHECKING:
@@ -51,7 +50,6 @@ class Dispatcher(Protocol):
 
     core: Core
     router: Caller | None
-    append_audit: Callable[[AuditKind, AuditEntry], None] | None
 
     def check_usable(self) -> None:
         """See `LocalDispatcher.check_usable`."""
@@ -94,18 +92,9 @@ async def record(
 def append(local: Dispatcher, kind: AuditKind, entry: AuditEntry) -> None:
     """Append an entry to the log of this engine or server."""
     try:
-        if local.append_audit is None:
-            local.guarded(_append_to_engine, local.core, kind, entry)
-        else:
-            local.append_audit(kind, entry)
+        local.guarded(audit_trail.append_entry, local.core, kind, entry)
     except RunStoreDamaged as error:
         LOGGER.warning("an action could not be added to the audit trail: %s", error)
-
-
-def _append_to_engine(core: Core, kind: AuditKind, entry: AuditEntry) -> None:
-    newest, trail_id = audit_trail.newest_page(core.table, kind), TRAIL_IDS[kind]
-    page, obsolete = audit_trail.next_page(newest, core.table.last_ordinal(trail_id), entry)
-    append_hidden(core, trail_id, [page], obsolete)
 
 
 def bounds_text(bounds: Mapping[str, int | None]) -> str:

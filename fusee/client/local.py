@@ -71,7 +71,7 @@ if TYPE_CHECKING:
     from fusee.engine.reports.journal_reader import JournalReader
     from fusee.engine.reports.list_types import QueueInfo, RunCount, RunPage
     from fusee.engine.reports.page_types import ItemPage, JournalPage, Overview, StatusCounts
-    from fusee.record.kinds import AuditEntry, AuditKind
+    from fusee.record.kinds import AuditEntry
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -135,8 +135,6 @@ class LocalDispatcher:
         """Made for the first request about a remote step, and dropped when the reign ends."""
         self.router: requests.Caller | None = None
         """Reaches the IDs of other workers; None if this engine has all IDs."""
-        self.append_audit: Callable[[AuditKind, AuditEntry], None] | None = None
-        """Appends an entry of the audit trail to a server's log; None on an engine."""
         self._waiters: set[asyncio.Future[Any]] = set()
         self._bound_answer = self.answer
         self._unobserved = UnobservedFailures(core, loop)
@@ -771,20 +769,15 @@ class LocalDispatcher:
         return limits
 
     async def _change_limit(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
+        from fusee.client import audit  # A late import (LI-1).
+
         name, size, request_id, per_us, burst, *_ = astuple(request)
         await self.admit()
         await self.call_or_refuse(change_limit, self.core, name, size, per_us, burst, request_id)
-        return await self.report_change(request)
-
-    async def report_change(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
-        """Record who made the change of a limit that was just appended; return its new state."""
-        from fusee.client import audit  # A late import (LI-1).
-
-        name, size = request.name, request.size
         if size is None:
             action, detail, text = "reset", "", f"reset limit {name!r}"
         else:
-            options = audit.bounds_text({"per_us": request.per_us, "burst": request.burst})
+            options = audit.bounds_text({"per_us": per_us, "burst": burst})
             values = f"{size}, {options}" if options else str(size)
             action, detail, text = "set", f"size={values}", f"set limit {name!r} to {values}"
         await audit.record(self, "limit", name, action, request, detail)

@@ -17,8 +17,8 @@ from fusee.base.durations import instant
 from fusee.base.errors import KeyMissing, RunNotFound
 from fusee.base.limits import KIB
 from fusee.engine.encryption import is_confidential
+from fusee.engine.hidden_runs import record_in
 from fusee.engine.reports.control_info import EVENTS_MAX, ControlEvent
-from fusee.engine.run_state import records_of
 from fusee.engine.run_table import DELETIONS_ID, SCHEDULE_CHANGES_ID, SETTING_CHANGES_ID
 from fusee.record.encryption.cipher import BadCiphertext, decrypt, key_id_of
 from fusee.record.encryption.turns import Unreadable
@@ -71,30 +71,27 @@ def new_entry(
     )
 
 
-def newest_page(table: RunTable, kind: AuditKind) -> AuditPage:
-    """Return the page that the next entry joins. Raises `RunStoreDamaged`."""
-    return _page_in(table.latest(TRAIL_IDS[kind]))
+def append_entry(core: Core, kind: AuditKind, entry: AuditEntry) -> None:
+    """Add an entry to its trail. Raises `RunStoreDamaged`."""
+    hidden, trail_id = core.hidden, TRAIL_IDS[kind]
+    newest = hidden.latest(trail_id, AuditPage) or _NO_PAGE
+    if len(encode_records(newest.entries)) < PAGE_BYTES:
+        hidden.replace(trail_id, AuditPage(entry.at_us, (*newest.entries, entry), newest.older))
+    else:
+        older = (*newest.older, hidden.last_ordinal(trail_id))
+        page = AuditPage(entry.at_us, (entry,), older[-FULL_PAGES_MAX:])
+        hidden.append(trail_id, [page], deleted=older[:-FULL_PAGES_MAX])
 
 
 def _page_in(run: RunState | FinishedRun | None) -> AuditPage:
-    records = [] if run is None else records_of(run)[0]
-    return next((record for record in records if type(record) is AuditPage), _NO_PAGE)
-
-
-def next_page(newest: AuditPage, ordinal: int, entry: AuditEntry) -> tuple[AuditPage, list[int]]:
-    """Return the page after the one in run `ordinal`, and the runs that it makes obsolete."""
-    if len(encode_records(newest.entries)) < PAGE_BYTES:
-        page = AuditPage(entry.at_us, (*newest.entries, entry), newest.older)
-        return page, [ordinal] if ordinal else []
-    older = (*newest.older, ordinal)
-    return AuditPage(entry.at_us, (entry,), older[-FULL_PAGES_MAX:]), [*older[:-FULL_PAGES_MAX]]
+    return record_in(run, AuditPage) or _NO_PAGE
 
 
 def find_entries(
     table: RunTable, kind: AuditKind, subjects: Iterable[bytes]
 ) -> dict[bytes, list[AuditEntry]]:
     """Return the newest entries of each subject, oldest first. Raises `RunStoreDamaged`."""
-    newest = newest_page(table, kind)
+    newest = _page_in(table.latest(TRAIL_IDS[kind]))
     pages = [*(_page_in(table.find(TRAIL_IDS[kind], ordinal)) for ordinal in newest.older), newest]
     found: dict[bytes, dict[bytes, AuditEntry]] = {subject: {} for subject in subjects}
     for page in pages:

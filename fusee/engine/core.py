@@ -17,6 +17,7 @@ from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.engine.encryption_state import EncryptionState
 from fusee.engine.failing_steps import FailingSteps
 from fusee.engine.gate import Gate
+from fusee.engine.hidden_runs import HiddenRuns
 from fusee.engine.outbox.links import closing_marks
 from fusee.engine.run_state import Hold, RunState
 from fusee.engine.run_table import RunTable
@@ -192,6 +193,7 @@ class Core:
         "failing_steps",
         "gate",
         "held_until_us",
+        "hidden",
         "holds_logged",
         "is_paused",
         "journal_limits",
@@ -263,6 +265,7 @@ class Core:
         """By workflow ID, the callbacks of the calls that wait for a finishing run (SG-8)."""
         self.table = table
         self.gate = Gate()
+        self.hidden = HiddenRuns(log, table, self.gate, self.wake)
         self.timers = Timers()
         self.ready: deque[RunState] = deque()
         self.starting: deque[tuple[Core, RunState, PendingOp]] = deque()
@@ -296,7 +299,7 @@ class Core:
 
     def attach_pump(self, wake: Callable[[], None]) -> None:
         """Call `wake` whenever there is work for the pump."""
-        self.wake = wake
+        self.wake = self.hidden.wake = wake
 
     def restrict_to(self, shards: set[int], steps: StepExecutor) -> None:
         """Execute only the runs of `shards`, which the worker keeps up to date, through `steps`."""
@@ -305,6 +308,10 @@ class Core:
     def replace_permits(self, permits: PermitTable[StepTask] | None) -> None:
         """Take permits from another table: a worker's remote one, or that of a server's reign."""
         self.permits = permits
+
+    def replace_hidden(self, hidden: HiddenRuns) -> None:
+        """Write hidden records through the log of a server's new reign."""
+        self.hidden = hidden
 
     def replace_queues(self, queues: RunQueues | None) -> None:
         """Use the queues of a new reign, or none."""

@@ -7,17 +7,20 @@ leave these runs out, and no client can name them.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
+from fusee.engine.run_state import records_of
 from fusee.record.group import CLOSES, STARTS, encode_deletion, encode_group, encode_records
 from fusee.record.kinds import Closed, Started, Status
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
 
     from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
-    from fusee.engine.run_state import RunState
+    from fusee.engine.commit_log import CommitLog
+    from fusee.engine.gate import Gate
+    from fusee.engine.run_state import FinishedRun, RunState
+    from fusee.engine.run_table import RunTable
     from fusee.record.kinds import (
         AuditPage,
         CallStored,
@@ -38,6 +41,68 @@ if TYPE_CHECKING:
         | RatesUsed
     )
 
+R = TypeVar("R", bound="HiddenRecord")
+
+
+class HiddenRuns:
+    """Reads and writes hidden records, as `Core.hidden`. No metric counts them.
+
+    Reads include the appends that have not committed yet. Every method may raise `RunStoreDamaged`.
+    A server uses the subclass in `server.hidden_runs`.
+    """
+
+    def __init__(
+        self, log: CommitLog, table: RunTable, gate: Gate, wake: Callable[[], None]
+    ) -> None:
+        self._log = log
+        self._table = table
+        self._gate = gate
+        self.wake = wake
+
+    def last_ordinal(self, hidden_id: str) -> int:
+        """Return the ordinal of the last record of an ID, or 0."""
+        return self._table.last_ordinal(hidden_id)
+
+    def latest(self, hidden_id: str, kind: type[R]) -> R | None:
+        """Return the last record of an ID."""
+        return record_in(self._table.latest(hidden_id), kind)
+
+    def replace(self, hidden_id: str, record: HiddenRecord) -> Ticket:
+        """Append a record, and delete its predecessor."""
+        last = self.last_ordinal(hidden_id)
+        return self.append(hidden_id, [record], [last] if last else [])
+
+    def append(
+        self, hidden_id: str, records: Sequence[HiddenRecord], deleted: Sequence[int] = ()
+    ) -> Ticket:
+        """Add a run for each record and delete the runs with these ordinals, under one ticket."""
+        level, runs = self._log.format_level, list["RunState"]()
+        for record in records:
+            run = self._table.add(hidden_id, _started(record, level))
+            run.groups.append(_journal(record, level))
+            self._table.close(run, Status.COMPLETED)
+            runs.append(run)
+        groups = hidden_groups(hidden_id, runs[0].ordinal - 1, records, deleted, level)
+        ticket = self._log.append_together([(runs[0].shard, group) for group in groups])
+        for run in runs:
+            run.last_ticket = ticket
+        self._gate.when(ticket, self._on_commit, (runs, deleted))
+        self.wake()
+        return ticket
+
+    def _on_commit(self, change: tuple[list[RunState], Sequence[int]]) -> None:
+        runs, deleted = change
+        for run in runs:
+            self._table.compact(run, self._log.committed_op)
+        for ordinal in deleted:
+            self._table.delete(runs[0].workflow_id, ordinal, self._log.committed_op)
+
+
+def record_in(run: RunState | FinishedRun | None, kind: type[R]) -> R | None:
+    """Return the record of a hidden run, or None if there is no run."""
+    records = [] if run is None else records_of(run)[0]
+    return next((record for record in records if isinstance(record, kind)), None)
+
 
 def hidden_groups(
     hidden_id: str,
@@ -53,33 +118,6 @@ def hidden_groups(
         for ordinal, record in enumerate(records, start=last_ordinal + 1)
     )
     return [*added, *(encode_deletion(hidden_id, ordinal) for ordinal in deleted)]
-
-
-def append_hidden(
-    core: Core, hidden_id: str, records: Sequence[HiddenRecord], deleted: Sequence[int]
-) -> Ticket:
-    """Append those groups on an engine that is no server. No metric counts them."""
-    level, runs = core.log.format_level, list["RunState"]()
-    for record in records:
-        run = core.table.add(hidden_id, _started(record, level))
-        run.groups.append(_journal(record, level))
-        core.table.close(run, Status.COMPLETED)
-        runs.append(run)
-    groups = hidden_groups(hidden_id, runs[0].ordinal - 1, records, deleted, level)
-    ticket = core.log.append_together([(runs[0].shard, group) for group in groups])
-    for run in runs:
-        run.last_ticket = ticket
-    core.gate.when(ticket, _on_commit, (core, runs, deleted))
-    core.wake()
-    return ticket
-
-
-def _on_commit(change: tuple[Core, list[RunState], Sequence[int]]) -> None:
-    core, runs, deleted = change
-    for run in runs:
-        core.compact(run)
-    for ordinal in deleted:
-        core.table.delete(runs[0].workflow_id, ordinal, core.log.committed_op)
 
 
 def _started(record: HiddenRecord, level: int, retention_s: int = 0) -> Started:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import deque
 from contextlib import nullcontext
-from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
@@ -18,7 +17,6 @@ from fusee.engine.commands.restore_pause import load_pause
 from fusee.engine.core import WARNING
 from fusee.engine.deadline import control_timer_fired
 from fusee.engine.encryption import begin_encryption
-from fusee.engine.hidden_runs import append_hidden
 from fusee.engine.journal_copy import finish_copies
 from fusee.engine.lifecycle import hold, hold_woken
 from fusee.engine.outbox.dispatch import resume_outbox, send_some
@@ -26,7 +24,7 @@ from fusee.engine.residency.crash_loop import BLOCKED_LOOP, CrashLoopGuard
 from fusee.engine.residency.park import RunParker
 from fusee.engine.residency.takeover import ActiveRunLoader, TakeoverReplay
 from fusee.engine.run_state import Hold, RunState
-from fusee.engine.run_table import QUEUES_ID, RATES_ID, WAITING_CALLS_ID
+from fusee.engine.run_table import QUEUES_ID, WAITING_CALLS_ID
 from fusee.engine.stored_rates import load_rates
 from fusee.engine.timers import (
     CONTROL_POSITION,
@@ -210,7 +208,7 @@ class RunScheduler:
         begin_encryption(self.core)
         load_limits(self.core)
         self._warn_of_stored_calls()
-        load_rates(self.core, partial(append_hidden, self.core, RATES_ID), hashes_keys=True)
+        load_rates(self.core, hashes_keys=True)
         self.core.note_reign_start()
         self._begin_queues()
         CrashLoopGuard(self.core, may_blame=not self.has_injected_crashes).install()

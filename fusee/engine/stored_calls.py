@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from fusee.engine.hidden_runs import record_in
 from fusee.engine.run_state import records_of
 from fusee.engine.run_table import REFUSED_CALLS_ID, WAITING_CALLS_ID
 from fusee.record.kinds import CallStored
@@ -43,9 +44,7 @@ def hidden_id_of(*, is_refused: bool) -> str:
 
 def find_call(table: RunTable, number: int, *, is_refused: bool) -> CallStored | None:
     """Return a committed call. Raises `RunStoreDamaged`."""
-    run = table.find(hidden_id_of(is_refused=is_refused), number)
-    records = [] if run is None else records_of(run)[0]
-    return next((record for record in records if type(record) is CallStored), None)
+    return record_in(table.find(hidden_id_of(is_refused=is_refused), number), CallStored)
 
 
 def read_calls(

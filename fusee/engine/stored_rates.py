@@ -15,24 +15,20 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import RATE_PAGE_BUCKETS_MAX, RATE_PAGES_MAX
 from fusee.engine.core import WARNING
+from fusee.engine.hidden_runs import record_in
 from fusee.engine.permits import key_digest
-from fusee.engine.run_state import records_of
 from fusee.engine.run_table import RATES_ID
 from fusee.record.kinds import RatesUsed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Sequence
+    from collections.abc import Callable, Iterable
 
-    from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-
-    Append = Callable[[Sequence[RatesUsed], Sequence[int]], Ticket]
-    """Appends a run for each record and deletes the runs with these ordinals, under one ticket."""
 
 Page = tuple[tuple[int, int], ...]
 
 
-def load_rates(core: Core, append: Append, *, hashes_keys: bool) -> None:
+def load_rates(core: Core, *, hashes_keys: bool) -> None:
     """Give the table of permits the committed use of rates. Call it when a reign begins.
 
     A server passes False for `hashes_keys`, because its workers send it only digests of keys.
@@ -40,7 +36,7 @@ def load_rates(core: Core, append: Append, *, hashes_keys: bool) -> None:
     if core.permits is None:
         return
     try:
-        core.permits.use_store(StoredRates(core, append, hashes_keys=hashes_keys))
+        core.permits.use_store(StoredRates(core, hashes_keys=hashes_keys))
     except RunStoreDamaged as error:  # A damaged store must not keep an engine from opening.
         core.permits.use_store(None)
         core.say([(WARNING, f"the use of rate limits cannot be read or recorded: {error}")])
@@ -49,19 +45,16 @@ def load_rates(core: Core, append: Append, *, hashes_keys: bool) -> None:
 class StoredRates:
     """The `RateStore` of one reign."""
 
-    def __init__(self, core: Core, append: Append, *, hashes_keys: bool) -> None:
+    def __init__(self, core: Core, *, hashes_keys: bool) -> None:
         self._core = core
-        self._append = append
         self._hashes_keys = hashes_keys
         self._has_warned = False
         self._last_ordinal = core.table.last_ordinal(RATES_ID)
         self._pages: deque[Page] = deque()
         """Oldest first. The last one is the run `_last_ordinal`."""
         for ordinal in range(self._last_ordinal, 0, -1):
-            if (run := core.table.find(RATES_ID, ordinal)) is None:
+            if (record := record_in(core.table.find(RATES_ID, ordinal), RatesUsed)) is None:
                 break
-            record = records_of(run)[0][1]
-            assert isinstance(record, RatesUsed), "only this class writes the ID"
             self._pages.appendleft(record.buckets)
         self._full_us = {bucket: full_us for page in self._pages for bucket, full_us in page}
 
@@ -93,7 +86,7 @@ class StoredRates:
         while len(pages) + len(added) > RATE_PAGES_MAX:
             self._forget(pages.popleft() if pages else added.pop(0))
         deleted = range(first, self._last_ordinal - len(pages) + 1)
-        ticket = self._append([RatesUsed(now_us, page) for page in added], deleted)
+        ticket = core.hidden.append(RATES_ID, [RatesUsed(now_us, page) for page in added], deleted)
         pages += added
         self._last_ordinal += len(added)
         core.gate.when(ticket, on_commit, None)

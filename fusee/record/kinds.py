@@ -934,7 +934,7 @@ class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class LeasesChanged(Record, frozen=True, tag=44):
     """All leases of a server, and the last number that it has used. From format level 4 on (K-4).
 
-    It belongs to no user's run; see `server.lease_record`.
+    It belongs to no user's run; see `server.leases`.
     """
 
     at_us: int

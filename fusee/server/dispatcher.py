@@ -20,12 +20,8 @@ from fusee.base.checksum import shard_of
 from fusee.base.errors import KeyMissing, NotPrimary, OutcomeUnknown, Overloaded
 from fusee.client.actor import log_action
 from fusee.client.forwarding import value_of
-from fusee.engine.audit_trail import TRAIL_IDS, newest_page, next_page
-from fusee.engine.commands.namespace import namespace_groups, read_namespace
 from fusee.engine.commands.restore_pause import PAUSE_ID, end_pause, means_paused, resume_groups
 from fusee.engine.encryption import has_marker
-from fusee.engine.hidden_runs import hidden_groups
-from fusee.engine.run_table import NAMESPACE_ID
 from fusee.record.encryption.turns import unreadable_in
 from fusee.record.kinds import Status
 from fusee.record.schedules import SCHEDULE_WORKFLOW
@@ -40,9 +36,7 @@ if TYPE_CHECKING:
 
     from fusee.client.local import Handler, LocalDispatcher
     from fusee.engine.command_types import ControlResult
-    from fusee.engine.permits import LimitInfo
     from fusee.engine.stored_calls import StoredCallInfo
-    from fusee.record.kinds import AuditEntry, AuditKind, AuditPage
     from fusee.server.coordinator import Coordinator
     from fusee.server.reign import Reign
     from fusee.server.stored_calls import StoredCalls
@@ -74,19 +68,17 @@ class ServerHandlers:
         self._coordinator = coordinator
         self._check_usable = check_usable
         self._control_lock = asyncio.Lock()
-        self._audit_pages: dict[str, AuditPage] = {}
-        """The page that was last appended to each trail. The table has only committed ones."""
 
     def register(self) -> None:
         """Have the dispatcher use these handlers."""
         local = self._local
-        local.append_audit = self._append_audit
         local.wrap(self._route)
-        local.register(requests.ChangeLimitRequest, self._change_limit)
+        local.wrap(self._in_reign, requests.AppendAuditRequest)
+        local.wrap(self._in_reign, requests.ChangeLimitRequest)
+        local.wrap(self._in_reign, requests.NamespaceRequest)
         local.register(requests.CheckStartRequest, self._check_start)
         local.register(requests.CodeTypesRequest, self._code_types)
         local.register(requests.EndRestorePauseRequest, self._end_restore_pause)
-        local.register(requests.NamespaceRequest, self._namespace)
         local.register(requests.RelayRequest, self._relay)
         local.register(requests.StoreCallRequest, self._store_call)
         local.register(requests.ListStoredCallsRequest, self._list_stored_calls)
@@ -243,31 +235,11 @@ class ServerHandlers:
         finally:
             reign.router.forget(call)
 
-    async def _change_limit(self, request: requests.ChangeLimitRequest) -> list[LimitInfo]:
+    async def _in_reign(self, handler: Handler, request: requests.Request[Any]) -> Any:
+        """Execute a request that writes a hidden record, which needs the log of a reign."""
         await self._local.admit()
-        permits = self._reign().permits
-        await self._local.call_or_refuse(permits.change, request)
-        return await self._local.report_change(request)
-
-    def _append_audit(self, kind: AuditKind, entry: AuditEntry) -> None:
-        log, table, trail_id = self._reign().log, self._core.table, TRAIL_IDS[kind]
-        last = log.last_ordinal(trail_id)
-        is_committed = last == table.last_ordinal(trail_id)
-        newest = newest_page(table, kind) if is_committed else self._audit_pages[trail_id]
-        page, obsolete = next_page(newest, last, entry)
-        groups = hidden_groups(trail_id, last, [page], obsolete, self._local.format_level)
-        self._local.guarded(log.append_own, trail_id, groups)
-        self._audit_pages[trail_id] = page
-
-    async def _namespace(self, request: requests.NamespaceRequest) -> str:
-        request.check_level(self._local.format_level)
-        await self._local.admit()
-        log, core = self._reign().log, self._core
-        if not log.last_ordinal(NAMESPACE_ID):
-            groups = namespace_groups(self._local.group_id, core.log.now_us())
-            self._local.guarded(log.append_own, NAMESPACE_ID, groups)
-        await self._local.committed(core.log.appended)
-        return read_namespace(core.table)
+        self._reign()
+        return await handler(request)
 
     async def _stored_calls(self, request: requests.Request[Any]) -> StoredCalls:
         """Return the stored calls once this primary has read those of its predecessor."""

@@ -6,6 +6,9 @@
 
 A grant is sent only when its record is committed. The log commits in order, so every append that
 was accepted under an earlier lease is committed by then (SV-4).
+
+The record is the only hidden run of `LEASES_ID`, and tells the next primary who held which shard
+(SV-1). An engine that is not a server ignores it.
 """
 
 from __future__ import annotations
@@ -14,8 +17,8 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
+from fusee.engine.run_table import LEASES_ID
 from fusee.record.kinds import LeaseRow, LeasesChanged
-from fusee.server.lease_record import append_leases, read_leases
 from fusee.server.placement import Placement
 from fusee.server.session import SessionError
 from fusee.server.stragglers import StragglerTable
@@ -28,7 +31,6 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.server.census import CodeCensus
     from fusee.server.session import Session
-    from fusee.server.shared_log import SharedLog
     from fusee.wire.worker_messages import Code
 
 
@@ -82,7 +84,6 @@ class LeaseTable:
     def __init__(
         self,
         core: Core,
-        log: SharedLog,
         census: CodeCensus,
         clock: Clock,
         timing: LeaseTiming,
@@ -90,7 +91,6 @@ class LeaseTable:
     ) -> None:
         """Reserve the recorded leases for their holders (SV-7). Raises `RunStoreDamaged`."""
         self._core = core
-        self._log = log
         self._census = census
         self._clock = clock
         self._timing = timing
@@ -103,7 +103,7 @@ class LeaseTable:
         """The shards that closing workers have asked for, oldest request first."""
         self.is_plan_due = False
         self._is_recorded = True
-        recorded = read_leases(core.table)
+        recorded = core.hidden.latest(LEASES_ID, LeasesChanged) or LeasesChanged(0, 0, 0, ())
         self._last_number = recorded.last_number
         self._inherited_ns = recorded.period_ms * 1_000_000
         """The previous primary's lease period, which may have been longer."""
@@ -287,7 +287,8 @@ class LeaseTable:
         )
         now_us = self._core.log.now_us()
         record = LeasesChanged(now_us, self._last_number, period_ns // 1_000_000, rows)
-        self._core.gate.when(append_leases(self._log, record), self._send_grants, grants)
+        ticket = self._core.hidden.replace(LEASES_ID, record)
+        self._core.gate.when(ticket, self._send_grants, grants)
         self._is_recorded = True
 
     def _send_grants(self, grants: dict[int, tuple[Session, int]]) -> None:

@@ -13,28 +13,22 @@ from typing import TYPE_CHECKING, Any, cast
 
 from fusee.base.durations import LATEST_US
 from fusee.base.limits import LIMIT_NAMES_MAX, LIMIT_SIZE_MAX, NAME_BYTES_MAX, PERMIT_REQUESTS_MAX
-from fusee.engine.commands.limits import load_limits, plan_change
-from fusee.engine.hidden_runs import hidden_groups
+from fusee.engine.commands.limits import load_limits
 from fusee.engine.permits import LimitUse, PermitTable
-from fusee.engine.run_table import LIMITS_ID, RATES_ID
 from fusee.engine.stored_rates import load_rates
 from fusee.executor.limiter import DELAY_S_MIN
-from fusee.server.lease_record import replace_hidden_run
 from fusee.server.session import SessionError
 from fusee.wire.worker_messages import EndReason, PermitsGranted
 
 if TYPE_CHECKING:
     import asyncio
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable
 
-    from fusee.api.requests import ChangeLimitRequest
     from fusee.base.clock import Clock
-    from fusee.base.ids import Ticket
     from fusee.engine.core import Core
-    from fusee.record.kinds import LimitRule, LimitsChanged, RatesUsed
+    from fusee.record.kinds import LimitRule
     from fusee.server.leases import LeaseTable, LeaseTiming
     from fusee.server.session import Session
-    from fusee.server.shared_log import SharedLog
     from fusee.wire import worker_messages as messages
 
 
@@ -58,7 +52,6 @@ class PermitService:
     def __init__(
         self,
         core: Core,
-        log: SharedLog,
         leases: LeaseTable,
         timing: LeaseTiming,
         *,
@@ -69,7 +62,6 @@ class PermitService:
         self._core = core
         self._loop = loop
         self._guarded = guarded
-        self._log = log
         self._timing = timing
         self._monotonic_ns = clock.monotonic_ns
         self._table: PermitTable[_Waiter] = PermitTable(
@@ -80,8 +72,6 @@ class PermitService:
         self._ranks = count()
         self._definers: dict[str, _Holder] = {}
         """For each limit, the session whose definition applies."""
-        self._changes: LimitsChanged | None = None
-        """The run-time changes that this reign has appended last."""
         self._timer: asyncio.TimerHandle | None = None
         self._timer_due_ns = 0
         self._undeclared = {lease.holder for lease in leases.shards if lease.holder}
@@ -91,7 +81,7 @@ class PermitService:
         self._idle_table = core.permits
         core.replace_permits(cast("PermitTable[Any]", self._table))
         load_limits(core)
-        load_rates(core, self._append_rates, hashes_keys=False)
+        load_rates(core, hashes_keys=False)
 
     def close(self) -> None:
         """End the reign."""
@@ -199,22 +189,7 @@ class PermitService:
             self._table.release((holder, number))
         holder.numbers.clear()
 
-    # ------------------------------------------------------------ changes and time
-
-    def change(self, request: ChangeLimitRequest) -> Ticket:
-        """Record a run-time change, which applies when the ticket commits (LM-5)."""
-        core, asked = self._core, (request.name, request.size, request.per_us, request.burst)
-        changes = plan_change(core, self._changes, *asked, request.request_id)
-        if changes is not None:
-            self._changes = changes
-            ticket = replace_hidden_run(self._log, LIMITS_ID, changes)
-            core.gate.when(ticket, self._table.set_overrides, changes.rules)
-        return core.log.appended
-
-    def _append_rates(self, records: Sequence[RatesUsed], deleted: Sequence[int]) -> Ticket:
-        last, level = self._log.last_ordinal(RATES_ID), self._core.log.format_level
-        groups = hidden_groups(RATES_ID, last, records, deleted, level)
-        return self._log.append_own(RATES_ID, groups)
+    # ------------------------------------------------------------ time
 
     def _call_at(self, due_ns: int) -> None:
         if self._timer is not None:

@@ -15,9 +15,7 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.engine.queues.admitter import Admitter
 from fusee.engine.queues.policy import Waiter
 from fusee.engine.queues.runs import QueuedRuns
-from fusee.engine.run_table import QUEUES_ID
 from fusee.record.group import CLOSES, QUEUED_HEAD, last_queued
-from fusee.server.lease_record import replace_hidden_run
 from fusee.server.lookups import size_of, state_for_call
 from fusee.server.session import SessionError
 from fusee.wire.worker_messages import Admit, EndReason, PlaceAnswer, QueueRules
@@ -28,10 +26,9 @@ if TYPE_CHECKING:
     from fusee.base.clock import Clock
     from fusee.engine.core import Core
     from fusee.record.group import Group
-    from fusee.record.kinds import QueueRule, QueuesChanged
+    from fusee.record.kinds import QueueRule
     from fusee.server.leases import LeaseTable
     from fusee.server.session import Session
-    from fusee.server.shared_log import SharedLog
     from fusee.wire.worker_messages import AskPlace, DeclareQueues
 
 PLACE_NS = 10_000_000_000
@@ -44,9 +41,8 @@ _RULE_BYTES = 50
 class QueueService:
     """The queues of one reign, and the `AdmissionHost` of a server."""
 
-    def __init__(self, core: Core, log: SharedLog, leases: LeaseTable, clock: Clock) -> None:
+    def __init__(self, core: Core, leases: LeaseTable, clock: Clock) -> None:
         self._core = core
-        self._log = log
         self._leases = leases
         self._clock = clock
         self._announced: list[QueueRule] | None = None
@@ -82,10 +78,6 @@ class QueueService:
             raise SessionError(EndReason.BAD_MESSAGE, "a queue has an invalid name or bound")
         self.admitter.declare(message.rules)
         self._announce()
-
-    def save(self, settings: QueuesChanged) -> None:
-        """See `AdmissionHost.save`."""
-        replace_hidden_run(self._log, QUEUES_ID, settings)
 
     def note_settings(self) -> None:
         """See `AdmissionHost.note_settings`. A resumed queue may have unsent requests."""

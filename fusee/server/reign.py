@@ -28,6 +28,7 @@ from fusee.record.failure.encode import encode_failure
 from fusee.server import lookups
 from fusee.server.census import CodeCensus
 from fusee.server.hangs import RecentHangs
+from fusee.server.hidden_runs import ServerHiddenRuns
 from fusee.server.holds import HeldRuns
 from fusee.server.keys import KeyInUse
 from fusee.server.leases import LeaseTable
@@ -107,19 +108,14 @@ class Reign:
         load_pause(core)
         self._census = CodeCensus(parts.loop, self._query_open_code, self._request_plan)
         self.log = SharedLog(core, fold, self._census.note_start, parts.node.stop)
-        self.leases = LeaseTable(core, self.log, self._census, clock, timing, self)
+        core.replace_hidden(ServerHiddenRuns(core, self.log))
+        self.leases = LeaseTable(core, self._census, clock, timing, self)
         self.outages = Outages(self.leases, clock, timing)
         self.router = CallRouter(core.table, self.log, self.leases, clock)
         self.permits = PermitService(
-            core,
-            self.log,
-            self.leases,
-            timing,
-            loop=parts.loop,
-            clock=clock,
-            guarded=parts.pump.guarded,
+            core, self.leases, timing, loop=parts.loop, clock=clock, guarded=parts.pump.guarded
         )
-        self.queues = QueueService(core, self.log, self.leases, clock)
+        self.queues = QueueService(core, self.leases, clock)
         self.log.on_folded = self.queues.follow
         self.is_encrypted = has_marker(core)
         """Whether the encryption marker is committed, or precedes every further append."""

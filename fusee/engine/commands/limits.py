@@ -7,21 +7,16 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from msgspec.structs import replace
-
 from fusee.base.errors import Overloaded, RunStoreDamaged, UnknownLimit, UpgradeRequired
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import LIMIT_NAMES_MAX, LIMIT_REQUESTS_KNOWN
 from fusee.engine.core import WARNING
-from fusee.engine.hidden_runs import append_hidden
 from fusee.engine.lookup import CommandRefusal
-from fusee.engine.run_state import records_of
 from fusee.engine.run_table import LIMITS_ID
 from fusee.record.kinds import LimitRule, LimitsChanged
 
 if TYPE_CHECKING:
     from fusee.base.errors import FuseeError
-    from fusee.base.ids import Ticket
     from fusee.engine.core import Core
     from fusee.engine.permits import PermitTable
 
@@ -46,34 +41,16 @@ def load_limits(core: Core) -> None:
 
 def change_limit(
     core: Core, name: str, size: int | None, per_us: int, burst: int, request_id: str
-) -> Ticket:
+) -> None:
     """Override a limit, or remove its override if `size` is None. Raises `CommandRefusal`.
 
-    A `per_us` or `burst` of 0 keeps the value in force. The change applies once the returned ticket
-    has committed.
-    """
-    changed = plan_change(core, None, name, size, per_us, burst, request_id)
-    return core.log.appended if changed is None else _append(core, changed)
-
-
-def plan_change(
-    core: Core,
-    appended: LimitsChanged | None,
-    name: str,
-    size: int | None,
-    per_us: int,
-    burst: int,
-    request_id: str,
-) -> LimitsChanged | None:
-    """Return the record for `change_limit`, or None if the request is a repeat.
-
-    A server passes the record that it has `appended` last, which its table may not have yet.
+    A `per_us` or `burst` of 0 keeps the value in force. The change applies once it has committed.
     """
     if core.log.format_level < FormatLevel.LIMITS:
         raise _refusal(core, UpgradeRequired(level_needed("changing a limit", FormatLevel.LIMITS)))
-    stored = appended or _stored(core)
+    stored = _stored(core)
     if request_id in stored.requests:
-        return None
+        return
     rules = {rule.name: rule for rule in stored.rules}
     current = _current(core, name, rules.pop(name, None))
     if size is not None:
@@ -85,7 +62,9 @@ def plan_change(
             raise _refusal(core, Overloaded(text))
         rules[name] = LimitRule(name, size, per_us or current.per_us, burst or current.burst)
     requests = (*stored.requests, request_id)[-LIMIT_REQUESTS_KNOWN:]
-    return replace(stored, at_us=core.log.now_us(), rules=(*rules.values(),), requests=requests)
+    changed = LimitsChanged(core.log.now_us(), (*rules.values(),), requests)
+    ticket = core.hidden.replace(LIMITS_ID, changed)
+    core.gate.when(ticket, permits_of(core).set_overrides, changed.rules)
 
 
 def _current(core: Core, name: str, override: LimitRule | None) -> LimitRule:
@@ -108,14 +87,4 @@ def _refusal(core: Core, error: FuseeError) -> CommandRefusal:
 
 def _stored(core: Core) -> LimitsChanged:
     """Return the last recorded changes, which may not be committed yet."""
-    run = core.table.latest(LIMITS_ID)
-    records = [] if run is None else records_of(run)[0]
-    return next((record for record in records if type(record) is LimitsChanged), _NO_CHANGES)
-
-
-def _append(core: Core, changed: LimitsChanged) -> Ticket:
-    """Replace the run that holds the changes, and apply them when that has committed."""
-    last = core.table.last_ordinal(LIMITS_ID)
-    ticket = append_hidden(core, LIMITS_ID, [changed], [last] if last else [])
-    core.gate.when(ticket, permits_of(core).set_overrides, changed.rules)
-    return ticket
+    return core.hidden.latest(LIMITS_ID, LimitsChanged) or _NO_CHANGES

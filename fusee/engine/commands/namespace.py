@@ -9,8 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.hidden_runs import append_hidden, hidden_groups
-from fusee.engine.run_state import records_of
+from fusee.engine.hidden_runs import hidden_groups, record_in
 from fusee.engine.run_table import NAMESPACE_ID
 from fusee.record.kinds import NamespaceChosen
 
@@ -22,21 +21,21 @@ _LEVEL = FormatLevel.DATABASE
 
 
 def record_namespace(core: Core, group_id: bytes) -> None:
-    """Record the namespace on an engine that is no server, unless it has one."""
-    if not core.table.last_ordinal(NAMESPACE_ID):
-        append_hidden(core, NAMESPACE_ID, [NamespaceChosen(core.log.now_us(), group_id.hex())], [])
+    """Record the namespace, unless the directory has one."""
+    if not core.hidden.last_ordinal(NAMESPACE_ID):
+        core.hidden.append(NAMESPACE_ID, [NamespaceChosen(core.log.now_us(), group_id.hex())])
 
 
 def namespace_groups(group_id: bytes, at_us: int) -> list[bytes]:
-    """Return the groups that record the namespace, for a server or a restore."""
+    """Return the groups that record the namespace, for a restore."""
     return hidden_groups(NAMESPACE_ID, 0, [NamespaceChosen(at_us, group_id.hex())], [], _LEVEL)
 
 
 def read_namespace(table: RunTable) -> str:
     """Return the namespace, which must have been recorded."""
-    run = table.latest(NAMESPACE_ID)
-    assert run is not None, "the namespace is never deleted"
-    return next(one.namespace for one in records_of(run)[0] if type(one) is NamespaceChosen)
+    chosen = record_in(table.latest(NAMESPACE_ID), NamespaceChosen)
+    assert chosen is not None, "the namespace is never deleted"
+    return chosen.namespace
 
 
 def are_keys_in_use(table: RunTable, workflow_id: str, ordinal: int) -> bool:

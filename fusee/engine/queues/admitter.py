@@ -20,14 +20,10 @@ from fusee.engine.commit_log import Pressure
 from fusee.engine.core import WARNING
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.queues.policy import QueuePolicy, RunKey, Waiter
-from fusee.engine.queues.settings import (
-    changed,
-    read_settings,
-    rule_in_force,
-    with_request,
-)
+from fusee.engine.queues.settings import changed, rule_in_force, with_request
 from fusee.engine.reports.list_types import QueueInfo
 from fusee.engine.run_state import RunState
+from fusee.engine.run_table import QUEUES_ID
 from fusee.engine.timers import QUEUES_POSITION, TimerKey
 from fusee.record.group import QUEUED_HEAD, last_queued
 from fusee.record.kinds import QueueRule, QueuesChanged, QueueSettings, QueueStage
@@ -46,6 +42,7 @@ DAMAGED_US = 5_000_000
 """The pause after the run store could not be read."""
 RATE_AHEAD_US = 1_000_000
 """The use of a rate whose admissions are closer together is recorded this far ahead (QU-6)."""
+_NO_SETTINGS = QueuesChanged(0, (), ())
 _WAITING = QueueStage.WAITING
 
 
@@ -58,10 +55,6 @@ class AdmissionHost(Protocol):
 
     def admit(self, waiter: Waiter) -> None:
         """Have a run record its admission, now or later."""
-        ...
-
-    def save(self, settings: QueuesChanged) -> None:
-        """Append the settings."""
         ...
 
     def note_settings(self) -> None:
@@ -96,7 +89,7 @@ class Admitter:
 
     def _load(self) -> None:
         try:
-            recorded = read_settings(self._core.table)
+            recorded = self._core.hidden.latest(QUEUES_ID, QueuesChanged) or _NO_SETTINGS
             self._requests, self.is_used = recorded.requests, recorded.at_us > 0
             self._settings = {one.declared.name: one for one in recorded.queues}
             self._load_runs()
@@ -173,7 +166,8 @@ class Admitter:
     def _save(self) -> None:
         self._is_saved = self.is_used = True
         queues = tuple(self._settings.values())
-        self._host.save(QueuesChanged(self._core.log.now_us(), queues, self._requests))
+        settings = QueuesChanged(self._core.log.now_us(), queues, self._requests)
+        self._core.hidden.replace(QUEUES_ID, settings)
 
     def _apply(self, name: str) -> QueuePolicy:
         """Bring the policy of a queue up to its settings."""

@@ -19,12 +19,10 @@ from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.engine.commands.start import no_queues
 from fusee.engine.commands.terminate import terminate
 from fusee.engine.control import QUEUE_TIMEOUT_REASON, state_of
-from fusee.engine.hidden_runs import append_hidden
 from fusee.engine.lookup import CommandRefusal
 from fusee.engine.next_start import is_unreadable
 from fusee.engine.queues.admitter import Admitter, queue_full
 from fusee.engine.run_state import RunControl, RunState
-from fusee.engine.run_table import QUEUES_ID
 from fusee.engine.timers import CONTROL_POSITION, PARKED_POSITION
 from fusee.journal.control import NO_OPTIONS, ControlState
 from fusee.record.kinds import Configured, Queued, QueueOptions, QueueStage, Status
@@ -36,7 +34,7 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.queues.policy import Waiter
     from fusee.engine.reports.list_types import QueueInfo
-    from fusee.record.kinds import AnyRecord, QueueRule, QueuesChanged, Started
+    from fusee.record.kinds import AnyRecord, QueueRule, Started
 
     Defaults = Mapping[tuple[str, str], QueueOptions]
     """By name and version, the queue that a workflow declares."""
@@ -269,11 +267,6 @@ class QueuedRuns:
 
     def note_settings(self) -> None:
         """See `AdmissionHost.note_settings`."""
-
-    def save(self, settings: QueuesChanged) -> None:
-        """See `AdmissionHost.save`."""
-        last = self._core.table.last_ordinal(QUEUES_ID)
-        append_hidden(self._core, QUEUES_ID, [settings], [last] if last else [])
 
 
 def _is_in(run: RunState, name: str) -> bool:

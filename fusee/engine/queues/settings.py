@@ -7,24 +7,10 @@ knows the queues without a worker.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from msgspec.structs import asdict, replace
 
 from fusee.base.limits import LIMIT_REQUESTS_KNOWN
-from fusee.engine.run_state import records_of
-from fusee.engine.run_table import QUEUES_ID
-from fusee.record.kinds import QueueRule, QueuesChanged, QueueSettings
-
-if TYPE_CHECKING:
-    from fusee.engine.run_table import RunTable
-
-
-def read_settings(table: RunTable) -> QueuesChanged:
-    """Return the last recorded settings. Raises `RunStoreDamaged`."""
-    run = table.latest(QUEUES_ID)
-    records = [] if run is None else records_of(run)[0]
-    return next((one for one in records if type(one) is QueuesChanged), QueuesChanged(0, (), ()))
+from fusee.record.kinds import QueueRule, QueueSettings
 
 
 def rule_in_force(settings: QueueSettings) -> QueueRule:

@@ -1,11 +1,10 @@
 DESCRIPTION = "A grant is sent before its record, and the earlier appends, are committed (SV-4)."
 MODULE = "fusee.server.leases"
 FRAGMENT = """\
-        self._core.gate.when(append_leases(self._log, record), self._send_grants, grants)
+        self._core.gate.when(ticket, self._send_grants, grants)
         self._is_recorded = True
 """
 INSTEAD = """\
-        append_leases(self._log, record)
         self._is_recorded = True
         self._send_grants(grants)
 """

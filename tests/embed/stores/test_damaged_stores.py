@@ -10,7 +10,6 @@ import pytest
 
 from fusee import Context, Engine, Signal, workflow
 from fusee.base.errors import EngineError, RunStoreDamaged
-from fusee.engine.hidden_runs import append_hidden
 from fusee.engine.run_table import WAITING_CALLS_ID
 from fusee.record.kinds import CallStored
 from fusee.store.location import FILE
@@ -46,7 +45,7 @@ async def test_a_damaged_run_does_not_stop_the_others(tmp_path: Path) -> None:
 async def test_a_damaged_stored_call_does_not_keep_an_engine_from_opening(tmp_path, caplog) -> None:
     async with Engine.open(tmp_path, workflows=[listens]) as engine:
         call = CallStored(1, "a", "word", None, b"", is_encrypted=False, is_repeat=False)
-        append_hidden(engine.runtime.core, WAITING_CALLS_ID, [call], [])
+        engine.runtime.core.hidden.append(WAITING_CALLS_ID, [call])
         await engine.start(listens, "b")
     change(tmp_path, f"UPDATE runs SET turns = 7 WHERE id = '{WAITING_CALLS_ID}'")
 
