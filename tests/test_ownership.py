@@ -1,4 +1,4 @@
-"""Only the engine assigns the fields of `Core`."""
+"""Only their owners assign the fields of the classes that many modules share."""
 
 import ast
 from pathlib import Path
@@ -34,14 +34,28 @@ def assigned_fields(source, owner):
     return found
 
 
+def assignments_to(variable):
+    """Return by module the attributes that the package changes on a variable of this name."""
+    return {
+        name: fields
+        for name, source in sources_with(variable).items()
+        if (fields := assigned_fields(source, variable))
+    }
+
+
 def test_only_the_engine_assigns_fields_of_the_core():
     found = {
         name: fields
-        for name, source in sources_with("core").items()
-        if not name.startswith("engine/") and (fields := assigned_fields(source, "core"))
+        for name, fields in assignments_to("core").items()
+        if not name.startswith("engine/")
     }
 
     assert found == {}, "pass an argument to Core, or call a method of the field's owner"
+
+
+@pytest.mark.parametrize("variable", ["local", "dispatcher"])
+def test_only_the_dispatcher_assigns_its_fields(variable):
+    assert assignments_to(variable) == {}, "pass an argument to LocalDispatcher, or call a method"
 
 
 def test_only_their_owner_assigns_the_encryption_flags():

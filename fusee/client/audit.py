@@ -50,9 +50,7 @@ class Dispatcher(Protocol):
 
     core: Core
     router: Caller | None
-
-    def check_usable(self) -> None:
-        """See `LocalDispatcher.check_usable`."""
+    check_usable: Callable[[], None]
 
     def guarded(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         """See `LocalDispatcher.guarded`."""

@@ -31,7 +31,7 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import Ticket
-from fusee.base.limits import INDEX_IDLE_S, PAYLOAD_BYTES_WARN, STEP_LEASE_S, WAITING_CALLS_MAX
+from fusee.base.limits import INDEX_IDLE_S, PAYLOAD_BYTES_WARN, WAITING_CALLS_MAX
 from fusee.base.version import __version__
 from fusee.client.actor import log_action
 from fusee.client.results import UnobservedFailures, within
@@ -50,6 +50,7 @@ from fusee.engine.encryption import check_readable, without_data
 from fusee.engine.finishing import RunFinishing
 from fusee.engine.lifecycle import is_loading
 from fusee.engine.lookup import CommandRefusal, not_found
+from fusee.engine.outbox.reopening import when_notified
 from fusee.engine.reports import describe
 from fusee.engine.reports.list_types import ListRequest
 from fusee.engine.reset_types import ResetResult, StoredTurns
@@ -96,7 +97,8 @@ class LocalDispatcher:
     """Executes requests on one engine. Use it on the application's loop.
 
     `check_usable` raises if the engine may not take calls, and `on_bug` stops the engine. A server
-    and a worker change how requests are executed with `register` and `wrap`.
+    and a worker change how requests are executed with `register` and `wrap`. Only this class
+    assigns its fields.
     """
 
     def __init__(
@@ -110,11 +112,13 @@ class LocalDispatcher:
         confirm: Callable[[Callable[[bool], object]], None] | None = None,
         *,
         python: str,
+        versions_of: Callable[[str], Sequence[str]],
+        step_lease_s: float,
     ) -> None:
         self.core = core
-        self._loop = loop
-        self._check_usable = check_usable
-        self._warn = warn
+        self.loop = loop
+        self.check_usable = check_usable
+        self.warn = warn
         self._on_bug = on_bug
         self.entropy = entropy
         """Generates the IDs of calls that come without one."""
@@ -124,25 +128,24 @@ class LocalDispatcher:
         """Answers lists and counts; None if there is no run store."""
         self.group_id = b""
         """The ID of the run store's group; empty if there is no store."""
-        self.report_archive: Callable[[ArchiveReport, int], ArchiveReport] | None = None
-        """Completes the answer to a `BackupRequest`; None if there is no backup."""
-        self.versions_of: Callable[[str], Sequence[str]] = lambda workflow: ()
-        """Returns the registered versions of a workflow; none if this engine lacks its code."""
-        self.wait_for_parent: Callable[[str], Coroutine[Any, Any, None]] | None = None
-        """Waits until a reset or retried run's parent has its notice; None if that is immediate."""
-        self.step_lease_s = STEP_LEASE_S
+        self.versions_of = versions_of
+        """Returns the versions of a workflow that this engine or another worker has."""
+        self._step_lease_s = step_lease_s
         self.broker: BrokerService | None = None
         """Made for the first request about a remote step, and dropped when the reign ends."""
         self.router: requests.Caller | None = None
         """Reaches the IDs of other workers; None if this engine has all IDs."""
-        self._waiters: set[asyncio.Future[Any]] = set()
-        self._bound_answer = self.answer
-        self._unobserved = UnobservedFailures(core, loop)
+        self.waiters: set[asyncio.Future[Any]] = set()
+        """The futures of all waiting calls. Only a hot path may bypass `wait_for` to add one."""
+        self.bound_answer = self.answer
+        """`answer`, bound only once for that path."""
+        self.unobserved = UnobservedFailures(core, loop)
         self.waiting_for_room = 0
         """How many calls are waiting for the log's backpressure to end."""
         self._waiting_for_runs = 0
         self._room: asyncio.Event = asyncio.Event()
-        self._python = python
+        self.python = python
+        """The version of Python that a start records."""
         self._journals: JournalReader | None = None
         self._journals_expiry: asyncio.TimerHandle | None = None
         self._handlers: dict[type, Handler] = {
@@ -215,19 +218,43 @@ class LocalDispatcher:
         for kind in self._handlers if request_type is None else (request_type,):
             self._handlers[kind] = partial(wrapper, self._handlers[kind])
 
-    def check_usable(self) -> None:
-        """Raise if the engine may not take calls."""
-        self._check_usable()
+    def use_store(self, search: SearchService, group_id: bytes) -> None:
+        """Answer from a run store that has been opened, or has replaced the previous one."""
+        self.search, self.group_id = search, group_id
+
+    def use_router(self, router: requests.Caller) -> None:
+        """Reach the server and the other workers through a worker's router."""
+        self.router = router
 
     def actor_of(self, by: str, reason: str) -> Actor:
         """Return what the record of an action may hold at the group's level (K-4, CT-14)."""
         return Actor(by, reason) if self.format_level >= FormatLevel.ACTORS else NO_ACTOR
 
+    def open_broker(self) -> BrokerService:
+        """Return the broker of this reign."""
+        if self.broker is None:
+            from fusee.client.broker_service import BrokerService  # Most applications need none.
+
+            permits = permits_of(self.core)
+            self.broker = BrokerService(self.answer, self.wait_for, self._step_lease_s, permits)
+        return self.broker
+
+    def open_journals(self) -> JournalReader:
+        """Return the reader of journal pages, which is cleared when it has been idle."""
+        from fusee.engine.reports.journal_reader import JournalReader  # A late import (LI-1).
+
+        if self._journals is None:
+            self._journals = JournalReader()
+        if self._journals_expiry is not None:
+            self._journals_expiry.cancel()
+        self._journals_expiry = self.loop.call_later(INDEX_IDLE_S, self._journals.clear)
+        return self._journals
+
     # ------------------------------------------------------------ waiting
 
     async def wait(self, begin: Callable[[Callable[[Any], None]], None]) -> Any:
         """Call `begin` with a callback, and return the value that is passed to that callback."""
-        future: asyncio.Future[Any] = self._loop.create_future()
+        future: asyncio.Future[Any] = self.loop.create_future()
         self.guarded(begin, partial(self.answer, future))
         return await self.wait_for(future)
 
@@ -239,15 +266,15 @@ class LocalDispatcher:
 
     async def wait_for(self, future: asyncio.Future[T]) -> T:
         """Wait for a future, which fails if the engine stops or loses its role."""
-        self._waiters.add(future)
+        self.waiters.add(future)
         try:
             return await future
         finally:
-            self._waiters.discard(future)
+            self.waiters.discard(future)
 
     async def wait_for_index(self, miss: IndexMiss) -> None:
         """Wait for the answer to a worker's look-up. Raises `NotPrimary` for another's ID."""
-        self._check_usable()
+        self.check_usable()
         if not self.core.owns(miss.workflow_id):
             raise NotPrimary(NOT_OWNED)
         await self.wait(lambda take: miss.when_known(partial(take, None)))
@@ -261,8 +288,8 @@ class LocalDispatcher:
         if self._confirm is None:
             return
         if self.core.gate.shut:  # A call between two waits has missed the stop (CA-10).
-            self._check_usable()
-        future: asyncio.Future[bool] = self._loop.create_future()
+            self.check_usable()
+        future: asyncio.Future[bool] = self.loop.create_future()
         self._confirm(partial(self.answer, future))
         if not await self.wait_for(future):
             raise NotPrimary("this replica is no longer the primary; ask the next one")
@@ -284,25 +311,25 @@ class LocalDispatcher:
 
     async def committed(self, ticket: Ticket) -> None:
         """Wait until everything up to `ticket` is committed."""
-        future: asyncio.Future[None] = self._loop.create_future()
+        future: asyncio.Future[None] = self.loop.create_future()
         self.core.gate.when(ticket, partial(self.answer, future), None)
         await self.wait_for(future)
 
     def fail_waiters(self, error: NotPrimary) -> None:
         """Fail all waiting calls, in batches, because this engine is no longer the primary."""
-        waiters, self._waiters = self._waiters, set()
-        fail_in_batches(self._loop, waiters, lambda: error)
+        waiters, self.waiters = self.waiters, set()
+        fail_in_batches(self.loop, waiters, lambda: error)
         self._drop_broker()
         self._room.set()
 
     def stop(self, error: EngineStopped) -> None:
         """Fail all waiting calls, because the engine has stopped."""
-        for future in self._waiters:
+        for future in self.waiters:
             if not future.done():
                 future.set_exception(error)
-        self._waiters.clear()
+        self.waiters.clear()
         self._drop_broker()
-        self._unobserved.log_all()
+        self.unobserved.log_all()
         if self._journals is not None:
             self._journals.clear()
         self._room.set()
@@ -319,7 +346,7 @@ class LocalDispatcher:
 
     async def admit(self) -> None:
         """Wait while the log is under pressure. Raises `Overloaded`; nothing is appended then."""
-        self._check_usable()
+        self.check_usable()
         if self.core.log.pressure is _NO_PRESSURE:
             return
         if self.waiting_for_room >= WAITING_CALLS_MAX:
@@ -332,7 +359,7 @@ class LocalDispatcher:
                 while self._is_under_pressure():
                     self._room.clear()
                     await self._room.wait()
-                    self._check_usable()
+                    self.check_usable()
         except TimeoutError:
             text = (
                 f"the disk did not catch up within {ADMISSION_TIMEOUT_S:g} s; nothing was done, so"
@@ -350,17 +377,18 @@ class LocalDispatcher:
         try:
             return self.guarded(call, *args, **kwargs)
         except CommandRefusal as refused:
-            error = await self._error_of(refused)
+            error = await self.error_of(refused)
         raise error
 
-    async def _error_of(self, refused: CommandRefusal) -> FuseeError:
+    async def error_of(self, refused: CommandRefusal) -> FuseeError:
+        """Return the error of a refusal, once the state behind it is committed."""
         await self.committed(refused.ticket)
         await self.confirmed()
         return refused.error
 
     async def _send_signal(self, workflow_id: str, send: Callable[[], T], *, may_start: bool) -> T:
         """Like `call_or_refuse`, but wait while the run is finishing and cannot read it (SG-8)."""
-        until_s = self._loop.time() + FINISHING_WAIT_S
+        until_s = self.loop.time() + FINISHING_WAIT_S
         while True:
             try:
                 return self.guarded(send)
@@ -372,28 +400,28 @@ class LocalDispatcher:
                 await self.admit()
                 continue
             if not isinstance(refused, RunFinishing):
-                raise await self._error_of(refused)
+                raise await self.error_of(refused)
             if refused.closes_soon:
-                until_s = self._loop.time() + FINISHING_WAIT_S
-            elif not refused.may_wait or self._loop.time() >= until_s - _CLOCK_STEP_S:
-                error = await self._error_of(refused)
+                until_s = self.loop.time() + FINISHING_WAIT_S
+            elif not refused.may_wait or self.loop.time() >= until_s - _CLOCK_STEP_S:
+                error = await self.error_of(refused)
                 advice = "; nothing was done, so send it again when the run has closed"
                 raise AlreadyRunning(f"{error}{advice}", refused.run) if may_start else error
             del refused  # A waiter must not keep a run in memory (PK-5).
-            await self._wait_for_run(workflow_id, until_s)
+            await self.wait_for_run(workflow_id, until_s)
             await self.admit()
 
-    async def _wait_for_run(self, workflow_id: str, until_s: float) -> None:
+    async def wait_for_run(self, workflow_id: str, until_s: float) -> None:
         """Wait for the next turn or the close of a finishing run, at most until a time."""
         if self._waiting_for_runs >= WAITING_CALLS_MAX:
             raise Overloaded(
                 f"{WAITING_CALLS_MAX} signals already wait for runs to close; try again later"
             )
-        future: asyncio.Future[None] = self._loop.create_future()
+        future: asyncio.Future[None] = self.loop.create_future()
         wake, by_id = partial(self.answer, future, None), self.core.signal_callers
         callers = by_id.setdefault(workflow_id, {})
         callers[wake] = None
-        timer = self._loop.call_at(until_s, wake)
+        timer = self.loop.call_at(until_s, wake)
         self._waiting_for_runs += 1
         try:
             await self.wait_for(future)
@@ -425,7 +453,7 @@ class LocalDispatcher:
             request.input,
             request.request_id,
             log.now_us(),
-            self._python,
+            self.python,
             __version__,
             request.retention_s,
             request.attributes,
@@ -449,12 +477,12 @@ class LocalDispatcher:
             admitted = await self._send_signal(workflow_id, send, may_start=True)
         # Not earlier: a worker executes the request again after a look-up has missed its cache.
         if len(started.input) > PAYLOAD_BYTES_WARN:
-            self._warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
+            self.warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
         if admitted.warning:
-            self._warn(admitted.warning)
+            self.warn(admitted.warning)
         # A schedule has no input, which a command and an engine encode differently.
         if admitted.input_differs and request.workflow != SCHEDULE_WORKFLOW:
-            self._warn(
+            self.warn(
                 f"start of {workflow_id!r} returned an existing run, which has another input, or"
                 " another workflow or signal under this request ID; the new one is ignored"
             )
@@ -504,9 +532,9 @@ class LocalDispatcher:
             send = partial(send, call_id=call_id)
         signalled = await self._send_signal(workflow_id, send, may_start=False)
         if len(payload) > PAYLOAD_BYTES_WARN:
-            self._warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
+            self.warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
         if signalled.input_differs:
-            self._warn(
+            self.warn(
                 f"signal {unique!r} of {workflow_id!r} came again with another value or name, and"
                 f" is dropped; the first is kept. Give this {name!r} an ID of its own"
             )
@@ -515,7 +543,7 @@ class LocalDispatcher:
 
     async def _control(self, request: requests.ControlRequest) -> ControlResult:
         # It does not wait for room: stopping a run may be what relieves the log.
-        self._check_usable()
+        self.check_usable()
         result, ticket = await self.call_or_refuse(
             control,
             self.core,
@@ -611,14 +639,14 @@ class LocalDispatcher:
 
     async def _with_state(self, workflow_id: str, result: ResetResult) -> ResetResult:
         """Add to the result of a reset or a retry whether its run is held or has failed at once."""
-        if self.wait_for_parent is not None:
-            await self.wait_for_parent(workflow_id)
+        if self.core.remote is not None:  # Wait until the parent has linked the run again (CH-7).
+            await self.wait(partial(when_notified, self.core, workflow_id))
         for _ in range(REPLAY_POLLS_MAX):
             run = self.core.table.find(workflow_id, result.ordinal)
             if not isinstance(run, RunState) or not (is_loading(run) or run.queued):
                 break
             await asyncio.sleep(REPLAY_POLL_S)
-        self._check_usable()
+        self.check_usable()
         run = self.core.table.find(workflow_id, result.ordinal)
         if run is not None:
             held = run.held.reason if isinstance(run, RunState) and run.held else None
@@ -637,9 +665,9 @@ class LocalDispatcher:
         send = partial(update_command.update, self.core, workflow_id, ordinal, asked)
         reply = await self._wait_for_update(send, wants_result=False)
         if len(payload) > PAYLOAD_BYTES_WARN:
-            self._warn(large_payload(f"update {name!r} to {workflow_id!r}", len(payload)))
+            self.warn(large_payload(f"update {name!r} to {workflow_id!r}", len(payload)))
         if reply.input_differs:
-            self._warn(
+            self.warn(
                 f"update {given!r} of {workflow_id!r} came again with another name or value; the"
                 " caller gets the result of the first"
             )
@@ -653,19 +681,19 @@ class LocalDispatcher:
         action, name = request.name, request.workflow_id.removeprefix(SCHEDULE_ID_PREFIX)
         reason = "" if action == "pause" else request.reason  # The note is user data.
         log_action(f"sent {action!r} to schedule {name!r}", request.by, reason)
-        self._check_usable()
+        self.check_usable()
         await audit.record(self, "schedule", name, action, request)
         await self.committed(self.core.log.appended)
 
     async def _update_result(self, request: requests.UpdateResultRequest) -> UpdateReply:
-        self._check_usable()
+        self.check_usable()
         join = partial(update_command.await_result, self.core, *astuple(request))
         return await self._wait_for_update(join, wants_result=True)
 
     async def _wait_for_update(
         self, attach: Callable[[UpdateCaller], None], *, wants_result: bool
     ) -> UpdateReply:
-        future: asyncio.Future[UpdateReply | FuseeError] = self._loop.create_future()
+        future: asyncio.Future[UpdateReply | FuseeError] = self.loop.create_future()
         caller = UpdateCaller(partial(self.answer, future), wants_result)
         await self.call_or_refuse(attach, caller)
         try:
@@ -686,7 +714,7 @@ class LocalDispatcher:
         if found := await self.call_or_refuse(delete.find_deletable, core, workflow_id, ordinal):
             # The entry comes first, so no run is deleted without one.
             await audit.record(self, "run", f"{workflow_id}/{found}", "delete", request)
-            self._check_usable()
+            self.check_usable()
             ordinal = found
         deleted, ticket = await self.call_or_refuse(delete.delete, core, workflow_id, ordinal)
         await self.committed(ticket)
@@ -713,13 +741,10 @@ class LocalDispatcher:
         return entries
 
     async def _backup(self, request: requests.BackupRequest) -> ArchiveReport:
-        self._check_usable()
+        self.check_usable()
         await self.confirmed()
         log = self.core.log
-        report = ArchiveReport(log.recent_us, log.committed_op, self.core.is_paused)
-        if self.report_archive is None:
-            return report
-        return self.report_archive(report, request.base_since_us)
+        return ArchiveReport(log.recent_us, log.committed_op, self.core.is_paused)
 
     async def _end_restore_pause(self, request: requests.EndRestorePauseRequest) -> bool:
         await self.admit()
@@ -762,7 +787,7 @@ class LocalDispatcher:
     async def _list_limits(self, request: requests.ListLimitsRequest) -> list[LimitInfo]:
         from fusee.client import audit  # A late import (LI-1).
 
-        self._check_usable()
+        self.check_usable()
         limits = permits_of(self.core).describe()  # Only committed changes are in force.
         limits = await audit.with_changes(self, "limit", limits, hides_data=request.hides_data)
         await self.confirmed()
@@ -798,32 +823,28 @@ class LocalDispatcher:
     async def _keys_in_use(self, request: requests.KeysInUseRequest) -> list[bool]:
         from fusee.engine.commands.namespace import are_keys_in_use
 
-        self._check_usable()
+        self.check_usable()
         answers = [are_keys_in_use(self.core.table, *run) for run in request.runs]
         await self.committed(self.core.log.appended)
         await self.confirmed()
         return answers
 
     async def _call_broker(self, request: requests.Request[Any]) -> Any:
-        self._check_usable()
+        self.check_usable()
         if self.broker is None:
-            from fusee.client.broker_service import BrokerService  # Most applications need none.
-
             request.check_level(self.format_level)
-            permits = permits_of(self.core)
-            self.broker = BrokerService(self.answer, self.wait_for, self.step_lease_s, permits)
-        return await self.broker.call(request)
+        return await (self.broker or self.open_broker()).call(request)
 
     async def _list_queues(self, request: requests.ListQueuesRequest) -> list[QueueInfo]:
         from fusee.client import audit  # Late imports (LI-1).
         from fusee.engine.queues.runs import describe_queues
 
-        self._check_usable()
+        self.check_usable()
         if request.skips_store:
             await self.confirmed()
         elif self.search is not None:  # Only the store knows paused runs, and a quorum confirms.
-            await self._search(lambda search: search.catch_up())
-        self._check_usable()
+            await self.ask_store(lambda search: search.catch_up())
+        self.check_usable()
         queues = describe_queues(self.core, skips_store=request.skips_store)
         await self.committed(self.core.log.appended)
         if request.skips_store:
@@ -870,7 +891,7 @@ class LocalDispatcher:
 
     async def _ask_run(self, request: requests.QueryRequest) -> bytes:
         """Call a query handler; the answer waits until the state that it read is durable."""
-        self._check_usable()
+        self.check_usable()
         if self.core.is_paused:  # A query needs the run's code to run.
             raise RunHeld(restore_pause.PAUSED_TEXT, restore_pause.RESTORED)
         workflow_id, ordinal, name, payload = astuple(request)
@@ -933,17 +954,10 @@ class LocalDispatcher:
         return await self._read_run(workflow_id, request.ordinal, read)
 
     async def _journal_page(self, request: requests.JournalPageRequest) -> JournalPage:
-        from fusee.engine.reports.journal_reader import JournalReader  # A late import (LI-1).
-
         workflow_id, ordinal, first, limit, hides_data = astuple(request)
-        if self._journals is None:
-            self._journals = JournalReader()
-        core, journals = self.core, self._journals
-        if self._journals_expiry is not None:
-            self._journals_expiry.cancel()
-        self._journals_expiry = self._loop.call_later(INDEX_IDLE_S, journals.clear)
+        core, journals = self.core, self.open_journals()
         while True:
-            self._check_usable()
+            self.check_usable()
             run = journals.find(core.table, workflow_id, ordinal, hides_data=hides_data)
             if run is None:
                 raise await self.not_found(workflow_id, ordinal, hides_data=hides_data)
@@ -962,10 +976,10 @@ class LocalDispatcher:
         return read_items(self, request)
 
     async def _overview(self, request: requests.OverviewRequest) -> Overview:
-        return await self._search(lambda search: search.overview(*astuple(request)))
+        return await self.ask_store(lambda search: search.overview(*astuple(request)))
 
     async def _status_counts(self, request: requests.StatusCountsRequest) -> StatusCounts:
-        return await self._search(lambda search: search.count_statuses(*astuple(request)))
+        return await self.ask_store(lambda search: search.count_statuses(*astuple(request)))
 
     async def _newest(self, request: requests.NewestRequest) -> int:
         return await self._read_run(request.workflow_id, None, lambda found: found.ordinal)
@@ -978,7 +992,7 @@ class LocalDispatcher:
         *,
         hides_data: bool = True,
     ) -> T:
-        self._check_usable()
+        self.check_usable()
         found = self.core.table.find(workflow_id, ordinal)
         if found is None:
             raise await self.not_found(workflow_id, ordinal, hides_data=hides_data)
@@ -988,18 +1002,19 @@ class LocalDispatcher:
         return value
 
     async def _runs(self, request: requests.ListRunsRequest) -> RunPage:
-        return await self._search(lambda search: search.find(ListRequest(*astuple(request))))
+        return await self.ask_store(lambda search: search.find(ListRequest(*astuple(request))))
 
     async def _count(self, request: requests.CountRunsRequest) -> RunCount:
         wanted = ListRequest(request.query, keys=request.keys)
-        return await self._search(lambda search: search.count(wanted))
+        return await self.ask_store(lambda search: search.count(wanted))
 
-    async def _search(self, ask: Callable[[SearchService], Coroutine[Any, Any, T]]) -> T:
+    async def ask_store(self, ask: Callable[[SearchService], Coroutine[Any, Any, T]]) -> T:
+        """Ask the run store in a task, which ends if the engine stops or loses its role."""
         # Confirm first: afterwards the engine knows all that its node had decided (FR-2).
         await self.confirmed()
-        self._check_usable()
+        self.check_usable()
         assert self.search is not None, "an engine without a run store lists nothing"
-        future: asyncio.Future[T] = self._loop.create_future()
+        future: asyncio.Future[T] = self.loop.create_future()
 
         def take(answer: asyncio.Task[T]) -> None:
             error = None if answer.cancelled() else answer.exception()
@@ -1010,12 +1025,12 @@ class LocalDispatcher:
             else:
                 future.set_exception(error)
 
-        task = self._loop.create_task(ask(self.search))
+        task = self.loop.create_task(ask(self.search))
         task.add_done_callback(take)
         try:
             return await self.wait_for(future)
         except Exception:
-            self._check_usable()  # The store may be closed because another replica leads.
+            self.check_usable()  # The store may be closed because another replica leads.
             raise
         finally:
             task.cancel()
@@ -1030,7 +1045,7 @@ class LocalDispatcher:
 
     async def _result(self, request: requests.ResultRequest) -> tuple[int, Closed]:
         """Wait for the end of a run, or of the last of those that continue it (CN-4)."""
-        self._check_usable()
+        self.check_usable()
         if request.is_next:
             ending = self._result_of_next(request.workflow_id, request.ordinal)
             if request.timeout_s is None:
@@ -1051,17 +1066,17 @@ class LocalDispatcher:
             key = found.workflow_id, found.ordinal
             if found.closed_status is None:
                 del found  # A waiter must not keep a run in memory (PK-5).
-                future: asyncio.Future[RunState] = self._loop.create_future()
-                take = MethodType(self._bound_answer, future)  # One object; `partial` makes four.
+                future: asyncio.Future[RunState] = self.loop.create_future()
+                take = MethodType(self.bound_answer, future)  # One object; `partial` makes four.
                 table.awaited.setdefault(key, []).append(take)
-                self._waiters.add(future)
+                self.waiters.add(future)
                 try:
                     found = await future
                 except BaseException:
                     table.stop_waiting(key, take)
                     raise
                 finally:
-                    self._waiters.discard(future)
+                    self.waiters.discard(future)
             elif isinstance(found, RunState):
                 await self.committed(found.last_ticket)
             may_be_reset = found.closed_status is _TERMINATED and not request.is_exact
@@ -1072,10 +1087,10 @@ class LocalDispatcher:
                 raise not_found(table, *key)
             if following.ordinal == found.ordinal:
                 break
-            self._check_usable()  # A call between two waits misses a stop or a failover.
+            self.check_usable()  # A call between two waits misses a stop or a failover.
             found, following = following, None
         if found.closed_status is _FAILED:
-            self._unobserved.observe(f"{found.workflow_id}/{found.ordinal}")
+            self.unobserved.observe(f"{found.workflow_id}/{found.ordinal}")
         closed = found.closed()
         if self.core.encryption.encrypts:
             check_readable(found, [closed])

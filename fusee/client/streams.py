@@ -15,6 +15,8 @@ from fusee.engine.streams.read import MissingRun, find_latest, find_page, open_p
 from fusee.record.encryption.turns import NO_KEYS
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from fusee.api.requests import ReadItemsRequest
     from fusee.base.errors import FuseeError
     from fusee.base.ids import Ticket
@@ -29,9 +31,7 @@ class Dispatcher(Protocol):
     """What this module needs of a `LocalDispatcher`."""
 
     core: Core
-
-    def check_usable(self) -> None:
-        """See `LocalDispatcher.check_usable`."""
+    check_usable: Callable[[], None]
 
     def answer(self, future: asyncio.Future[Any], value: object) -> None:
         """See `LocalDispatcher.answer`."""

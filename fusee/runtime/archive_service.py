@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from fusee.api.requests import BackupRequest
 from fusee.archive.archiver import ArchivePolicy, Archiver, EngineView
 from fusee.archive.buffer import BatchBuffer
 from fusee.archive.client_settings import StoreAddress
@@ -25,6 +26,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.api.archive_report import ArchiveReport
+    from fusee.client.local import Handler
     from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
     from fusee.runtime.backends.interface import Backend, Controller
@@ -126,7 +128,7 @@ class ArchiveService(Service):
         )
         self._publish_view()
         self._archiver.start()
-        self._controller.local.report_archive = self._report
+        self._controller.local.wrap(self._report, BackupRequest)
         self._timer = self._loop.call_later(TIMER_S, self._on_timer)
 
     def tick(self) -> None:
@@ -282,11 +284,12 @@ class ArchiveService(Service):
             self._behind_us = view.now_us
         return max(0.0, (view.now_us - self._behind_us) / 1e6)
 
-    def _report(self, report: ArchiveReport, base_since_us: int) -> ArchiveReport:
+    async def _report(self, answer: Handler, request: BackupRequest) -> ArchiveReport:
         """Complete the answer to a `BackupRequest`, and ask for a base if it wants one."""
+        report: ArchiveReport = await answer(request)
         self._update()
         archiver = self._archiver
-        if base_since_us:
+        if base_since_us := request.base_since_us:
             archiver.request_base(min(base_since_us, self.view.now_us), report.committed_op)
         head, upload, (error, error_us) = archiver.head, archiver.upload, archiver.error
         report = replace(

@@ -70,7 +70,8 @@ class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
         confirm: Callable[[Callable[[bool], object]], None] | None = None,
     ) -> LocalDispatcher:
         """Return a dispatcher for this engine's core; `LocalDispatcher` explains the arguments."""
-        dispatcher = LocalDispatcher(
+        own, remote = self.registry.versions, self.remote_versions.versions
+        return LocalDispatcher(
             self.core,
             self.loop,
             check_usable,
@@ -79,7 +80,6 @@ class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
             self.environment.entropy,
             confirm,
             python=self.environment.python,
+            versions_of=lambda workflow: [*own(workflow), *remote(workflow)],
+            step_lease_s=seconds(self.config.web.step_lease),
         )
-        dispatcher.versions_of = self.registry.versions
-        dispatcher.step_lease_s = seconds(self.config.web.step_lease)
-        return dispatcher

@@ -60,11 +60,11 @@ class WorkerController:
         self._generation = fork.generation
         self.local = local = parts.create_dispatcher(self._check_usable, link.confirm)
         handlers = WorkerHandlers(local, parts.registry, parts.loop)
-        handlers.register(parts.remote_versions)
+        handlers.register()
         with_runs = handlers.with_runs
         router_class = WorkerRouter if hello.takes_shards else ClientRouter
         self.router = router = router_class(local, link, parts.loop, self._check_usable)
-        local.router = router
+        local.use_router(router)
         self._detached = DetachedSteps(core, parts.runner, router.forward_outcomes, parts.loop)
         self._messages = MessageSender(
             parts.scheduler, parts.loop, router.call, with_runs, parts.node.stop

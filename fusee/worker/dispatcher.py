@@ -17,7 +17,6 @@ from fusee.client.local import NOT_OWNED
 from fusee.client.start_check import check_own_arguments
 from fusee.engine.outbox.dispatch import when_sent
 from fusee.engine.outbox.receiver import receive_all
-from fusee.engine.outbox.reopening import when_notified
 from fusee.engine.run_index import IndexMiss
 
 if TYPE_CHECKING:
@@ -25,7 +24,6 @@ if TYPE_CHECKING:
 
     from fusee.api.code_types import CodeTypes
     from fusee.api.requests import CheckedStart, Request
-    from fusee.base.remote_versions import RemoteVersions
     from fusee.client.local import Handler, LocalDispatcher
     from fusee.engine.outbox.messages import Receipt
     from fusee.sdk.registry import Registry
@@ -54,11 +52,9 @@ class WorkerHandlers:
         self._scopes: defaultdict[int, dict[asyncio.Timeout, None]] = defaultdict(dict)
         """By shard, a timeout without a deadline around each request, by which it can be ended."""
 
-    def register(self, remote: RemoteVersions) -> None:
-        """Have the dispatcher use these handlers, and accept the versions of other workers."""
-        local, own = self._local, self._registry.versions
-        local.versions_of = lambda workflow: [*own(workflow), *remote.versions(workflow)]
-        local.wait_for_parent = self._wait_for_parent
+    def register(self) -> None:
+        """Have the dispatcher use these handlers."""
+        local = self._local
         local.register(MessagesRequest, self._receive)
         local.wrap(self._delete, DeleteRequest)
         local.wrap(self._execute_as_owner)
@@ -117,10 +113,6 @@ class WorkerHandlers:
             request = replace(request, ordinal=run.ordinal)
             await self._local.wait(partial(when_sent, self._core, run))
         return await delete(request)
-
-    async def _wait_for_parent(self, workflow_id: str) -> None:
-        """Answer the retry or reset of a child once its parent has linked it again (CH-7)."""
-        await self._local.wait(partial(when_notified, self._core, workflow_id))
 
     async def _code_types(self, request: CodeTypesRequest) -> CodeTypes:
         from fusee.client.code_types import code_types  # A late import (LI-1).

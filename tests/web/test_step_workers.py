@@ -379,8 +379,8 @@ def test_the_poll_of_a_step_worker_that_has_gone_takes_no_attempt():
         local = engine._engine.runtime.local
         with socket.create_connection(("127.0.0.1", client.port)) as gone:
             gone.sendall(f"{head}\r\n\r\n{body}".encode())
-            wait_until(lambda: local._waiters)
-        wait_until(lambda: not local._waiters)
+            wait_until(lambda: local.waiters)
+        wait_until(lambda: not local.waiters)
 
         with working(client.port):
             assert engine.start(doubling, "a", 1).result() == [0]

@@ -115,8 +115,7 @@ class RunStoreService(Service):
     def feed(self, stored: OpenedStore, link: StoreLink) -> None:
         """Begin to feed a store, and answer lists and counts from it."""
         self.feeder = StoreFeeder(self._parts, stored, link)
-        self._local.search = self.feeder.search
-        self._local.group_id = stored.index.state.group_id
+        self._local.use_store(self.feeder.search, stored.index.state.group_id)
 
     def tick(self) -> None:
         self.feeder.tick()

@@ -210,9 +210,17 @@ async def test_a_list_whose_store_was_closed_since_another_replica_leads_is_aske
     loop: Any = asyncio.get_running_loop()
     async with Engine.open(":memory:", workflows=[sized]) as engine:
         client = LocalDispatcher(
-            engine.runtime.core, loop, check_leads, print, print, os.urandom, python="3"
+            engine.runtime.core,
+            loop,
+            check_leads,
+            print,
+            print,
+            os.urandom,
+            python="3",
+            versions_of=lambda workflow: (),
+            step_lease_s=1,
         )
-        client.search = cast("Any", Closed())
+        client.use_store(cast("Any", Closed()), b"")
         with pytest.raises(NotPrimary):
             await client.call(ListRunsRequest())
 
