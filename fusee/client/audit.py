@@ -6,7 +6,7 @@ decrypts the reasons itself. A damaged trail is logged, and fails no call.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ParamSpec, Protocol, TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -21,50 +21,31 @@ from fusee.engine.audit_trail import subject_of
 from fusee.record.kinds import Actor
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Mapping, Sequence
+    from collections.abc import Awaitable, Mapping, Sequence
 
     from fusee.api.requests import (
-        Caller,
         ChangeLimitRequest,
         ChangeQueueRequest,
         DeleteRequest,
         UpdateRequest,
     )
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.permits import LimitInfo
     from fusee.engine.reports.control_info import ControlEvent
     from fusee.engine.reports.list_types import QueueInfo
     from fusee.record.kinds import AuditEntry, AuditKind
 
-T = TypeVar("T")
-P = ParamSpec("P")
 Info = TypeVar("Info", "LimitInfo", "QueueInfo")
 
 LOGGER = logger("fusee")
 _decode_object = msgspec.json.Decoder(dict[str, msgspec.Raw] | None).decode
 
 
-class Dispatcher(Protocol):
-    """What this module needs of a `LocalDispatcher`."""
-
-    core: Core
-    router: Caller | None
-    check_usable: Callable[[], None]
-
-    def guarded(self, call: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
-        """See `LocalDispatcher.guarded`."""
-        ...
-
-    async def committed(self, ticket: Ticket) -> None:
-        """See `LocalDispatcher.committed`."""
-
-
 # ---------------------------------------------------------------- writing
 
 
 async def record(
-    local: Dispatcher,
+    local: LocalDispatcher,
     kind: AuditKind,
     name: str,
     action: str,
@@ -87,7 +68,7 @@ async def record(
         await local.router.call(AppendAuditRequest(kind, entry))
 
 
-def append(local: Dispatcher, kind: AuditKind, entry: AuditEntry) -> None:
+def append(local: LocalDispatcher, kind: AuditKind, entry: AuditEntry) -> None:
     """Append an entry to the log of this engine or server."""
     try:
         local.guarded(audit_trail.append_entry, local.core, kind, entry)
@@ -112,7 +93,7 @@ def _period_text(per_us: int) -> str:
 # ---------------------------------------------------------------- reading
 
 
-async def read(local: Dispatcher, request: ReadAuditRequest) -> list[list[AuditEntry]]:
+async def read(local: LocalDispatcher, request: ReadAuditRequest) -> list[list[AuditEntry]]:
     """Return the entries of each subject, once they are committed."""
     if local.router is not None:
         return await local.router.call(request)
@@ -129,7 +110,7 @@ async def read(local: Dispatcher, request: ReadAuditRequest) -> list[list[AuditE
 
 
 async def _events(
-    local: Dispatcher, kind: AuditKind, names: Sequence[str], *, hides_data: bool
+    local: LocalDispatcher, kind: AuditKind, names: Sequence[str], *, hides_data: bool
 ) -> list[list[ControlEvent]]:
     if local.core.log.format_level < FormatLevel.AUDIT_TRAIL:
         return [[] for _ in names]
@@ -139,7 +120,7 @@ async def _events(
 
 
 async def with_changes(
-    local: Dispatcher, kind: AuditKind, infos: list[Info], *, hides_data: bool
+    local: LocalDispatcher, kind: AuditKind, infos: list[Info], *, hides_data: bool
 ) -> list[Info]:
     """Add to the descriptions of limits or queues who has changed them."""
     events = await _events(local, kind, [info.name for info in infos], hides_data=hides_data)
@@ -147,7 +128,7 @@ async def with_changes(
 
 
 async def with_deletion(
-    local: Dispatcher, workflow_id: str, error: RunNotFound, *, hides_data: bool
+    local: LocalDispatcher, workflow_id: str, error: RunNotFound, *, hides_data: bool
 ) -> RunNotFound:
     """Add to the error about a run that is gone who has deleted it."""
     run = f"{workflow_id}/{error.gone}"
@@ -155,7 +136,7 @@ async def with_deletion(
     return audit_trail.with_deletion(error, run, events)
 
 
-async def describe_schedule(local: Dispatcher, name: str, query: Awaitable[bytes]) -> bytes:
+async def describe_schedule(local: LocalDispatcher, name: str, query: Awaitable[bytes]) -> bytes:
     """Add to a schedule's own description who has changed it, or raise who has deleted it."""
     try:
         answer = await query

@@ -7,48 +7,19 @@ from __future__ import annotations
 
 import asyncio
 from functools import partial
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING
 
 from fusee.base.errors import Overloaded
 from fusee.base.limits import WAITING_CALLS_MAX
+from fusee.client.handlers.reads import missing_run
 from fusee.engine.streams.read import MissingRun, find_latest, find_page, open_page
 from fusee.record.encryption.turns import NO_KEYS
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from fusee.api.requests import ReadItemsRequest
-    from fusee.base.errors import FuseeError
-    from fusee.base.ids import Ticket
-    from fusee.engine.core import Core
+    from fusee.client.local import LocalDispatcher
     from fusee.engine.reports.page_types import ItemPage
     from fusee.engine.run_table import RunTable
-
-T = TypeVar("T")
-
-
-class Dispatcher(Protocol):
-    """What this module needs of a `LocalDispatcher`."""
-
-    core: Core
-    check_usable: Callable[[], None]
-
-    def answer(self, future: asyncio.Future[Any], value: object) -> None:
-        """See `LocalDispatcher.answer`."""
-
-    async def wait_for(self, future: asyncio.Future[T]) -> T:
-        """See `LocalDispatcher.wait_for`."""
-        ...
-
-    async def committed(self, ticket: Ticket) -> None:
-        """See `LocalDispatcher.committed`."""
-
-    async def confirmed(self) -> None:
-        """See `LocalDispatcher.confirmed`."""
-
-    async def not_found(self, workflow_id: str, ordinal: int | None) -> FuseeError:
-        """See `LocalDispatcher.not_found`."""
-        ...
 
 
 def find_items(table: RunTable, request: ReadItemsRequest) -> ItemPage:
@@ -69,7 +40,7 @@ def opened(page: ItemPage, table: RunTable, request: ReadItemsRequest) -> ItemPa
     return open_page(page, request.workflow_id, request.stream, codec)
 
 
-async def read_items(local: Dispatcher, request: ReadItemsRequest) -> ItemPage:
+async def read_items(local: LocalDispatcher, request: ReadItemsRequest) -> ItemPage:
     """Execute a `ReadItemsRequest`."""
     core, loop = local.core, asyncio.get_running_loop()
     may_wait = request.wait_ms != 0
@@ -81,7 +52,7 @@ async def read_items(local: Dispatcher, request: ReadItemsRequest) -> ItemPage:
         try:
             page = find_items(core.table, request)
         except MissingRun as missing:
-            raise await local.not_found(request.workflow_id, missing.ordinal) from None
+            raise await missing_run(local, request.workflow_id, missing.ordinal) from None
         except ValueError:
             await local.confirmed()  # A later primary may have given the offset out.
             raise
@@ -104,7 +75,7 @@ async def read_items(local: Dispatcher, request: ReadItemsRequest) -> ItemPage:
     return opened(page, core.table, request)
 
 
-async def _wait(local: Dispatcher, request: ReadItemsRequest, until_s: float | None) -> bool:
+async def _wait(local: LocalDispatcher, request: ReadItemsRequest, until_s: float | None) -> bool:
     """Wait for the stream's next entry or the run's end. Return False if the time is over first."""
     tail, loop = local.core.table.open_tail(), asyncio.get_running_loop()
     if tail.waiter_count >= WAITING_CALLS_MAX:

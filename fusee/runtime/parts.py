@@ -12,6 +12,7 @@ import msgspec
 
 from fusee.base.durations import seconds
 from fusee.base.logging import logger
+from fusee.client.handlers import HANDLERS
 from fusee.client.local import LocalDispatcher
 
 if TYPE_CHECKING:
@@ -79,6 +80,7 @@ class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
             self.node.stop,
             self.environment.entropy,
             confirm,
+            handlers=HANDLERS,
             python=self.environment.python,
             versions_of=lambda workflow: [*own(workflow), *remote(workflow)],
             step_lease_s=seconds(self.config.web.step_lease),

@@ -1,8 +1,8 @@
 DESCRIPTION = "A start is acknowledged when it is appended."
-MODULE = "fusee.client.local"
+MODULE = "fusee.client.handlers.messages"
 FRAGMENT = """\
-        if request.is_acknowledged:
-            await self.committed(admitted.ticket)
+    if request.is_acknowledged:
+        await local.committed(admitted.ticket)
 """
 INSTEAD = ""
 LEVEL = "full"

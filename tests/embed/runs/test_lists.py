@@ -15,6 +15,7 @@ import pytest
 from fusee import BadQuery, Context, Engine, EngineStopped, RunStatus, SearchKey, workflow
 from fusee.api.requests import JournalPageRequest, ListRunsRequest
 from fusee.base.errors import NotPrimary
+from fusee.client.handlers import HANDLERS
 from fusee.client.local import LocalDispatcher
 from tests.support.aio import in_loop
 
@@ -216,6 +217,7 @@ async def test_a_list_whose_store_was_closed_since_another_replica_leads_is_aske
             print,
             print,
             os.urandom,
+            handlers=HANDLERS,
             python="3",
             versions_of=lambda workflow: (),
             step_lease_s=1,

@@ -1,0 +1,177 @@
+"""Cancel, terminate, pause, resume, delete, reset and retry runs."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from msgspec.structs import replace
+
+from fusee.api import requests
+from fusee.base.ids import Ticket
+from fusee.client.actor import log_action
+from fusee.client.handlers.reads import REPLAY_POLL_S, REPLAY_POLLS_MAX, read_run, ticket_of
+from fusee.engine.command_types import ControlResult
+from fusee.engine.commands import delete
+from fusee.engine.commands.control import control
+from fusee.engine.lifecycle import is_loading
+from fusee.engine.outbox.reopening import when_notified
+from fusee.engine.reset_types import ResetResult, StoredTurns
+from fusee.engine.run_state import RunState
+from fusee.record.kinds import Status
+
+if TYPE_CHECKING:
+    from fusee.client.local import LocalDispatcher
+    from fusee.engine.command_types import Deleted
+
+AnyReset = requests.ResetRequest | requests.ForkRequest
+
+
+async def control_run(local: LocalDispatcher, request: requests.ControlRequest) -> ControlResult:
+    """Cancel, terminate, pause or resume a run."""
+    # It does not wait for room: stopping a run may be what relieves the log.
+    local.check_usable()
+    result, ticket = await local.call_or_refuse(
+        control,
+        local.core,
+        request.workflow_id,
+        request.ordinal,
+        request.action,
+        request.reason,
+        request.id_or_new(local.entropy),
+        is_retry=request.is_retry and request.request_id is not None,
+        by=local.actor_of(request.by, "").by,
+    )
+    await local.committed(ticket)
+    if not result.has_changed:
+        await local.confirmed()
+    return result
+
+
+async def delete_run(local: LocalDispatcher, request: requests.DeleteRequest) -> Deleted:
+    """Delete a run that has ended, and record who has deleted it."""
+    from fusee.client import audit  # A late import (LI-1).
+
+    core, workflow_id, ordinal = local.core, request.workflow_id, request.ordinal
+    await local.admit()
+    if found := await local.call_or_refuse(delete.find_deletable, core, workflow_id, ordinal):
+        # The entry comes first, so no run is deleted without one.
+        await audit.record(local, "run", f"{workflow_id}/{found}", "delete", request)
+        local.check_usable()
+        ordinal = found
+    deleted, ticket = await local.call_or_refuse(delete.delete, core, workflow_id, ordinal)
+    await local.committed(ticket)
+    if deleted.was_there:
+        run = f"{workflow_id}/{deleted.ordinal}"
+        log_action(f"deleted run {run!r}", request.by, request.reason)
+    else:
+        await local.confirmed()
+    return deleted
+
+
+async def reset_run(local: LocalDispatcher, request: requests.ResetRequest) -> ResetResult:
+    """Start the next run of an ID from a position of this one."""
+    from fusee.engine.commands.reset import reset  # A late import (LI-1).
+
+    await local.admit()
+    result, ticket = await local.call_or_refuse(
+        reset,
+        local.core,
+        request.workflow_id,
+        request.ordinal,
+        request.id_or_new(local.entropy),
+        **_reset_options(local, request),
+    )
+    return await _answer_reset(local, request, result, ticket)
+
+
+async def fork_run(local: LocalDispatcher, request: requests.ForkRequest) -> ResetResult:
+    """Reset a run to a new ID, unless an earlier attempt of the request has done so."""
+    from fusee.engine.commands import fork  # A late import (LI-1).
+
+    core, workflow_id, unique = local.core, request.workflow_id, request.id_or_new(local.entropy)
+    await local.admit()
+    found = await local.call_or_refuse(fork.find_fork, core, workflow_id, unique)
+    if found is None:
+        address = request.source_id, request.source_ordinal
+        source = fork.source_of(core, *address, await _all_turns(local, *address))
+        await local.admit()
+        found = await local.call_or_refuse(
+            fork.fork, core, workflow_id, source, unique, **_reset_options(local, request)
+        )
+    return await _answer_reset(local, request, *found)
+
+
+def _reset_options(local: LocalDispatcher, request: AnyReset) -> dict[str, Any]:
+    return {
+        "to": request.to,
+        "reapply": request.reapply,
+        "version": request.version,
+        "versions_of": local.versions_of,
+        "confirmed_to": request.confirmed_to,
+        "is_dry_run": request.is_dry_run,
+        "actor": local.actor_of(request.by, request.reason),
+    }
+
+
+async def _answer_reset(
+    local: LocalDispatcher, request: AnyReset, result: ResetResult, ticket: Ticket
+) -> ResetResult:
+    await local.committed(ticket)
+    if request.is_dry_run:
+        await local.confirmed()
+        return result
+    return await _with_state(local, request.workflow_id, result)
+
+
+async def _all_turns(local: LocalDispatcher, workflow_id: str, ordinal: int) -> StoredTurns:
+    """Fetch the committed turns of a run, which may belong to another worker."""
+    caller = local.router or local
+    turns: list[bytes] = []
+    while True:
+        page = await caller.call(requests.StoredTurnsRequest(workflow_id, ordinal, len(turns)))
+        turns += page.turns
+        if len(turns) >= page.count:
+            return replace(page, turns=turns)
+
+
+async def stored_turns(local: LocalDispatcher, request: requests.StoredTurnsRequest) -> StoredTurns:
+    """Return one page of the turns that a fork copies."""
+    from fusee.engine.commands.fork import turns_of  # A late import (LI-1).
+
+    read = partial(turns_of, first=request.first)
+    return await read_run(local, request.workflow_id, request.ordinal, read)
+
+
+async def retry_run(local: LocalDispatcher, request: requests.RetryRequest) -> ResetResult:
+    """Continue a failed or held run."""
+    from fusee.engine.commands.reset import retry  # A late import (LI-1).
+
+    workflow_id, ordinal, member = request.workflow_id, request.ordinal, request.member
+    await local.admit()
+    unique, actor = request.id_or_new(local.entropy), local.actor_of(request.by, request.reason)
+    result, ticket = await local.call_or_refuse(
+        retry, local.core, workflow_id, ordinal, member, unique, actor
+    )
+    await local.committed(ticket)
+    return await _with_state(local, workflow_id, result)
+
+
+async def _with_state(local: LocalDispatcher, workflow_id: str, result: ResetResult) -> ResetResult:
+    """Add to the result of a reset or a retry whether its run is held or has failed at once."""
+    if local.core.remote is not None:  # Wait until the parent has linked the run again (CH-7).
+        await local.wait(partial(when_notified, local.core, workflow_id))
+    for _ in range(REPLAY_POLLS_MAX):
+        run = local.core.table.find(workflow_id, result.ordinal)
+        if not isinstance(run, RunState) or not (is_loading(run) or run.queued):
+            break
+        await asyncio.sleep(REPLAY_POLL_S)
+    local.check_usable()
+    run = local.core.table.find(workflow_id, result.ordinal)
+    if run is not None:
+        held = run.held.reason if isinstance(run, RunState) and run.held else None
+        result = replace(result, held=held, has_failed=run.closed_status is Status.FAILED)
+        await local.committed(ticket_of(run))
+    await local.confirmed()
+    return result

@@ -1,0 +1,225 @@
+"""Describe, list and count runs, and wait for their results."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from functools import partial
+from types import MethodType
+from typing import TYPE_CHECKING, TypeVar
+
+from msgspec.structs import astuple
+
+from fusee.api import requests
+from fusee.base.errors import FuseeError
+from fusee.base.ids import Ticket
+from fusee.client.results import within
+from fusee.engine.encryption import check_readable, without_data
+from fusee.engine.lookup import not_found
+from fusee.engine.reports import describe
+from fusee.engine.reports.list_types import ListRequest
+from fusee.engine.run_state import FinishedRun, RunState
+from fusee.record.kinds import Closed, Status
+
+if TYPE_CHECKING:
+    from fusee.client.local import LocalDispatcher
+    from fusee.engine.reports.list_types import RunCount, RunPage
+    from fusee.engine.reports.page_types import JournalPage, Overview, StatusCounts
+
+T = TypeVar("T")
+
+REPLAY_POLLS_MAX, REPLAY_POLL_S = 200, 0.005
+"""The answer to a reset or a retry waits this long for the replay, to report a hold."""
+_CONTINUED, _FAILED, _TERMINATED = Status.CONTINUED, Status.FAILED, Status.TERMINATED
+
+
+async def missing_run(
+    local: LocalDispatcher, workflow_id: str, ordinal: int | None, *, hides_data: bool = True
+) -> FuseeError:
+    """Return the error for a run that is not there, once that fact is durable."""
+    error = not_found(local.core.table, workflow_id, ordinal)
+    await local.committed(local.core.log.appended)
+    if error.gone:
+        from fusee.client.audit import with_deletion  # A late import (LI-1).
+
+        error = await with_deletion(local, workflow_id, error, hides_data=hides_data)
+    await local.confirmed()
+    return error
+
+
+async def read_run(
+    local: LocalDispatcher,
+    workflow_id: str,
+    ordinal: int | None,
+    read: Callable[[RunState | FinishedRun], T],
+    *,
+    hides_data: bool = True,
+) -> T:
+    """Return what `read` finds in a run, once that is committed and confirmed."""
+    local.check_usable()
+    found = local.core.table.find(workflow_id, ordinal)
+    if found is None:
+        raise await missing_run(local, workflow_id, ordinal, hides_data=hides_data)
+    value = read(found)
+    await local.committed(ticket_of(found))
+    await local.confirmed()
+    return value
+
+
+def ticket_of(found: RunState | FinishedRun) -> Ticket:
+    """Return the ticket that an answer about a run must wait for."""
+    return Ticket(0) if isinstance(found, FinishedRun) else found.last_ticket
+
+
+async def newest(local: LocalDispatcher, request: requests.NewestRequest) -> int:
+    """Return the ordinal of the newest run of an ID."""
+    return await read_run(local, request.workflow_id, None, lambda found: found.ordinal)
+
+
+async def show(
+    local: LocalDispatcher, request: requests.ShowRequest
+) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
+    """Describe a run, and list its operations if the caller wants them."""
+
+    def read(
+        found: RunState | FinishedRun,
+    ) -> tuple[describe.RunInfo, list[describe.JournalEntry]]:
+        if request.hides_data:
+            found = without_data(found)
+        info = describe.describe(found, local.core.journal_limits, local.core.table)
+        if not request.with_journal:
+            return info, []
+        return info, describe.journal(found, full_inputs=request.full_inputs)
+
+    if request.signal_id is not None and (brief := await _signal_state(local, request)):
+        return brief, []
+    info, entries = await read_run(
+        local, request.workflow_id, request.ordinal, read, hides_data=request.hides_data
+    )
+    if info.later_runs:
+        await local.committed(local.core.log.appended)
+    return info, entries
+
+
+async def _signal_state(
+    local: LocalDispatcher, request: requests.ShowRequest
+) -> describe.RunInfo | None:
+    """Describe what has become of a signal, once the run's code has had its turn."""
+    from fusee.engine.reports import unread_signal  # A late import (LI-1).
+
+    workflow_id, signal_id = request.workflow_id, request.signal_id or ""
+    for _ in range(REPLAY_POLLS_MAX):
+        if not unread_signal.is_undecided(local.core.table.remembered(workflow_id), signal_id):
+            break
+        await asyncio.sleep(REPLAY_POLL_S)
+    read = partial(
+        unread_signal.describe_signal, signal_id=signal_id, hides_data=request.hides_data
+    )
+    return await read_run(local, workflow_id, request.ordinal, read)
+
+
+async def journal_page(local: LocalDispatcher, request: requests.JournalPageRequest) -> JournalPage:
+    """Describe a run with one page of its operations. Indexing a long journal yields the loop."""
+    workflow_id, ordinal, first, limit, hides_data = astuple(request)
+    core, journals = local.core, local.open_journals()
+    while True:
+        local.check_usable()
+        run = journals.find(core.table, workflow_id, ordinal, hides_data=hides_data)
+        if run is None:
+            raise await missing_run(local, workflow_id, ordinal, hides_data=hides_data)
+        if journals.advance(run, hides_data=hides_data):
+            break
+        await asyncio.sleep(0)
+    limits, now_us = core.journal_limits, core.log.now_us()
+    page = journals.page(core.table, run, first, limit, limits, now_us, hides_data=hides_data)
+    await local.committed(core.log.appended if page.info.later_runs else run.last_ticket)
+    await local.confirmed()
+    return page
+
+
+async def list_runs(local: LocalDispatcher, request: requests.ListRunsRequest) -> RunPage:
+    """Return one page of a list of runs."""
+    return await local.ask_store(lambda search: search.find(ListRequest(*astuple(request))))
+
+
+async def count_runs(local: LocalDispatcher, request: requests.CountRunsRequest) -> RunCount:
+    """Count the runs of a query."""
+    wanted = ListRequest(request.query, keys=request.keys)
+    return await local.ask_store(lambda search: search.count(wanted))
+
+
+async def status_counts(
+    local: LocalDispatcher, request: requests.StatusCountsRequest
+) -> StatusCounts:
+    """Count the runs of a query by status, state and hold."""
+    return await local.ask_store(lambda search: search.count_statuses(*astuple(request)))
+
+
+async def overview(local: LocalDispatcher, request: requests.OverviewRequest) -> Overview:
+    """Return the open problems and the activity of workflows."""
+    return await local.ask_store(lambda search: search.overview(*astuple(request)))
+
+
+async def result(local: LocalDispatcher, request: requests.ResultRequest) -> tuple[int, Closed]:
+    """Wait for the end of a run, or of the last of those that continue it (CN-4)."""
+    local.check_usable()
+    if request.is_next:
+        ending = _result_of_next(local, request.workflow_id, request.ordinal)
+        if request.timeout_s is None:
+            return await ending
+        return await within(ending, request.timeout_s, request.workflow_id)
+    table, workflow_id, asked = local.core.table, request.workflow_id, request.ordinal
+    found = table.find(workflow_id, asked) or table.follow(workflow_id, asked)
+    if found and found.closed_status not in (None, _CONTINUED) and not request.is_exact:
+        found = table.follow(workflow_id, found.ordinal)  # It may have been reset.
+    if found is None:
+        raise await missing_run(local, workflow_id, asked, hides_data=False)
+    ordinal = asked or found.ordinal
+    if request.timeout_s is not None:
+        del found
+        unlimited = result(local, requests.ResultRequest(workflow_id, ordinal))
+        return await within(unlimited, request.timeout_s, workflow_id)
+    while True:
+        key = found.workflow_id, found.ordinal
+        if found.closed_status is None:
+            del found  # A waiter must not keep a run in memory (PK-5).
+            future: asyncio.Future[RunState] = local.loop.create_future()
+            take = MethodType(local.bound_answer, future)  # One object; `partial` makes four.
+            table.awaited.setdefault(key, []).append(take)
+            local.waiters.add(future)
+            try:
+                found = await future
+            except BaseException:
+                table.stop_waiting(key, take)
+                raise
+            finally:
+                local.waiters.discard(future)
+        elif isinstance(found, RunState):
+            await local.committed(found.last_ticket)
+        may_be_reset = found.closed_status is _TERMINATED and not request.is_exact
+        if found.closed_status is not _CONTINUED and not may_be_reset:
+            break
+        following = table.follow(*key)
+        if following is None:  # It was deleted while the waiters were being woken.
+            raise not_found(table, *key)
+        if following.ordinal == found.ordinal:
+            break
+        local.check_usable()  # A call between two waits misses a stop or a failover.
+        found, following = following, None
+    if found.closed_status is _FAILED:
+        local.unobserved.observe(f"{found.workflow_id}/{found.ordinal}")
+    closed = found.closed()
+    if local.core.encryption.encrypts:
+        check_readable(found, [closed])
+    return ordinal, closed
+
+
+async def _result_of_next(
+    local: LocalDispatcher, workflow_id: str, ordinal: int | None
+) -> tuple[int, Closed]:
+    """Wait for the end of a chain, and then for that of the chain which follows it (QU-10)."""
+    await result(local, requests.ResultRequest(workflow_id, ordinal))
+    last = local.core.table.follow(workflow_id, ordinal)
+    if last is None:
+        raise await missing_run(local, workflow_id, ordinal)
+    return await result(local, requests.ResultRequest(workflow_id, last.ordinal + 1))

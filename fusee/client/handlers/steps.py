@@ -1,0 +1,92 @@
+"""Serve completions, remote steps, transactional steps and the steps of an earlier primary."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from fusee.api import requests
+from fusee.engine.commands import complete
+from fusee.engine.commands import query as query_command
+from fusee.record.kinds import Outcome
+
+if TYPE_CHECKING:
+    from fusee.client.local import LocalDispatcher
+
+
+async def finish_completion(local: LocalDispatcher, request: requests.CompleteRequest) -> None:
+    """Record the outcome of a completion, after its run's code has checked a value (CP-4)."""
+    core, token, payload = local.core, request.token, request.payload
+    await local.admit()
+    if not request.is_failure and await local.call_or_refuse(complete.is_open, core, token):
+        name = f"{complete.CHECK_QUERY}{token.position}"
+        ask = partial(query_command.query, core, token.workflow_id, token.ordinal, name, payload)
+        answer = await local.wait(ask)
+        await local.admit()
+        # If the operation has ended meanwhile, the caller gets that refusal instead.
+        is_refused = isinstance(answer, BaseException)
+        if is_refused and await local.call_or_refuse(complete.is_open, core, token):
+            await local.confirmed()
+            raise answer
+    outcome = Outcome.FAILURE if request.is_failure else Outcome.VALUE
+    ticket = await local.call_or_refuse(complete.complete, core, token, outcome, payload)
+    await local.committed(ticket)
+
+
+async def check_token(local: LocalDispatcher, request: requests.CheckTokenRequest) -> None:
+    """Refuse a completion token that no run has issued."""
+    await local.admit()
+    await local.call_or_refuse(complete.is_open, local.core, request.token)
+
+
+async def heartbeat(local: LocalDispatcher, request: requests.HeartbeatRequest) -> None:
+    """Note that the holder of a completion token is alive."""
+    token, details = request.token, request.details
+    await local.admit()
+    ticket = await local.call_or_refuse(complete.heartbeat, local.core, token, details)
+    await local.committed(ticket)
+    await local.confirmed()  # Most heartbeats append nothing.
+
+
+async def call_broker(local: LocalDispatcher, request: requests.Request[Any]) -> Any:
+    """Pass a request about remote steps to the broker."""
+    local.check_usable()
+    if local.broker is None:
+        request.check_level(local.format_level)
+    return await (local.broker or local.open_broker()).call(request)
+
+
+async def get_namespace(local: LocalDispatcher, request: requests.NamespaceRequest) -> str:
+    """Return the namespace of transactional steps. The first request records it (DB-1)."""
+    from fusee.engine.commands import namespace  # Most applications never ask.
+
+    request.check_level(local.format_level)
+    await local.admit()
+    local.guarded(namespace.record_namespace, local.core, local.group_id)
+    await local.committed(local.core.log.appended)
+    return namespace.read_namespace(local.core.table)
+
+
+async def keys_in_use(local: LocalDispatcher, request: requests.KeysInUseRequest) -> list[bool]:
+    """Say for each run whether a step may still get one of its idempotency keys."""
+    from fusee.engine.commands.namespace import are_keys_in_use
+
+    local.check_usable()
+    answers = [are_keys_in_use(local.core.table, *run) for run in request.runs]
+    await local.committed(local.core.log.appended)
+    await local.confirmed()
+    return answers
+
+
+async def accept_outcomes(local: LocalDispatcher, request: requests.OutcomesRequest) -> None:
+    """Record the step outcomes of an earlier primary, for the steps that are still pending.
+
+    Returns once they are durable, so that the sender may forget them.
+    """
+    # Imported here because a standalone engine has no earlier primary.
+    from fusee.engine.outcome_transfer import accept
+
+    await local.admit()
+    local.guarded(accept, local.core, request.outcomes)
+    await local.committed(local.core.log.appended)
+    await local.confirmed()  # A primary that is itself deposed may not know these steps.
