@@ -654,13 +654,7 @@ class BackupRequest(Request[ArchiveReport], frozen=True, tag="backup"):
 class EndRestorePauseRequest(Request[bool], frozen=True, tag="end-restore-pause"):
     """Let a restored engine run. The result says whether it was paused."""
 
-    traits = Traits(
-        changes=True,
-        level=FormatLevel.BACKUP_CALLS,
-        user_data="none",
-        executor="server",
-        feature="this command",
-    )
+    traits = BackupRequest.traits
 
     @property
     def identity(self) -> str:
@@ -707,13 +701,7 @@ class HeartbeatRequest(Request[None], frozen=True, tag="heartbeat"):
     token: Token
     details: Annotated[bytes, Meta(max_length=HEARTBEAT_DETAILS_BYTES_MAX)] = b""
 
-    traits = Traits(
-        changes=True,
-        level=FormatLevel.COMPLETIONS,
-        user_data="sent",
-        executor="owner",
-        feature="a heartbeat",
-    )
+    traits = replace(CompleteRequest.traits, feature="a heartbeat")
 
     @property
     def identity(self) -> str:
@@ -797,13 +785,7 @@ class ListQueuesRequest(Request[list[QueueInfo]], frozen=True, tag="queues"):
     skips_store: bool = False
     """Leave out `paused` and `control_events`, so that the answer needs no run store (QU-14)."""
 
-    traits = Traits(
-        changes=False,
-        level=FormatLevel.QUEUES,
-        user_data="optional",
-        executor="server",
-        feature="listing queues",
-    )
+    traits = replace(ListLimitsRequest.traits, level=FormatLevel.QUEUES, feature="listing queues")
 
 
 QueueVerb = Literal["pause", "resume", "set", "reset"]
@@ -818,12 +800,8 @@ class ChangeQueueRequest(Request[list[QueueInfo]], frozen=True, tag="change-queu
     by: By = ""
     reason: Reason = ""
 
-    traits = Traits(
-        changes=True,
-        level=FormatLevel.QUEUES,
-        user_data="none",
-        executor="server",
-        feature="changing a queue",
+    traits = replace(
+        ChangeLimitRequest.traits, level=FormatLevel.QUEUES, feature="changing a queue"
     )
 
     def __post_init__(self) -> None:
@@ -1085,14 +1063,7 @@ class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
     by: By = ""
     reason: Reason = ""
 
-    traits = Traits(
-        changes=True,
-        generated_id="request_id",
-        level=FormatLevel.RESETS,
-        user_data="sent",
-        executor="owner",
-        feature="retry()",
-    )
+    traits = replace(ResetRequest.traits, feature="retry()")
 
 
 class JournalPageRequest(Request[JournalPage], frozen=True, tag="journal-page"):
@@ -1106,13 +1077,7 @@ class JournalPageRequest(Request[JournalPage], frozen=True, tag="journal-page"):
     hides_data: bool = False
     """Leave out the encrypted data, because the caller has no key."""
 
-    traits = Traits(
-        changes=False,
-        level=FormatLevel.PAGES,
-        user_data="optional",
-        executor="owner_or_server",
-        feature="the page of a run",
-    )
+    traits = replace(ShowRequest.traits, level=FormatLevel.PAGES, feature="the page of a run")
 
 
 ITEM_WAIT_MS_MAX = 20_000
@@ -1160,13 +1125,7 @@ class StatusCountsRequest(Request[StatusCounts], frozen=True, tag="status-counts
     up_to: Annotated[int, Meta(ge=1, le=EVERY_POSITION)] | None = COUNTED_RUNS
     """Stop after this many runs, unless the query selects all runs or those of one workflow."""
 
-    traits = Traits(
-        changes=False,
-        level=FormatLevel.PAGES,
-        user_data="none",
-        executor="server",
-        feature="counting by status",
-    )
+    traits = replace(CountRunsRequest.traits, level=FormatLevel.PAGES, feature="counting by status")
 
 
 class OverviewRequest(Request[Overview], frozen=True, tag="overview"):
@@ -1176,13 +1135,7 @@ class OverviewRequest(Request[Overview], frozen=True, tag="overview"):
     first: str = ""
     """The name of the first workflow."""
 
-    traits = Traits(
-        changes=False,
-        level=FormatLevel.OVERVIEW,
-        user_data="none",
-        executor="server",
-        feature="the overview",
-    )
+    traits = replace(CountRunsRequest.traits, level=FormatLevel.OVERVIEW, feature="the overview")
 
 
 StoredBytes = Annotated[bytes, Meta(max_length=STORED_CALL_BYTES_MAX + KIB)]
