@@ -56,7 +56,6 @@ class LocalDispatcher:
         core: Core,
         loop: asyncio.AbstractEventLoop,
         check_usable: Callable[[], None],
-        warn: Callable[[str], None],
         on_bug: Callable[[BaseException], None],
         entropy: Callable[[int], bytes],
         confirm: Callable[[Callable[[bool], object]], None] | None = None,
@@ -69,7 +68,6 @@ class LocalDispatcher:
         self.core = core
         self.loop = loop
         self.check_usable = check_usable
-        self.warn = warn
         self._on_bug = on_bug
         self.entropy = entropy
         """Generates the IDs of calls that come without one."""

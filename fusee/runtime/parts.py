@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Protocol
 import msgspec
 
 from fusee.base.durations import seconds
-from fusee.base.logging import logger
 from fusee.client.handlers import HANDLERS
 from fusee.client.local import LocalDispatcher
 
@@ -38,9 +37,6 @@ if TYPE_CHECKING:
         async def answer(self, body: bytes) -> bytes:
             """Answer an encoded request that has come over the network."""
             ...
-
-
-LOGGER = logger("fusee")
 
 
 class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
@@ -76,7 +72,6 @@ class EngineParts(msgspec.Struct, frozen=True, eq=False, kw_only=True):
             self.core,
             self.loop,
             check_usable,
-            LOGGER.warning,
             self.node.stop,
             self.environment.entropy,
             confirm,

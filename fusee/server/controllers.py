@@ -54,7 +54,7 @@ class StandaloneServerController:
         self._coordinator = coordinator
         self.after_iteration = coordinator.after_iteration
         self.local = parts.create_dispatcher(parts.check_usable)
-        ServerHandlers(self.local, coordinator, parts.check_usable).register()
+        ServerHandlers(self.local, coordinator).register()
         self.router = _StandaloneRouter(self.local, parts.loop, parts.check_usable)
 
     @property
@@ -118,7 +118,7 @@ class GroupServerController(RoleController):
     ) -> None:
         self._coordinator = coordinator
         super().__init__(parts, membership)
-        ServerHandlers(self.local, coordinator, self._check_takes_calls).register()
+        ServerHandlers(self.local, coordinator).register()
 
     def _known_code(self, parts: EngineParts) -> None:
         """Only the workers have code, so they check the starts that backups forward."""

@@ -32,7 +32,7 @@ from fusee.server.session import PendingCall
 from fusee.wire.worker_messages import NO_WORKER, Answer, Retry
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Coroutine
+    from collections.abc import Coroutine
 
     from fusee.client.local import Handler, LocalDispatcher
     from fusee.engine.command_types import ControlResult
@@ -60,13 +60,10 @@ class ServerHandlers:
     They raise `NotPrimary` for a call that was lost, and the server's router then repeats it.
     """
 
-    def __init__(
-        self, local: LocalDispatcher, coordinator: Coordinator, check_usable: Callable[[], None]
-    ) -> None:
+    def __init__(self, local: LocalDispatcher, coordinator: Coordinator) -> None:
         self._local = local
         self._core = local.core
         self._coordinator = coordinator
-        self._check_usable = check_usable
         self._control_lock = asyncio.Lock()
 
     def register(self) -> None:
@@ -91,7 +88,7 @@ class ServerHandlers:
         return self._call_owner(workflow_id, request, handler)
 
     def _reign(self) -> Reign:
-        self._check_usable()
+        self._local.check_usable()
         reign = self._coordinator.reign
         if reign is None:
             raise NotPrimary("this server is not the primary")

@@ -59,7 +59,7 @@ class WorkerController:
         self._takes_shards = hello.takes_shards
         self._generation = fork.generation
         self.local = local = parts.create_dispatcher(self._check_usable, link.confirm)
-        handlers = WorkerHandlers(local, parts.registry, parts.loop)
+        handlers = WorkerHandlers(local, parts.registry)
         handlers.register()
         with_runs = handlers.with_runs
         router_class = WorkerRouter if hello.takes_shards else ClientRouter

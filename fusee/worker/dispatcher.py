@@ -39,16 +39,10 @@ class WorkerHandlers:
     raises `NotPrimary`.
     """
 
-    def __init__(
-        self,
-        local: LocalDispatcher,
-        registry: Registry,
-        loop: asyncio.AbstractEventLoop,
-    ) -> None:
+    def __init__(self, local: LocalDispatcher, registry: Registry) -> None:
         self._local = local
         self._core = local.core
         self._registry = registry
-        self._loop = loop
         self._scopes: defaultdict[int, dict[asyncio.Timeout, None]] = defaultdict(dict)
         """By shard, a timeout without a deadline around each request, by which it can be ended."""
 
@@ -126,4 +120,4 @@ class WorkerHandlers:
         """Make the waiting requests of these shards raise `NotPrimary`."""
         for shard in shards:
             for scope in self._scopes.pop(shard, ()):
-                scope.reschedule(self._loop.time())
+                scope.reschedule(self._local.loop.time())

@@ -13,6 +13,7 @@ from fusee.api import requests
 from fusee.api.run_options import checked_headers
 from fusee.base.errors import AlreadyRunning, FuseeError, RunHeld, UnknownWorkflow
 from fusee.base.limits import PAYLOAD_BYTES_WARN
+from fusee.base.logging import logger
 from fusee.base.version import __version__
 from fusee.client.actor import log_action
 from fusee.engine.commands import query as query_command
@@ -36,6 +37,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+LOGGER = logger("fusee")
 FINISHING_WAIT_S = 25.0
 """How long a signal waits for a finishing run that no timer ends. A retrying caller gives up after
 30 s, and must get the refusal before that."""
@@ -87,12 +89,12 @@ async def start_run(local: LocalDispatcher, request: requests.StartRequest) -> S
         admitted = await _send_signal(local, workflow_id, send, may_start=True)
     # Not earlier: a worker executes the request again after a look-up has missed its cache.
     if len(started.input) > PAYLOAD_BYTES_WARN:
-        local.warn(large_payload(f"the input of {workflow_id!r}", len(started.input)))
+        LOGGER.warning(large_payload(f"the input of {workflow_id!r}", len(started.input)))
     if admitted.warning:
-        local.warn(admitted.warning)
+        LOGGER.warning(admitted.warning)
     # A schedule has no input, which a command and an engine encode differently.
     if admitted.input_differs and request.workflow != SCHEDULE_WORKFLOW:
-        local.warn(
+        LOGGER.warning(
             f"start of {workflow_id!r} returned an existing run, which has another input, or"
             " another workflow or signal under this request ID; the new one is ignored"
         )
@@ -144,9 +146,9 @@ async def signal(local: LocalDispatcher, request: requests.SignalRequest) -> boo
         send = partial(send, call_id=call_id)
     signalled = await _send_signal(local, workflow_id, send, may_start=False)
     if len(payload) > PAYLOAD_BYTES_WARN:
-        local.warn(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
+        LOGGER.warning(large_payload(f"signal {name!r} to {workflow_id!r}", len(payload)))
     if signalled.input_differs:
-        local.warn(
+        LOGGER.warning(
             f"signal {unique!r} of {workflow_id!r} came again with another value or name, and"
             f" is dropped; the first is kept. Give this {name!r} an ID of its own"
         )
@@ -193,9 +195,9 @@ async def update(local: LocalDispatcher, request: requests.UpdateRequest) -> Upd
     send = partial(update_command.update, local.core, workflow_id, ordinal, asked)
     reply = await _wait_for_update(local, send, wants_result=False)
     if len(payload) > PAYLOAD_BYTES_WARN:
-        local.warn(large_payload(f"update {name!r} to {workflow_id!r}", len(payload)))
+        LOGGER.warning(large_payload(f"update {name!r} to {workflow_id!r}", len(payload)))
     if reply.input_differs:
-        local.warn(
+        LOGGER.warning(
             f"update {given!r} of {workflow_id!r} came again with another name or value; the"
             " caller gets the result of the first"
         )

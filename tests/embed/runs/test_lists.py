@@ -215,7 +215,6 @@ async def test_a_list_whose_store_was_closed_since_another_replica_leads_is_aske
             loop,
             check_leads,
             print,
-            print,
             os.urandom,
             handlers=HANDLERS,
             python="3",
