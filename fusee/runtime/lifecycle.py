@@ -196,10 +196,14 @@ class Runtime:
         self._services = ServiceList(parts, backend, self.controller)
         return parts
 
+    def _wake_guarded(self, report: Callable[[], None]) -> None:
+        """Pass a thread's report to the loop. Nothing awaits it, so its error stops the engine."""
+        self.wake_loop(partial(self.pump.guarded, report))
+
     def _collect_parts(self) -> EngineParts:
         return EngineParts(
             loop=self.loop,
-            wake_loop=self.wake_loop,
+            wake_loop=self._wake_guarded,
             config=self.config,
             environment=self.environment,
             registry=self.registry,

@@ -122,17 +122,14 @@ class Pump:
         This saves a chain of steps one pass through the event loop for each commit. If the commits
         answered a caller, the iteration waits for that pass, so that the caller's next request
         joins its batch (SP-2). Call this only from the loop, never from inside the engine.
+        If `callback` raises, the engine stops, as it does after an inline write.
         """
         if self._wakeup.is_awake:
-            callback(*args)
+            self.guarded(callback, *args)
             return
         self._wakeup.is_awake = True
         self._wakeup.has_answered = False
-        try:
-            callback(*args)
-        except BaseException:
-            self._loop.call_soon(self._run)
-            raise
+        self.guarded(callback, *args)
         if self._wakeup.has_answered:
             self._loop.call_soon(self._run)
         else:
@@ -153,11 +150,13 @@ class Pump:
         self._hooks.ensure()
         self.guarded(self._iterate)
 
-    def guarded(self, work: Callable[[], None]) -> None:
+    def guarded(self, work: Callable[[*Args], None], *args: *Args) -> None:
         """Call `work`, and stop the engine if it raises."""
         try:
-            work()
+            work(*args)
         except BaseException as error:
+            if self._closed:
+                raise  # Stopping may end the process, which a closed engine must not do.
             # A failed assert, a bug, Ctrl-C inside workflow code: nothing may commit after it.
             self._node.stop(error)
             if not isinstance(error, Exception):
@@ -249,7 +248,7 @@ class Pump:
 
     def _arm_seal(self, delay_s: float) -> None:
         self._sealed_at_batch = self._node.batches_written
-        self._seal = self._loop.call_later(delay_s, self._seal_due)
+        self._seal = self._loop.call_later(delay_s, self.guarded, self._seal_due)
 
     def _seal_due(self) -> None:
         """Seal when nothing was written since the delay began; else begin a new delay."""

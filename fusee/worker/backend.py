@@ -150,6 +150,7 @@ class WorkerBackend:
             parts.environment,
             parts.config.memory_bytes,
             lambda: None,
+            parts.pump.guarded,
         )
         clock = parts.environment.clock
         services: list[Service] = [

@@ -182,8 +182,7 @@ class WorkerController:
 
     def run(self, work: Callable[[], None]) -> None:
         """See `SessionListener.run`. An iteration of the pump follows at once."""
-        pump = self._parts.pump
-        pump.run_after(pump.guarded, work)
+        self._parts.pump.run_after(work)
 
     def on_session(self, welcome: messages.WorkerWelcome) -> None:
         """See `SessionListener.on_session`."""

@@ -85,14 +85,16 @@ def test_a_reported_commit_is_followed_by_an_iteration_at_once_unless_it_answers
     assert run_in_virtual_time(report, tmp_path) == (at_once, 1)
 
 
-def test_the_pump_goes_on_after_a_report_that_raises(tmp_path: Path):
-    async def report(engine: Engine) -> int:
+@pytest.mark.parametrize("is_awake", [False, True])
+def test_a_report_that_raises_stops_the_engine(tmp_path: Path, is_awake: bool):
+    async def report(engine: Engine) -> BaseException | None:
         await spin()
-        with pytest.raises(ValueError, match="invalid literal"):
-            engine.runtime.pump.run_after(int, "x")
-        return await engine.run(count_up, "after", 2)
+        if is_awake:
+            engine.runtime.pump.wake()
+        engine.runtime.pump.run_after(int, "x")
+        return engine.runtime.stopped
 
-    assert run_in_virtual_time(report, tmp_path, count_up) == 2
+    assert isinstance(run_in_virtual_time(report, tmp_path, count_up), ValueError)
 
 
 def test_slow_turns_shorten_the_iterations_until_they_are_quick_again(tmp_path: Path):

@@ -33,6 +33,7 @@ class EvictionScanner:
         environment: Environment,
         memory_bytes: int,
         feed_store: Callable[[], object],
+        guarded: Callable[[Callable[[], None]], None],
     ) -> None:
         core = scheduler.core
         self._parking = scheduler.parking
@@ -42,6 +43,7 @@ class EvictionScanner:
         self._core = core
         self._loop = loop
         self._feed_store = feed_store
+        self._guarded = guarded
         self._evicted_max = min(RUNS_AT_ONCE, environment.turns_max)
         self._timer: asyncio.TimerHandle | None = None
         """Set while a parking scan is scheduled or in progress."""
@@ -73,7 +75,9 @@ class EvictionScanner:
             self.schedule()
 
     def _set_timer(self) -> None:
-        self._timer = self._loop.call_later(self.park_after_s, self._begin_parking_scan)
+        self._timer = self._loop.call_later(
+            self.park_after_s, self._guarded, self._begin_parking_scan
+        )
 
     def _begin_parking_scan(self) -> None:
         # The last write may have completed after the last tick, so the store may still lack it.
@@ -87,7 +91,7 @@ class EvictionScanner:
             return
         parking = self._parking
         if parking.scan(RUNS_AT_ONCE):
-            self._loop.call_soon(self._continue_parking_scan)
+            self._loop.call_soon(self._guarded, self._continue_parking_scan)
         elif parking.wants_pass:
             self._set_timer()
         else:
@@ -97,6 +101,6 @@ class EvictionScanner:
         if self._is_closed:
             return
         if self.budget.advance(self._evicted_max):
-            self._loop.call_soon(self._continue_budget_scan)
+            self._loop.call_soon(self._guarded, self._continue_budget_scan)
         elif self._parking.wants_pass:
             self.schedule()

@@ -68,6 +68,7 @@ class FeederParts(msgspec.Struct, frozen=True):
     node: EngineNode
     loop: asyncio.AbstractEventLoop
     wake_loop: Wake
+    guarded: Callable[[Callable[[], None]], None]
     environment: Environment
     is_ours: Callable[[], bool]
     """Returns False in a forked child, which must not write to the store (DR-7)."""
@@ -83,6 +84,7 @@ class FeederParts(msgspec.Struct, frozen=True):
             parts.node,
             parts.loop,
             parts.wake_loop,
+            parts.pump.guarded,
             parts.environment,
             parts.is_ours,
             parts.registry.runnable,
@@ -171,7 +173,7 @@ class StoreFeeder:
         store.feed(stored.pop_tail())
         self._fed_op = stored.recovery.op
         self.eviction = EvictionScanner(
-            parts.scheduler, loop, environment, parts.memory_bytes, self._feed_some
+            parts.scheduler, loop, environment, parts.memory_bytes, self._feed_some, parts.guarded
         )
 
     def _work(self, work: Callable[[], None], name: str) -> BackgroundJob:
