@@ -9,13 +9,14 @@ the trimming of the log, reaches every replica and every copy, and appears in no
 from __future__ import annotations
 
 from copy import copy
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
 from fusee.base.errors import DecodeError, KeyMissing, RunStoreDamaged
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.engine.core import WARNING
+from fusee.engine.program import HoldReason, detailed
 from fusee.engine.run_state import FinishedRun, Hold, records_of
 from fusee.engine.run_table import ENCRYPTION_MARKER
 from fusee.record.encryption.turns import NO_KEYS, UnreadableTurn, unreadable_in
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
     from fusee.record.kinds import AnyRecord
 
 _LEVEL = FormatLevel.ENCRYPTION
-KEY_MISSING = "key-missing"
+KEY_MISSING: Final = "key-missing"
 """The reason of a hold. The ID of the key follows after a colon, if one key is meant."""
 NO_KEY = (
     "this directory uses payload encryption, and the engine has no key; give it one with"
@@ -117,13 +118,13 @@ def has_marker(core: Core) -> bool:
 
 def unreadable_hold(run: RunState, unreadable: Unreadable) -> Hold:
     """Return the hold of a run that needs a value which could not be decrypted (EN-5)."""
-    reason = "damaged-journal" if unreadable.is_damaged else f"{KEY_MISSING}:{unreadable.key_id}"
-    return Hold(reason, str(unreadable_error(run, unreadable)))
+    text, key_id = str(unreadable_error(run, unreadable)), unreadable.key_id
+    return Hold("damaged-journal" if unreadable.is_damaged else detailed(KEY_MISSING, key_id), text)
 
 
 def no_key_hold(run: RunState) -> Hold:
     """Return the hold of a run on an engine that has no key. `begin_encryption` has logged it."""
-    reason = KEY_MISSING
+    reason: HoldReason = KEY_MISSING
     try:
         records_of(run, strict=True)
     except UnreadableTurn as error:

@@ -21,7 +21,7 @@ from fusee.record.schedules import SCHEDULE_ID_PREFIX
 if TYPE_CHECKING:
     from fusee.base.errors import FuseeError
     from fusee.engine.core import Core
-    from fusee.engine.program import Program
+    from fusee.engine.program import HoldReason, Program
     from fusee.engine.run_state import RunState
 
 HOLDS_LOGGED_MAX = 20
@@ -108,7 +108,7 @@ def hold_woken(core: Core, run: RunState, program: Program) -> None:
 def hold_for(core: Core, run: RunState, error: FuseeError | DamagedJournal) -> None:
     """Hold a run because of an error in its code or its journal."""
     if isinstance(error, NonDeterminism):
-        reason = "nondeterminism"
+        reason: HoldReason = "nondeterminism"
     elif isinstance(error, DamagedJournal):
         reason = "damaged-journal"
     elif isinstance(error, DecodeError):

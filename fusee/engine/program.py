@@ -6,7 +6,7 @@ loop that the code runs on; `fusee.sdk.activation` implements `Program`.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import TYPE_CHECKING, Any, Final, Literal, NewType, Protocol
 
 import msgspec
 
@@ -40,7 +40,20 @@ class OpResult(msgspec.Struct, gc=False):
     """
 
 
-RELOAD = "reload"
+HoldKind = Literal[
+    "blocked-loop", "continuing", "crash-loop", "damaged-journal", "decode", "hold_on",
+    "journal-full", "key-missing", "no-code", "nondeterminism", "refused-call", "stream",
+]  # fmt: skip
+DetailedReason = NewType("DetailedReason", str)
+HoldReason = HoldKind | DetailedReason
+
+
+def detailed(kind: HoldKind, detail: object) -> DetailedReason:
+    """Return a reason that names its class, key or version, such as `hold_on:KeyError`."""
+    return DetailedReason(f"{kind}:{detail}")
+
+
+RELOAD: Final = "reload"
 """As `RunOutcome.hold`: the turn is discarded as for a hold, but the run is replayed at once."""
 
 
@@ -51,7 +64,7 @@ class RunOutcome(msgspec.Struct, frozen=True):
     payload: bytes
     called: CodeAction
     """The same end in the form that mismatch messages use."""
-    hold: str = ""
+    hold: HoldReason | Literal["", "reload"] = ""
     """If set, the run does not end but is held for this reason."""
     next_start: Callable[[], Started] | None = None
     """For continue-as-new: returns the first record of the next run. Called when this run ends."""

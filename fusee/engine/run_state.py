@@ -35,7 +35,7 @@ from fusee.record.kinds import (
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
 
-    from fusee.engine.program import OpResult, PendingOp, Program, Wait
+    from fusee.engine.program import HoldReason, OpResult, PendingOp, Program, Wait
     from fusee.engine.update_index import UpdateIndex
     from fusee.journal.control import ControlState
     from fusee.journal.links import Links
@@ -59,7 +59,7 @@ NO_ENTRIES: dict[int, Any] = _NoEntries()
 class Hold(msgspec.Struct, frozen=True):
     """Why a run cannot continue: a short `reason` for programs, and a `text` for people."""
 
-    reason: str
+    reason: HoldReason
     text: str
     is_expected: bool = False
     """The hold is expected, so it is not logged."""

@@ -275,7 +275,7 @@ def _after_turn(core: Core, run: RunState, program: Program) -> None:
 def _hold_or_reload(core: Core, run: RunState, ending: RunOutcome) -> None:
     if ending.hold == RELOAD:
         reload(core, run)
-    else:
+    elif ending.hold:
         hold(core, run, Hold(ending.hold, f"run {run.key} is held: the code {ending.text}"))
 
 

@@ -275,12 +275,12 @@ class HostedRun:
         self._pipe.offered.pop(self._number, None)
         # The early turn may also have crossed this one.
         if not is_in_order or (offer is not None and offer.place and not offer.counts):
-            called = CodeAction("has got", "an outcome out of turn")
+            called = CodeAction("is", "ahead of its outcomes")
             self.activation.ending = RunOutcome(Status.FAILED, b"", called, hold=RELOAD)
             return []
         if answer.hold:
             self._site = ""
-            self._hold("has made", answer.hold)
+            self._hold(answer.hold)
         return answer.commands
 
     def _check(self, event: Event) -> list[messages.AnyCommand]:
@@ -334,9 +334,9 @@ class HostedRun:
             event = {"type": "result", "id": operation, "value": Raw(result.payload or b"null")}
             self._ahead = operation, self._ask(event)
 
-    def _hold(self, verb: str, what: str) -> None:
+    def _hold(self, what: str) -> None:
         """Have the engine discard the present turn, and hold the run."""
-        called = CodeAction(verb, what, self._site)
+        called = CodeAction("has made", what, self._site)
         self.activation.ending = RunOutcome(Status.FAILED, b"", called, hold="refused-call")
 
     def _is_stopped(self) -> bool:
@@ -371,7 +371,7 @@ class HostedRun:
                 try:
                     self._apply(command)
                 except _REFUSALS as error:
-                    self._hold("has made", f"a call that is refused ({text_of(error)})")
+                    self._hold(f"a call that is refused ({text_of(error)})")
 
     def _call(self, command: messages.Operation) -> None:
         assert self._operations is not None, "an evicted run takes no turn"

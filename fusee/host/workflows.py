@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Literal
 
 from msgspec import UNSET
 
 from fusee.base.errors import DecodeError, PayloadMismatch
+from fusee.engine.program import HoldReason, detailed
 from fusee.host.checks import checked
 from fusee.host.messages import WorkflowFields
 from fusee.host.runs import HostedRun, Runs
@@ -72,9 +73,9 @@ class HostedWorkflow(Workflow[Any, Any]):
         signature.check_input = self._check_input
         return signature
 
-    def hold_reason(self, error: BaseException) -> str:
+    def hold_reason(self, error: BaseException) -> HoldReason | Literal[""]:
         """Return a reason if the program has asked for a hold."""
-        return f"hold_on:{vars(error)['type']}" if vars(error).get("holds") else ""
+        return detailed("hold_on", vars(error)["type"]) if vars(error).get("holds") else ""
 
 
 def _outside_runs(pipe: Pipe, event: dict[str, Any]) -> list[AnyCommand]:

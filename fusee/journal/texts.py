@@ -7,7 +7,7 @@ follow.
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 import msgspec
 
@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from fusee.journal.history import History
     from fusee.record.kinds import Completed, Immediate, Scheduled
 
+Verb = Literal["called", "cancelled", "continues", "has made", "is", "raised", "returned", "waits"]
 _GUARD = 'guard the change with ctx.patched("...") or register the old code under its version'
 
 
@@ -39,7 +40,7 @@ class RunFacts(msgspec.Struct, frozen=True, gc=False):
 class CodeAction(msgspec.Struct, frozen=True):
     """What the code did instead of what the journal holds. `source` is "file:line in function"."""
 
-    verb: str
+    verb: Verb
     what: str
     source: str = ""
 
@@ -88,6 +89,8 @@ def mismatch_at_rest(
     recorded = history.scheduled[position]
     what = operation_text(recorded.op, recorded.name)
     hint = _patch_hint(history, position) or f"an operation was removed or moved; {_GUARD}"
+    if called.verb == "has made":
+        hint = "correct that first: the rest of the turn was not compared with the journal"
     return _error(facts, position, what, recorded, called, hint)
 
 
@@ -176,17 +179,11 @@ def _error(
     hint: str,
 ) -> NonDeterminism:
     at = datetime.fromtimestamp(record.at_us / 1e6, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-    first = {
-        "called": f"the code called {called.what}",
-        "returned": "the code returned",
-        "raised": f"the code raised {called.what}",
-        "is": f"the code is {called.what}",
-        "cancelled": "the code cancelled it",
-    }[called.verb]
+    what = "it" if called.verb == "cancelled" else called.what.partition("\n")[0]
     run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
     where = f", at {called.source}" if called.source else ""
     lines = [
-        f"the journal recorded {recorded} here but {first}",
+        f"the journal recorded {recorded} here but the code {called.verb} {what}".rstrip(),
         f"  run {run}, position {position}{where}",
         f"  recorded: {recorded}   (python {facts.python}, fusee {facts.fusee}, {at})",
         f"  called:   {called.what or called.verb}",

@@ -12,6 +12,7 @@ from typing import (
     Any,
     Concatenate,
     Generic,
+    Literal,
     ParamSpec,
     Protocol,
     TypeVar,
@@ -22,6 +23,7 @@ from typing import (
 from fusee.base.durations import seconds
 from fusee.base.errors import EncodeError
 from fusee.base.names import check_name
+from fusee.engine.program import HoldReason, detailed
 from fusee.record.codec.signature import CallSignature
 from fusee.record.kinds import RETENTION_S
 from fusee.record.main_module import workflow_modules
@@ -93,10 +95,10 @@ class Workflow(Generic[P, R_co]):
         is_same = all(getattr(old, name) == getattr(new, name) for name in names)
         return is_same and getattr(old, "__code__", None) != getattr(new, "__code__", None)
 
-    def hold_reason(self, error: BaseException) -> str:
+    def hold_reason(self, error: BaseException) -> HoldReason | Literal[""]:
         """Return the hold reason for an uncaught error, or "" if the error fails the run."""
         cause = _first_of(error, self.hold_on)
-        return f"hold_on:{type(cause).__name__}" if cause is not None else ""
+        return detailed("hold_on", type(cause).__name__) if cause is not None else ""
 
     def __repr__(self) -> str:
         return f"<workflow {self.name}@{self.version}>"

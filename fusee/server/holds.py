@@ -6,6 +6,7 @@ from collections import Counter, defaultdict
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import RunStoreDamaged
+from fusee.engine.program import DetailedReason
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.run_state import Hold, RunState
 
@@ -43,7 +44,8 @@ class HeldRuns:
             else:
                 self._missing.pop(run, None)
             if reason:
-                self._core.table.hold(run, Hold(reason, f"worker {session.name} holds this run"))
+                text = f"worker {session.name} holds this run"
+                self._core.table.hold(run, Hold(DetailedReason(reason), text))
                 self._by_shard[run.shard].add(run)
             else:
                 self._core.table.end_hold(run)

@@ -22,6 +22,7 @@ from fusee.engine.outbox.closing import send_to
 from fusee.engine.outbox.links import leaves_messages, links_of
 from fusee.engine.outbox.reopening import notify_parent
 from fusee.engine.outbox.requests import check_reattached, send_request
+from fusee.engine.program import detailed
 from fusee.engine.run_index import IndexMiss
 from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.turns import close_if_ended
@@ -58,8 +59,8 @@ def send_some(core: Core, run: RunState, links: Links) -> int:
         links.is_due = False
         text = f"the messages of run {run.key} wait until the engine is opened again: {error}"
         if run.closed_status is None:
-            reason = f"{KEY_MISSING}:{error.key_id}" if isinstance(error, KeyMissing) else "decode"
-            hold(core, run, Hold(reason, text))
+            missing = detailed(KEY_MISSING, error.key_id) if isinstance(error, KeyMissing) else None
+            hold(core, run, Hold(missing or "decode", text))
         else:
             core.gate.when(run.last_ticket, core.say, [(WARNING, text)])
     if links.is_due:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable, Mapping
-from typing import Any, TypeVar
+from typing import Any, Final, TypeVar
 
 import msgspec
 
@@ -18,7 +18,7 @@ PAGE_RUNS = 100
 
 HoldReasons = Mapping[tuple[str, int], str]
 """The reason why each held run is held, by ID and ordinal. Only a live engine knows this."""
-NO_CODE = "no-code"
+NO_CODE: Final = "no-code"
 """The reason for holding a run whose workflow version is not registered."""
 
 

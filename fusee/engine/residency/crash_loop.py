@@ -21,7 +21,7 @@ the hang before the run is loaded again, and does not count it against the other
 from __future__ import annotations
 
 from itertools import takewhile
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -49,8 +49,8 @@ if TYPE_CHECKING:
     from fusee.journal.history import History
     from fusee.record.kinds import Scheduled
 
-CRASH_LOOP = "crash-loop"
-BLOCKED_LOOP = "blocked-loop"
+CRASH_LOOP: Final = "crash-loop"
+BLOCKED_LOOP: Final = "blocked-loop"
 TRIAL_US = 10_000_000
 SUSPECTS_MAX = 32
 _ALONE = CRASHES_MAX - 1

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import CodeError, PendingAtContinue
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.program import RunOutcome
+from fusee.engine.program import RunOutcome, detailed
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.journal.texts import CodeAction
 from fusee.loop.asyncgens import CLOSING
@@ -147,7 +147,7 @@ def continuation_outcome(value: Any, site: str, unseen: UnseenSignals) -> RunOut
             f"as version {value.start!r} at {site}, with arguments that only that version can"
             " take; it goes on when a worker that has both versions gets it"
         )
-        hold = f"{NO_CODE}:{value.start}"
+        hold = detailed(NO_CODE, value.start)
         return RunOutcome(Status.FAILED, b"", CodeAction("continues", what), hold=hold)
     called = CodeAction("returned", "")
     return RunOutcome(Status.CONTINUED, b"", called, next_start=value.start, unseen=unseen.numbers)
