@@ -8,7 +8,13 @@ that it interrupted, and ordinary functions do not receive their caller's frame.
 
 from __future__ import annotations
 
-from typing import Any, cast
+from collections.abc import Callable
+from functools import wraps
+from typing import Any, ParamSpec, TypeVar, cast
+
+P = ParamSpec("P")
+T = TypeVar("T")
+NO_TEXT = "<this message could not be built>"
 
 
 def came_by_signal(error: BaseException) -> bool:
@@ -37,3 +43,20 @@ def pass_on_exit(error: BaseException) -> None:
         raise error
     if isinstance(error, SystemExit) and came_by_signal(error):
         raise error
+
+
+def on_error(default: T) -> Callable[[Callable[P, T]], Callable[P, T]]:
+    """Make a function that only describes a run return `default` instead of raising (UC-3)."""
+
+    def decorate(describe: Callable[P, T]) -> Callable[P, T]:
+        @wraps(describe)
+        def guarded(*args: P.args, **kwargs: P.kwargs) -> T:
+            try:
+                return describe(*args, **kwargs)
+            except BaseException as error:
+                pass_on_exit(error)
+                return default
+
+        return guarded
+
+    return decorate

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.exits import NO_TEXT, on_error
 from fusee.record.failure.encode import describe_failure, raise_site
 
 if TYPE_CHECKING:
@@ -63,6 +64,7 @@ class FailingSteps:
         return counts.setdefault(key, _Count())
 
 
+@on_error(NO_TEXT)
 def _error_text(payload: bytes) -> str:
     (kind, message), site = describe_failure(payload), raise_site(payload)
     message = message[:_MESSAGE_CHARS_MAX]

@@ -16,6 +16,7 @@ from fusee.engine.inbox import clear_inbox, record_inbox
 from fusee.engine.run_state import NO_ENTRIES, Hold
 from fusee.journal.history import DamagedJournal
 from fusee.journal.texts import woken_from_outside
+from fusee.record.failure.recorded import text_of
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
 if TYPE_CHECKING:
@@ -115,7 +116,7 @@ def hold_for(core: Core, run: RunState, error: FuseeError | DamagedJournal) -> N
         reason = "decode"
     else:
         reason = "journal-full" if isinstance(error, CodeError) else "stream"
-    hold(core, run, Hold(reason, str(error)))
+    hold(core, run, Hold(reason, text_of(error)))
 
 
 def _withdraw_messages(sender: RunState) -> None:

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import HANGS_MAX
 from fusee.engine import control
@@ -464,6 +465,7 @@ def close(core: Core, run: RunState, program: Program) -> None:
     closed(core, run)
 
 
+@on_error(NO_TEXT)
 def _raised(ending: RunOutcome) -> str:
     """Say what the code raised, and where that error began if it was elsewhere, as in a step."""
     site, source = raise_site(ending.payload), ending.called.source

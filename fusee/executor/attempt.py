@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Protocol, cast
 
 from fusee.api.run_options import read_only_headers
 from fusee.base.errors import EngineStopped, StepCancelled
+from fusee.base.exits import on_error
 from fusee.base.limits import ERROR_CHAIN_MAX
 from fusee.base.logging import logger
 from fusee.engine.ops.step import is_lost
@@ -226,6 +227,7 @@ class Attempt(ObservedStep):
         return function(*args, **kwargs)
 
 
+@on_error(default=False)
 def is_caused_by_shutdown(error: BaseException | None) -> bool:
     """Return whether a function failed because its coroutine was closed or the engine has stopped.
 

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 
 from fusee.base.errors import NonDeterminism
+from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import CANCEL_POSITION, OP_TRAITS, OpKind
@@ -148,6 +149,7 @@ def _patch_hint(history: History, position: int) -> str:
     return ""
 
 
+@on_error("")
 def _hint(history: History, position: int, called: CodeAction) -> str:
     for later in range(position + 1, history.position_last + 1):
         record = history.scheduled[later]
@@ -178,7 +180,15 @@ def _error(
     called: CodeAction,
     hint: str,
 ) -> NonDeterminism:
-    at = datetime.fromtimestamp(record.at_us / 1e6, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+    text = _text(facts, position, recorded, record.at_us, called, hint)
+    return NonDeterminism(text, position, recorded, called.what, called.source)
+
+
+@on_error(NO_TEXT)
+def _text(
+    facts: RunFacts, position: int, recorded: str, at_us: int, called: CodeAction, hint: str
+) -> str:
+    at = datetime.fromtimestamp(at_us / 1e6, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     what = "it" if called.verb == "cancelled" else called.what.partition("\n")[0]
     run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
     where = f", at {called.source}" if called.source else ""
@@ -191,4 +201,4 @@ def _error(
     ]
     if hint:
         lines.append(f"  hint: {hint}")
-    return NonDeterminism("\n".join(lines), position, recorded, called.what, called.source)
+    return "\n".join(lines)

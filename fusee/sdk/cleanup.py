@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.exits import NO_TEXT, on_error
 from fusee.base.format_levels import FormatLevel
 from fusee.loop.tasks import WorkflowTask
 from fusee.sdk.op import StepOp
@@ -107,6 +108,7 @@ class Cleanup:
                 loop.turn()
 
 
+@on_error(NO_TEXT)
 def describe(tasks: Iterable[WorkflowTask[Any]]) -> str:
     """Return the names of some tasks, and where each of them waits."""
     listed = list(tasks)

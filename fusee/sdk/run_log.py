@@ -12,9 +12,9 @@ from collections.abc import Callable, Iterable
 from traceback import format_exception, format_tb
 from typing import TYPE_CHECKING, Any
 
-from fusee.base.exits import pass_on_exit
+from fusee.base.exits import NO_TEXT, on_error, pass_on_exit
 from fusee.base.logging import logger
-from fusee.record.failure.recorded import repr_of
+from fusee.record.failure.recorded import clean, repr_of
 
 if TYPE_CHECKING:
     from fusee.sdk.unawaited import TrackedOp
@@ -56,8 +56,8 @@ class RunLog:
                 continue
             error = context.get("exception")
             describe = _frames_of if hides_data else _trace_of
-            trace = describe(error) if error is not None else ""
-            text = f"{context.get('message')}\n{trace}".rstrip()
+            trace = "" if error is None else describe(error) or repr_of(error)
+            text = f"{_formatted(context.get('message'), ())}\n{trace}".rstrip()
             self.error("%s", text.replace("\n", "\n  "))  # The log escapes unindented lines.
 
     def log(self, level: int, message: str, *args: Any) -> None:
@@ -87,21 +87,19 @@ def _formatted(message: Any, args: Any) -> str:
     try:
         if len(args) == 1 and isinstance(args[0], dict):
             args = args[0]  # Allows "%(name)s", as `logging` does.
-        return str(message % args if args else message)
+        return clean(str(message % args if args else message))
     except BaseException as error:
         pass_on_exit(error)
         return f"{repr_of(message)} % {repr_of(args)}: {repr_of(error)}"
 
 
+@on_error("")
 def _trace_of(error: BaseException) -> str:
-    """Return an error's traceback, or its repr if the class raises while it is printed (UC-1)."""
-    try:
-        return "".join(format_exception(error))
-    except BaseException as raised:
-        pass_on_exit(raised)
-        return repr_of(error)
+    """Return an error's traceback, or "" if the class raises while it is printed (UC-1)."""
+    return "".join(format_exception(error))
 
 
+@on_error(NO_TEXT)
 def _frames_of(error: BaseException) -> str:
     """Return an error's traceback and class, without its message."""
     return "".join([*format_tb(error.__traceback__), type(error).__qualname__])

@@ -9,7 +9,9 @@ from traceback import StackSummary
 from types import CodeType, FrameType
 from typing import Any
 
+from fusee.base.exits import on_error
 from fusee.loop.workflow_loop import WorkflowLoop
+from fusee.record.failure.recorded import clean
 
 _OURS = os.path.dirname(os.path.dirname(os.path.abspath(__file__))) + os.sep
 _TURN = WorkflowLoop.turn.__code__
@@ -42,7 +44,7 @@ def _place(code: CodeType, line: int) -> str:
         relative = os.path.relpath(name)
         if not relative.startswith(".."):
             name = relative
-    return f"{name}:{line} in {code.co_name}"
+    return clean(f"{name}:{line} in {code.co_name}")  # A path need not be valid UTF-8.
 
 
 def definition_site(fn: Any) -> str:
@@ -136,6 +138,7 @@ def _is_loop_function(code: CodeType) -> bool:
     return code.co_filename.startswith(_ASYNCIO) and code.co_name in _LOOP_FUNCTIONS
 
 
+@on_error("")
 def wait_or_raise_site(where: Any) -> str:
     """Return where a task is waiting, or where an exception was raised; "" if that is unknown."""
     if isinstance(where, BaseException):

@@ -152,14 +152,12 @@ def _first_of(
     error: BaseException, classes: tuple[type[BaseException], ...]
 ) -> BaseException | None:
     """Return the error if it is of one of the classes, or the first such error in a group."""
-    if isinstance(error, classes):
-        return error
-    if isinstance(error, BaseExceptionGroup):
-        members: tuple[BaseException, ...] = cast("Any", error).exceptions
-        for member in members:
-            found = _first_of(member, classes)
-            if found is not None:
-                return found
+    left = [error]  # Groups may be nested more deeply than Python can recurse.
+    while left:
+        if isinstance(error := left.pop(), classes):
+            return error
+        if isinstance(error, BaseExceptionGroup):
+            left += reversed(cast("Any", error).exceptions)
     return None
 
 

@@ -16,6 +16,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.exits import pass_on_exit
+from fusee.record.failure.recorded import repr_of
 from fusee.sdk.source import is_users_code, place_text
 
 if TYPE_CHECKING:
@@ -97,7 +98,7 @@ class Conditions:
             except BaseException as error:
                 pass_on_exit(error)
                 is_stop = isinstance(error, StopIteration)  # A future cannot hold one.
-                future.set_exception(RuntimeError(repr(error)) if is_stop else error)
+                future.set_exception(RuntimeError(repr_of(error)) if is_stop else error)
             else:
                 future.set_result(None)
             return True
