@@ -60,6 +60,7 @@ async def main():
             writer.write(b"This is not a frame.")
             assert b"not a frame" in await reader.read()
             writer.close()
+            sys.modules["fusee.runtime.late_imports"].import_late_modules()
     print(json.dumps([sorted(opened), sorted(before), sorted(sys.modules)]))
 
 asyncio.run(main())
@@ -223,7 +224,8 @@ def test_a_list_imports_only_what_it_needs(first_run):
 def test_requests_import_the_late_modules_and_nothing_else_of_fusee(tmp_path):
     _, before, after = json.loads(lines_of(PROGRAM, tmp_path / "d", "pass")[-1])
 
-    assert within(["fusee"], set(after) - set(before)) == sorted(LATE_MODULES)
+    packages = {name.rpartition(".")[0] for name in LATE_MODULES}
+    assert within(["fusee"], set(after) - set(before) - packages) == sorted(LATE_MODULES)
 
 
 @pytest.mark.parametrize("deploy", DEPLOYS)

@@ -17,67 +17,38 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from types import CodeType
 
-LATE_MODULES = (
-    "fusee.admin.error_mapping",
-    "fusee.admin.handler",
-    "fusee.admin.messages",
-    "fusee.admin.run_tree",
-    "fusee.admin.socket.connection",
-    "fusee.base.iso_times",
-    "fusee.base.measurements",
-    "fusee.base.worker_report",
-    "fusee.client.audit",
-    "fusee.client.bulk",
-    "fusee.client.code_types",
-    "fusee.client.start_check",
-    "fusee.client.streams",
-    "fusee.embed.bulk",
-    "fusee.embed.queues",
-    "fusee.embed.streams",
-    "fusee.engine.audit_trail",
-    "fusee.engine.commands.debounce",
-    "fusee.engine.commands.fork",
-    "fusee.engine.commands.reset",
-    "fusee.engine.queues",
-    "fusee.engine.queues.admitter",
-    "fusee.engine.queues.policy",
-    "fusee.engine.queues.runs",
-    "fusee.engine.queues.settings",
-    "fusee.engine.reports.journal_index",
-    "fusee.engine.reports.journal_reader",
-    "fusee.engine.reports.tree",
-    "fusee.engine.reports.unread_signal",
-    "fusee.engine.streams",
-    "fusee.engine.streams.append",
-    "fusee.engine.streams.read",
-    "fusee.engine.streams.tail",
-    "fusee.engine.streams.turn_items",
-    "fusee.engine.streams.writes",
-    "fusee.executor.item_buffer",
-    "fusee.executor.items",
-    "fusee.record.codec.json_schema",
-    "fusee.record.codec.model_snapshots",
-    "fusee.record.failure.report",
-    "fusee.record.items",
-    "fusee.runtime.admin_target",
-    "fusee.sdk.queues",
-    "fusee.sdk.streams",
-    "fusee.search",
-    "fusee.search.cursor",
-    "fusee.search.expressions",
-    "fusee.search.instants",
-    "fusee.search.parser",
-    "fusee.search.resolve",
-    "fusee.search.tokenizer",
-    "fusee.store.items",
-    "fusee.store.search.executor",
-    "fusee.store.search.held",
-    "fusee.store.search.overview",
-    "fusee.store.search.sql",
-    "fusee.wire.body",
-    "fusee.wire.frame",
-)
-"""With a module, list each one that it imports and that an open engine has not imported."""
+
+def _modules(names: str) -> tuple[str, ...]:
+    return tuple(f"fusee.{name}" for name in names.split())
+
+
+LATE_MODULES = _modules("""
+    admin.error_mapping admin.handler admin.messages admin.run_tree admin.socket.connection
+    api.step_documents base.iso_times base.measurements base.worker_report client.audit
+    client.broker_service client.bulk client.code_types client.schedules client.start_check
+    client.streams embed.bulk embed.queues embed.schedules embed.streams engine.audit_trail
+    engine.broker engine.commands.debounce engine.commands.fork engine.commands.namespace
+    engine.commands.reset engine.outcome_transfer engine.queues.admitter engine.queues.policy
+    engine.queues.runs engine.queues.settings engine.reports.journal_index
+    engine.reports.journal_reader engine.reports.tree engine.reports.unread_signal
+    engine.streams.append engine.streams.read engine.streams.tail engine.streams.turn_items
+    engine.streams.writes executor.item_buffer executor.items executor.namespace executor.pools
+    executor.process_pool executor.worker io.host.cpus io.host.signals record.codec.json_schema
+    record.codec.model_snapshots record.failure.report record.items runtime.admin_target
+    sdk.interceptors sdk.queues sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages
+    sdk.schedules.operations sdk.schedules.planner sdk.schedules.started sdk.schedules.state
+    sdk.schedules.views sdk.schedules.workflow_v1 sdk.streams search.cursor search.expressions
+    search.instants search.parser search.resolve search.tokenizer store.items store.search.executor
+    store.search.held store.search.overview store.search.sql wire.body wire.frame
+""")
+"""`tests/test_late_imports.py` names any module that is missing. Packages need no entry."""
+METRICS_MODULES = _modules("""
+    admin.metrics.archive admin.metrics.exposition admin.metrics.problems admin.metrics.replica
+    admin.metrics.work admin.metrics.workers admin.plans.init admin.status.group_view
+    admin.status.members admin.status.problems admin.status.replies vr.clocks vr.messages
+    vr.reconfig.members wire.admin_messages wire.hello wire.member_table
+""")
+"""The late modules that only an engine with metrics needs."""
 _ROOT = os.path.dirname(os.path.dirname(os.path.dirname(__file__)))
 _PACKAGE_FILE = f"{os.sep}__init__.py"
 
@@ -122,12 +93,13 @@ class _Finder:
 _FINDER = _Finder()
 
 
-def save_late_modules() -> None:
+def save_late_modules(names: tuple[str, ...] = LATE_MODULES) -> None:
     """Read the source of each late module that this process has neither imported nor read."""
     unreadable: list[str] = []
-    for name in LATE_MODULES:
+    for name in (wanted := list(names)):
         if name in sys.modules or name in _FINDER.loaders:
             continue
+        wanted.append(name.rpartition(".")[0])  # Its package may be late too.
         stem = os.path.join(_ROOT, name.replace(".", os.sep))
         for path in (f"{stem}.py", stem + _PACKAGE_FILE):
             with suppress(OSError):

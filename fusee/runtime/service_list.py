@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from fusee.base.durations import seconds
 from fusee.base.errors import EngineError
 from fusee.base.logging import logger
-from fusee.runtime.late_imports import save_late_modules
+from fusee.runtime.late_imports import METRICS_MODULES, save_late_modules
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import RunStoreService
 from fusee.runtime.watchdog import Watchdog
@@ -114,6 +114,7 @@ class ServiceList:
         # Imported here because most engines have no metrics.
         from fusee.runtime.metrics_service import MetricsService
 
+        save_late_modules(METRICS_MODULES)
         parts, local = self._parts, self._controller.local
         self.metrics = MetricsService(
             parts.core,

@@ -25,6 +25,7 @@ from fusee.wire.worker_messages import (
     SessionEnd,
 )
 from fusee.worker.heartbeats import Heartbeats, ServerClock
+from fusee.worker.socket_holder import SocketHolder, hold_socket
 from fusee.worker.transport import ConnectFailed
 
 if TYPE_CHECKING:
@@ -32,7 +33,6 @@ if TYPE_CHECKING:
 
     from fusee.io.host.environment import Environment
     from fusee.wire.worker_messages import Blocked, ToServer, ToWorker, WorkerHello, WorkerWelcome
-    from fusee.worker.socket_holder import SocketHolder
     from fusee.worker.transport import Connection, Connector
 
 LOGGER = logger("fusee.worker")
@@ -352,8 +352,6 @@ class ServerLink:
                 " Otherwise, list only the servers of one group in the URL"
             )
         if self._is_hosted_worker and not answer.knows_hosts and not stream.closed.done():
-            from fusee.worker.socket_holder import hold_socket  # Only a host needs it.
-
             stream.holder = hold_socket(stream.connection, answer.lease_ms / 1000)
         self.group_id, stream.welcome = answer.group_id, answer
         self.clock.correct(answer.now_us, asked_ns)

@@ -82,6 +82,7 @@ STATIC_TYPES = {"ui.css": "text/css", "ui.js": "text/javascript", "icon.svg": "i
 
 def create_ui(target: WebTarget, policy: AccessPolicy, config: WebConfig) -> ASGIApp:
     """Return the application that serves the pages."""
+    _templates()  # This reads all files now, because a deploy may remove them (LI-1).
 
     def call_of(request: Request) -> PageCall:
         return PageCall(target, request.query_params, config.actions, identity_of(request.scope))
@@ -141,8 +142,10 @@ async def _static_file(name: str, _: Request) -> Response:
 
 @cache
 def _templates() -> jinja2.Environment:
+    paths = files("fusee.web.ui").joinpath("templates").iterdir()
+    sources = {path.name: path.read_text("utf-8") for path in paths if path.name.endswith(".html")}
     environment = jinja2.Environment(
-        loader=jinja2.PackageLoader("fusee.web.ui"),
+        loader=jinja2.DictLoader(sources),
         autoescape=True,
         undefined=jinja2.StrictUndefined,
         auto_reload=False,
