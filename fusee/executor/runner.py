@@ -56,7 +56,6 @@ if TYPE_CHECKING:
 
     from fusee.api.requests import Caller
     from fusee.engine.core import Core
-    from fusee.engine.meter import Meter
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Items
     from fusee.executor.items import ItemAppender
@@ -98,7 +97,6 @@ class StepRunner:
         self._on_bug = on_bug
         self._core: Core
         self._log: CommitLog
-        self._random = environment.random
         self._function_of: Callable[[StepSpec], Callable[..., Any]] = environment.function_of
         self._interceptors: InterceptorChain | None = None
         self._monotonic_ns = environment.clock.monotonic_ns
@@ -113,7 +111,7 @@ class StepRunner:
         self._all_queues = (*self._queues, self._delayed, self._without_namespace)
         self._namespace: str | None = None
         self._fetching: asyncio.Task[None] | None = None
-        self.caller: Caller
+        self._caller: Caller
         """Takes requests to the primary or the server."""
         self._in_threads: set[Attempt] = set()
         self._admission: LagAdmission | None = None
@@ -143,17 +141,31 @@ class StepRunner:
         self.permits = self._limiter.table
         self._is_start_scheduled = False
         self.closing = False
-        self.meter: Meter | None = None
-        """Times a sample of the functions; None unless the engine has a health endpoint."""
-        self.prepare_context: Callable[[Attempt], object] = CURRENT.set
+        self._prepare_context: Callable[[Attempt], object] = CURRENT.set
         """Sets the context variables of an attempt; called in its context, before its function."""
         self.trace_headers: Callable[[], dict[str, str]] = dict
-        """Returns the trace context that `prepare_context` has set, for a step worker."""
+        """Returns the trace context of the current attempt, for a function in another process."""
 
     def bind(self, core: Core) -> None:
         """Connect the runner to the engine that it reports to."""
         self._core = core
         self._log = core.log
+
+    def connect(self, caller: Caller) -> None:
+        """Take the way to the primary or the server, before the first attempt starts."""
+        self._caller = caller
+
+    def observe_attempts(
+        self, observe: Callable[[Attempt], None], trace: Callable[[], dict[str, str]] | None = None
+    ) -> None:
+        """Call `observe` in the context of each attempt that begins; `trace` reads what it sets."""
+        earlier = self._prepare_context
+
+        def prepare(attempt: Attempt) -> None:
+            earlier(attempt)
+            observe(attempt)
+
+        self._prepare_context, self.trace_headers = prepare, trace or self.trace_headers
 
     def intercept(self, chain: InterceptorChain) -> None:
         """Call each function inside the blocks of these interceptors."""
@@ -216,7 +228,7 @@ class StepRunner:
             from fusee.executor.namespace import fetch_namespace  # Most applications need none.
 
             if self._fetching is None:
-                self._fetching = fetch_namespace(self._loop, self.caller, self._take_namespace)
+                self._fetching = fetch_namespace(self._loop, self._caller, self._take_namespace)
             return False
         attempt.namespace = self._namespace
         if self._core.encryption.encrypts:
@@ -449,7 +461,7 @@ class StepRunner:
         if self._remote is None:
             from fusee.executor.pools import RemoteAttempts  # Most applications have no pools.
 
-            self._remote = RemoteAttempts(self, self._core, self.caller, self._loop, self._entropy)
+            self._remote = RemoteAttempts(self, self._core, self._caller, self._loop, self._entropy)
         self._remote.start(attempt)
 
     def end_session(self) -> None:
@@ -472,10 +484,10 @@ class StepRunner:
         self._function_starts(attempt)
         if is_attached:
             return {}
-        if self.meter is not None and self.meter.step_samples_left:
-            attempt.timed_since_ns = self.meter.begin_step_sample()
+        if self._core.meter is not None and self._core.meter.step_samples_left:
+            attempt.timed_since_ns = self._core.meter.begin_step_sample()
         variables = attempt.task.call.variables.copy()
-        variables.run(self.prepare_context, attempt)
+        variables.run(self._prepare_context, attempt)
         return variables.run(self.trace_headers) or attempt.task.started.trace_context
 
     def end_remote(self, attempt: Attempt, *, keeps_permits: bool = False) -> None:
@@ -536,8 +548,8 @@ class StepRunner:
             return
         attempt.started_us = self._log.recent_us
         self._attempts[attempt.task] = attempt
-        if self.meter is not None and self.meter.step_samples_left:
-            attempt.timed_since_ns = self.meter.begin_step_sample()
+        if self._core.meter is not None and self._core.meter.step_samples_left:
+            attempt.timed_since_ns = self._core.meter.begin_step_sample()
         on_start = None
         if queue is self._waiting_process:
             self._begin_process(attempt, functools.partial(self._function_starts, attempt))
@@ -555,11 +567,11 @@ class StepRunner:
         # Use a copy, so that the next attempt does not see what this one sets, and the operation
         # keeps no reference to the attempt.
         loop, shell, variables = self._loop, self._shell, task.call.variables.copy()
-        variables.run(self.prepare_context, attempt)
+        variables.run(self._prepare_context, attempt)
         if task.timeout_s or task.call.heartbeat_s or attempt.has_permits:
             self._function_starts(attempt)
-        if self.meter is not None and self.meter.step_samples_left:
-            attempt.timed_since_ns = self.meter.begin_step_sample()
+        if self._core.meter is not None and self._core.meter.step_samples_left:
+            attempt.timed_since_ns = self._core.meter.begin_step_sample()
         enter(loop, shell.task)
         try:
             # Checked in this frame, so that nothing comes between the check and the call.
@@ -608,7 +620,7 @@ class StepRunner:
     def _begin_thread(self, attempt: Attempt, on_start: Callable[[], None] | None) -> None:
         self._in_threads.add(attempt)
         variables = attempt.task.call.variables.copy()
-        variables.run(self.prepare_context, attempt)
+        variables.run(self._prepare_context, attempt)
         self._threads.submit(
             functools.partial(self._call, attempt),
             variables,
@@ -625,7 +637,7 @@ class StepRunner:
                 self._loop, self._processes_max, self._may_call, self._interceptors
             )
         # The worker gets no context variables, but this call also starts the attempt's span.
-        attempt.task.call.variables.copy().run(self.prepare_context, attempt)
+        attempt.task.call.variables.copy().run(self._prepare_context, attempt)
         self._processes.submit(attempt, functools.partial(self._done, attempt), on_start)
 
     def _may_call(self, attempt: Attempt) -> bool:
@@ -706,7 +718,7 @@ class StepRunner:
 
     async def _await(self, attempt: Attempt, awaitable: Any) -> None:
         """Await the awaitable that a sync function returned, and use its result."""
-        self.prepare_context(attempt)
+        self._prepare_context(attempt)
         try:
             value = await awaitable
         except BaseException as error:
@@ -730,9 +742,9 @@ class StepRunner:
         return True
 
     def _end_sample(self, attempt: Attempt, began_ns: int) -> None:
-        assert self.meter is not None
+        assert self._core.meter is not None
         attempt.timed_since_ns = None  # A function that has timed out may still return.
-        self.meter.end_step_sample(attempt.task.started.workflow, began_ns)
+        self._core.meter.end_step_sample(attempt.task.started.workflow, began_ns)
 
     def _returned(self, attempt: Attempt, value: Any) -> None:
         if attempt.items is not None:

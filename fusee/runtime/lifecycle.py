@@ -129,7 +129,8 @@ class Runtime:
             parts = self._wire()
             release = self._finish
             self._services.start(has_admin=self._has_admin, has_metrics=self._wants_metrics)
-            self.client = self.runner.caller = self._services.client
+            self.client = self._services.client
+            self.runner.connect(self.client)
             self.backend.start(parts)
             self.pump.wake()
         except BaseException:

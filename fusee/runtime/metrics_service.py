@@ -133,7 +133,6 @@ class MetricsService(Service):
 
     def start(self) -> None:
         self._core.measure(self._meter)
-        self._runner.meter = self._meter
         self._backend.measure(self.measurements)
         if self._backend.device is not None:
             self.measurements.calibrated_write_s = self._backend.device.flush_ns / 1e9

@@ -17,7 +17,6 @@ from fusee.runtime.late_imports import METRICS_MODULES, save_late_modules
 from fusee.runtime.service import Service
 from fusee.runtime.store_sync.feeder import RunStoreService
 from fusee.runtime.watchdog import Watchdog
-from fusee.sdk.current import CURRENT
 from fusee.telemetry import has_provider
 
 if TYPE_CHECKING:
@@ -29,7 +28,6 @@ if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.engine.core import Core
     from fusee.engine.turn_monitor import TurnMonitor
-    from fusee.executor.attempt import Attempt
     from fusee.executor.runner import StepRunner
     from fusee.io.host.environment import Environment
     from fusee.io.host.wakeup import Wake
@@ -221,13 +219,8 @@ class TelemetryService(Service):
 
     def start(self) -> None:
         self._core.observe_appends(self._runs.on_append)
-        self._runner.prepare_context = self._prepare_context
-        self._runner.trace_headers = self._runs.current_headers
+        self._runner.observe_attempts(self._runs.begin_attempt, self._runs.current_headers)
 
     def tick(self) -> None:
         if self._core.gate.shut:
             self._runs.drop_attempts()
-
-    def _prepare_context(self, attempt: Attempt) -> None:
-        CURRENT.set(attempt)
-        self._runs.begin_attempt(attempt)

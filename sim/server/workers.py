@@ -77,7 +77,6 @@ class WorkerProcess(NetworkedProcess):
         """Watch the flushes, for the point "append", and the starts of steps."""
         runtime = self.engine.runtime
         flush, start = self.backend.node.flush, runtime.runner.start
-        prepare = runtime.runner.prepare_context
 
         def watched_flush() -> bool:
             has_sent = flush()
@@ -91,12 +90,11 @@ class WorkerProcess(NetworkedProcess):
                 self.world.marks.hit("suspend:before-step")
                 self._suspend_now()
 
-        def watched_prepare(attempt: Attempt) -> object:
+        def on_begin(attempt: Attempt) -> None:
             if attempt.task.call.limits and attempt.asyncio_task is None:
                 permits.on_begin(self, attempt)
-            return prepare(attempt)
 
-        runtime.runner.prepare_context = watched_prepare
+        runtime.runner.observe_attempts(on_begin)
         self.backend.node.flush = watched_flush  # type: ignore[method-assign]
         runtime.runner.start = watched_start  # type: ignore[method-assign]
 

@@ -39,12 +39,7 @@ class PermitChecker:
         """For each bucket of a rate limit: the rule, its tokens, and when they were counted."""
         self._earlier: set[StepTask] = set()
         """Attempts that had their permits when a limit was changed, and may keep them (LM-5)."""
-        prepare, set_overrides = runner.prepare_context, self._table.set_overrides
-
-        def watched_prepare(attempt: Attempt) -> object:
-            if attempt.task.call.limits and attempt.asyncio_task is None:
-                self._on_begin(attempt)
-            return prepare(attempt)
+        set_overrides = self._table.set_overrides
 
         def watched_change(rules: Iterable[LimitRule]) -> None:
             self._earlier.update(attempt.task for attempt in runner.queued)
@@ -52,10 +47,12 @@ class PermitChecker:
             self._tokens.clear()
             set_overrides(rules)
 
-        runner.prepare_context = watched_prepare
+        runner.observe_attempts(self._on_begin)
         self._table.set_overrides = watched_change  # type: ignore[method-assign]
 
     def _on_begin(self, attempt: Attempt) -> None:
+        if not attempt.task.call.limits or attempt.asyncio_task is not None:
+            return
         if attempt.task in self._earlier:
             self._earlier.remove(attempt.task)
             return
