@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
 
     from fusee.executor.attempt import Attempt
+    from fusee.executor.reporter import Reporter
 
 CHECKS_PER_TIMEOUT = 6
 INTERVAL_GROWTH = 0.01
@@ -47,15 +48,15 @@ class HeartbeatMonitor:
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
+        reporter: Reporter,
         *,
         is_running: Callable[[Attempt], bool],
-        record: Callable[[Attempt, bytes], None],
         on_timeout: Callable[[Attempt], None],
     ) -> None:
         self._loop = loop
         self._wake = wake_loop(loop)
         self._is_running = is_running
-        self._record = record
+        self._reporter = reporter
         self._on_timeout = on_timeout
         self._watches: dict[Attempt, _Watch] = {}
 
@@ -81,15 +82,6 @@ class HeartbeatMonitor:
         if watch is not None and watch.timer is not None:
             watch.timer.cancel()
 
-    def flush(self, attempt: Attempt) -> bool:
-        """Record the newest details of an attempt if they have changed; return whether they had."""
-        details = attempt.sent_details
-        if details is None or details == (attempt.recorded_details or attempt.task.details):
-            return False
-        attempt.recorded_details = details
-        self._record(attempt, details)
-        return True
-
     def close(self) -> None:
         """Stop watching all attempts."""
         for attempt in list(self._watches):
@@ -114,6 +106,6 @@ class HeartbeatMonitor:
             self._on_timeout(attempt)
             return
         self._arm(attempt, watch)
-        if now_s >= watch.record_at_s and self.flush(attempt):
+        if now_s >= watch.record_at_s and self._reporter.flush_details(attempt):
             grown_s = (now_s - watch.began_s) * INTERVAL_GROWTH
             watch.record_at_s = now_s + max(record_interval_s(timeout_s), grown_s)

@@ -10,7 +10,7 @@ import threading
 from asyncio import _get_running_loop
 from collections import deque
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from fusee.engine.commit_log import Pressure
 from fusee.engine.run_state import AttemptState
@@ -22,10 +22,10 @@ from fusee.io.host.wakeup import wake_loop
 if TYPE_CHECKING:
     import asyncio
     from collections.abc import Callable
-    from contextlib import AbstractContextManager
 
     from fusee.engine.core import Core
     from fusee.executor.attempt import Attempt, Items
+    from fusee.executor.reporter import Reporter
 
 RECHECK_S = 0.05
 """How often writers look for room while the run store lags, or after their reign has ended."""
@@ -33,18 +33,6 @@ CROWD = 20
 PAUSE_S_PER_WRITER, PAUSE_S_MAX = 80e-6, 0.01
 """A round with `CROWD` writers or more is followed by a pause of about three times its cost."""
 _CREATION = threading.Lock()
-
-
-class ItemHost(Protocol):
-    """What the writers use of the `StepRunner`."""
-
-    def stop_writer(self, attempt: Attempt, error: Exception | None) -> None:
-        """See `StepRunner.stop_writer`."""
-        ...
-
-    def stopping_on_error(self) -> AbstractContextManager[None]:
-        """See `StepRunner.stopping_on_error`."""
-        ...
 
 
 class AttemptItems:
@@ -98,13 +86,15 @@ class ItemAppender:
 
     def __init__(
         self,
-        host: ItemHost,
+        reporter: Reporter,
+        stop_writer: Callable[[Attempt, Exception | None], None],
         core: Core,
         loop: asyncio.AbstractEventLoop,
         thread_id: int,
         entropy: Callable[[int], bytes],
     ) -> None:
-        self._host = host
+        self._reporter = reporter
+        self._stop_writer = stop_writer
         self._core = core
         self._loop = loop
         self._wake = wake_loop(loop)
@@ -138,14 +128,14 @@ class ItemAppender:
 
     def append_now(self, items: AttemptItems, *, may_fail: bool = True) -> None:
         """Append the items of one attempt. Without `may_fail`, a bound only drops them."""
-        with self._host.stopping_on_error():
+        with self._reporter.stopping_on_error():
             self._append(items, may_fail=may_fail)
 
     def _append_waiting(self) -> None:
         self._is_scheduled = False
         core, waiting = self._core, self._waiting
         writers = len(waiting)
-        with self._host.stopping_on_error():
+        with self._reporter.stopping_on_error():
             for _ in range(writers):
                 self._append(waiting.popleft())
         if writers >= CROWD:
@@ -169,7 +159,7 @@ class ItemAppender:
                 buffer.discard()
                 if task.forward is not None:  # Its outcome would lack these items (SW-4).
                     task.forward = None
-                    self._host.stop_writer(items.attempt, None)
+                    self._stop_writer(items.attempt, None)
                 return
             task.writer = task.writer or self._entropy(8).hex()
             if task.relay is not None:
@@ -180,7 +170,7 @@ class ItemAppender:
             except REFUSALS as error:
                 buffer.discard()
                 if may_fail:
-                    self._host.stop_writer(items.attempt, error.with_traceback(None))
+                    self._stop_writer(items.attempt, error.with_traceback(None))
             else:
                 self._appended.append((core.log.reign, task.run.last_ticket, buffer, size_bytes))
 

@@ -65,12 +65,12 @@ from fusee.wire.calls import Offer, StepReport
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Coroutine, Iterator
-    from contextlib import AbstractContextManager
 
     from fusee.api.requests import Caller, Request
     from fusee.engine.core import Core
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
+    from fusee.executor.reporter import Reporter
     from fusee.record.kinds import LimitRule
     from fusee.wire.calls import FinishStatus, OfferEvent, OfferState
 
@@ -106,28 +106,12 @@ class RemoteHost(Protocol):
         """See `StepRunner.begin_remote`."""
         ...
 
-    def restart(self, attempt: Attempt, writer: str = "") -> bool:
-        """See `StepRunner.restart`."""
-        ...
-
     def end_remote(self, attempt: Attempt, *, keeps_permits: bool = False) -> None:
         """See `StepRunner.end_remote`."""
         ...
 
     def renew(self, attempt: Attempt) -> Attempt:
         """See `StepRunner.renew`."""
-        ...
-
-    def report_value(self, attempt: Attempt, value: Any) -> None:
-        """See `StepRunner.report_value`."""
-        ...
-
-    def report_error(self, attempt: Attempt, error: BaseException, *, is_final: bool) -> None:
-        """See `StepRunner.report_error`."""
-        ...
-
-    def stopping_on_error(self) -> AbstractContextManager[None]:
-        """See `StepRunner.stopping_on_error`."""
         ...
 
 
@@ -153,12 +137,14 @@ class RemoteAttempts:
     def __init__(
         self,
         host: RemoteHost,
+        reporter: Reporter,
         core: Core,
         caller: Caller,
         loop: asyncio.AbstractEventLoop,
         entropy: Callable[[int], bytes],
     ) -> None:
         self._host = host
+        self._reporter = reporter
         self._core = core
         self._loop = loop
         self._entropy = entropy
@@ -190,7 +176,7 @@ class RemoteAttempts:
                 raise UpgradeRequired(level_needed(feature, FormatLevel.REMOTE_STEPS))
             data = spec.signature.encode_call(task.call.args, task.call.kwargs) or b"{}"
         except (UpgradeRequired, PayloadError) as error:
-            self._host.report_error(attempt, error, is_final=True)
+            self._reporter.fail(attempt, error, is_final=True)
             return
         if spec.is_elsewhere:
             data = plain_payload(bytes(_read_arguments(data)["input"]))
@@ -365,7 +351,7 @@ class RemoteAttempts:
         if remote is None:
             return
         is_current = event.version == remote.offer.version  # Else the broker will say it again.
-        with self._host.stopping_on_error():
+        with self._reporter.stopping_on_error():
             if remote.offer.state in ("left", "closed"):
                 if is_current and event.kind == "idle":
                     self._forget(remote)
@@ -393,7 +379,7 @@ class RemoteAttempts:
         task, spec = attempt.task, attempt.spec
         assert isinstance(task, AttemptState)
         token = f"{offer.attempt_id}.{self._entropy(8).hex()}"
-        if task.run.writers and not self._host.restart(attempt, token):
+        if task.run.writers and not self._reporter.restart(attempt, token):
             self._close(remote)
             return
         remote.is_running, task.awaits_pool = True, False
@@ -546,13 +532,13 @@ class RemoteAttempts:
             return
         task.is_partial = bool(result.partial)
         if failure is None:
-            self._host.report_value(attempt, ended)
+            self._reporter.returned(attempt, ended)
         else:
-            self._host.report_error(attempt, ended, is_final=bool(failure.non_retryable))
+            self._reporter.fail(attempt, ended, is_final=bool(failure.non_retryable))
         self._close(remote, acknowledged)
 
     def _fail(self, remote: _Remote, error: Exception, token: str = "", *, is_final: bool) -> None:
-        self._host.report_error(remote.attempt, error, is_final=is_final)
+        self._reporter.fail(remote.attempt, error, is_final=is_final)
         self._close(remote, token)
 
 

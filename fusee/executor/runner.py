@@ -23,32 +23,21 @@ import functools
 import inspect
 from _thread import get_ident
 from collections import deque
-from collections.abc import Callable, Collection, Generator
-from contextlib import contextmanager
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import (
-    EncodeError,
     HeartbeatTimeout,
-    PayloadTooLarge,
     StepCancelled,
     StepTimeout,
 )
-from fusee.base.exceptions import add_note
-from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
-from fusee.base.limits import PAYLOAD_BYTES_WARN
-from fusee.base.logging import logger
-from fusee.engine.commit_log import CommitLog, Pressure
-from fusee.engine.heartbeats import record_details
-from fusee.engine.ops.step import fail_attempt, finish_attempt
-from fusee.engine.program import OpResult
+from fusee.engine.commit_log import Pressure
 from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
 from fusee.executor.heartbeats import HeartbeatMonitor
 from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.limiter import Limiter
-from fusee.record.codec.payload import large_payload
-from fusee.record.kinds import Outcome
+from fusee.executor.reporter import Reporter
 from fusee.sdk.current import CURRENT
 
 if TYPE_CHECKING:
@@ -69,15 +58,14 @@ if TYPE_CHECKING:
 
 _JSON_CLASSES = frozenset({type(None), bool, int, float, str, list, dict})
 """Results of these classes are spared the slow test for an awaitable."""
-LOGGER = logger("fusee")
-_STOP_STEPS, _VALUE = Pressure.STOP_STEPS, Outcome.VALUE
+_STOP_STEPS = Pressure.STOP_STEPS
 """Looking up an enum member takes 0.1 µs on Python 3.11."""
 
 
 class StepRunner:
     """Implements `engine.step_task.StepExecutor` on the application's event loop."""
 
-    def __init__(  # noqa: PLR0915 - it only lists the fields
+    def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
         threads: Threads,
@@ -95,8 +83,6 @@ class StepRunner:
         self._sync_max = sync_steps
         self._on_interrupt = on_interrupt
         self._on_bug = on_bug
-        self._core: Core
-        self._log: CommitLog
         self._function_of: Callable[[StepSpec], Callable[..., Any]] = environment.function_of
         self._interceptors: InterceptorChain | None = None
         self._monotonic_ns = environment.clock.monotonic_ns
@@ -128,12 +114,6 @@ class StepRunner:
         self._async_running = 0
         self._idle: asyncio.Future[None] | None = None
         self._shell = EagerTask(loop)
-        self._heartbeats = HeartbeatMonitor(
-            loop,
-            is_running=self._is_running,
-            record=self._record_details,
-            on_timeout=self._missed_heartbeat,
-        )
         self._appender: ItemAppender | None = None
         """Made for the first write to a stream."""
         self._thread_id = get_ident()
@@ -150,6 +130,13 @@ class StepRunner:
         """Connect the runner to the engine that it reports to."""
         self._core = core
         self._log = core.log
+        self._reporter = Reporter(core, self._on_bug)
+        self._heartbeats = HeartbeatMonitor(
+            self._loop,
+            self._reporter,
+            is_running=self._is_running,
+            on_timeout=self._missed_heartbeat,
+        )
 
     def connect(self, caller: Caller) -> None:
         """Take the way to the primary or the server, before the first attempt starts."""
@@ -200,7 +187,9 @@ class StepRunner:
         attempt = Attempt(task, self)
         if attempt.spec.pool and self._has_pools:
             self._start_remote(attempt)
-        elif task.is_restart and not (attempt.spec.is_transactional or self.restart(attempt)):
+        elif task.is_restart and not (
+            attempt.spec.is_transactional or self._reporter.restart(attempt)
+        ):
             pass  # It has failed. A transactional step marks its streams itself (SW-7).
         elif attempt.spec.is_transactional and not self._give_namespace(attempt):
             self._without_namespace.append(attempt)
@@ -240,7 +229,7 @@ class StepRunner:
         while self._without_namespace:
             attempt = self._without_namespace.popleft()
             if isinstance(answer, Exception):
-                self._fail(attempt, answer)
+                self._reporter.fail(attempt, answer)
                 continue
             self._namespace = answer
             self._give_namespace(attempt)
@@ -260,7 +249,9 @@ class StepRunner:
         attempt = self._limiter.withdraw(task) or self._take_queued(task)
         if attempt is not None:
             attempt.request_stop()
-            self._fail(attempt, StepCancelled(f"step '{task.name}' was cancelled before it ran"))
+            self._reporter.fail(
+                attempt, StepCancelled(f"step '{task.name}' was cancelled before it ran")
+            )
 
     def _take_queued(self, task: StepTask) -> Attempt | None:
         """Remove and return the attempt of a task if it is in one of the queues."""
@@ -376,7 +367,7 @@ class StepRunner:
         for waiting in self._all_queues:
             waiting.clear()
         for attempt in list(self._attempts.values()):
-            self._heartbeats.flush(attempt)  # The next call of the step can resume from them.
+            self._reporter.flush_details(attempt)  # The next call of the step can resume from them.
             self._request_stop(attempt, kills=False)
 
     def is_undisturbed(self, task: StepTask) -> bool:
@@ -387,7 +378,7 @@ class StepRunner:
         """Like `cut_off`, for those of `tasks` whose functions run. Return their attempts."""
         attempts = [self._attempts[task] for task in tasks if task in self._attempts]
         for attempt in attempts:
-            self._heartbeats.flush(attempt)
+            self._reporter.flush_details(attempt)
             self._request_stop(attempt, kills=False)
         return attempts
 
@@ -432,26 +423,21 @@ class StepRunner:
         if self._appender is None:  # Two threads may each make one, which does no harm.
             from fusee.executor.items import ItemAppender  # A late import (LI-1).
 
-            core, loop = self._core, self._loop
-            self._appender = ItemAppender(self, core, loop, self._thread_id, self._entropy)
+            self._appender = ItemAppender(
+                self._reporter,
+                self._stop_writer,
+                self._core,
+                self._loop,
+                self._thread_id,
+                self._entropy,
+            )
         return self._appender.open(attempt)
 
-    def restart(self, attempt: Attempt, writer: str = "") -> bool:
-        """Give readers the restart markers of a step. If they do not fit, fail it instead."""
-        from fusee.engine.streams.writes import REFUSALS, restart_step  # A late import (LI-1).
-
-        try:
-            restart_step(self._core, attempt.task, writer)
-        except REFUSALS as error:
-            self._fail(attempt, error.with_traceback(None), is_final=True)
-            return False
-        return True
-
-    def stop_writer(self, attempt: Attempt, error: Exception | None) -> None:
+    def _stop_writer(self, attempt: Attempt, error: Exception | None) -> None:
         """Stop a function whose items were dropped. With `error`, fail its step."""
         attempt.task.is_partial = True
         if error is not None:
-            self._fail(attempt, error, is_final=True)
+            self._reporter.fail(attempt, error, is_final=True)
         if attempt.task in self._attempts and not attempt.is_stop_requested:
             self._request_stop(attempt, kills=error is not None)
 
@@ -461,7 +447,9 @@ class StepRunner:
         if self._remote is None:
             from fusee.executor.pools import RemoteAttempts  # Most applications have no pools.
 
-            self._remote = RemoteAttempts(self, self._core, self._caller, self._loop, self._entropy)
+            self._remote = RemoteAttempts(
+                self, self._reporter, self._core, self._caller, self._loop, self._entropy
+            )
         self._remote.start(attempt)
 
     def end_session(self) -> None:
@@ -492,7 +480,7 @@ class StepRunner:
 
     def end_remote(self, attempt: Attempt, *, keeps_permits: bool = False) -> None:
         """End an attempt's timeouts and its wait for permits, and record its details."""
-        self._heartbeats.flush(attempt)
+        self._reporter.flush_details(attempt)
         self._end_timeouts(attempt)
         self._limiter.withdraw(attempt.task)
         if not keeps_permits:
@@ -503,14 +491,6 @@ class StepRunner:
         self.end_remote(attempt)
         attempt.task.details = attempt.sent_details or attempt.task.details
         return Attempt(attempt.task, self)
-
-    def report_value(self, attempt: Attempt, value: Any) -> None:
-        """Report the value that a step worker has sent."""
-        self._returned(attempt, value)
-
-    def report_error(self, attempt: Attempt, error: BaseException, *, is_final: bool) -> None:
-        """Report the failure of an attempt of a pool."""
-        self._fail(attempt, error, is_final=is_final)
 
     # ------------------------------------------------------------ starting
 
@@ -585,7 +565,7 @@ class StepRunner:
                 self._shell = EagerTask(loop)
             if attempt.timer is not None or attempt.is_watched or attempt.has_permits:
                 self._function_ended(attempt)
-            self._returned(attempt, done.value)
+            self._reporter.returned(attempt, done.value)
         except BaseException as error:
             leave(loop, shell.task)
             if shell.task.cancelling():
@@ -681,10 +661,6 @@ class StepRunner:
             attempt.timer.cancel()
         self._heartbeats.forget(attempt)
 
-    def _record_details(self, attempt: Attempt, details: bytes) -> None:
-        with self.stopping_on_error():
-            record_details(self._core, attempt.task, details)
-
     def _thread_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
         self._in_threads.discard(attempt)
         if self._admission is not None:
@@ -712,7 +688,7 @@ class StepRunner:
         if attempt.saw_stop and self._drop_partial(attempt, error):
             return
         if error is None:
-            self._returned(attempt, value)
+            self._reporter.returned(attempt, value)
         else:
             self._raised(attempt, error)
 
@@ -738,42 +714,8 @@ class StepRunner:
         attempt.task.is_partial = True
         if attempt.task.cancel_requested or isinstance(error, KeyboardInterrupt | SystemExit):
             return False
-        self._abandon(attempt)
+        self._reporter.abandon(attempt)
         return True
-
-    def _end_sample(self, attempt: Attempt, began_ns: int) -> None:
-        assert self._core.meter is not None
-        attempt.timed_since_ns = None  # A function that has timed out may still return.
-        self._core.meter.end_step_sample(attempt.task.started.workflow, began_ns)
-
-    def _returned(self, attempt: Attempt, value: Any) -> None:
-        if attempt.items is not None:
-            attempt.items.close()
-        if attempt.timed_since_ns is not None:
-            self._end_sample(attempt, attempt.timed_since_ns)
-        task, codec = attempt.task, attempt.spec.result
-        level = task.started.format_level
-        try:
-            if level < NEWEST_CODEC_LEVEL:
-                payload, value = call_at_level(level, codec.roundtrip, value)
-            else:
-                payload, value = codec.roundtrip(value)
-        except (EncodeError, PayloadTooLarge, MemoryError) as error:
-            add_note(
-                error,
-                f"step '{task.name}' ran and its effects happened; only its result could not be "
-                "recorded, so it is not run again",
-            )
-            self._fail(attempt, error, is_final=True)
-            return
-        if len(payload) > PAYLOAD_BYTES_WARN:
-            LOGGER.warning("%s", large_payload(f"the result of step '{task.name}'", len(payload)))
-        result = OpResult(task.position, _VALUE, payload, value, task.attempt)
-        try:  # `stopping_on_error` would cost four calls.
-            finish_attempt(self._core, task, result)
-        except BaseException as error:
-            self._on_bug(error)
-            raise
 
     def _raised(self, attempt: Attempt, error: BaseException) -> None:
         if isinstance(error, asyncio.CancelledError):
@@ -782,13 +724,13 @@ class StepRunner:
             self._wait_to_act(attempt)
         elif isinstance(error, KeyboardInterrupt | SystemExit):
             # The process is being taken down: not an outcome.
-            self._abandon(attempt)
+            self._reporter.abandon(attempt)
             self._on_interrupt(error)
             raise error  # Out of the application's loop, from wherever the step ran.
         elif is_caused_by_shutdown(error) and (self._core.closing or not self._loop.is_running()):
-            self._abandon(attempt)
+            self._reporter.abandon(attempt)
         else:
-            self._fail(attempt, error)
+            self._reporter.fail(attempt, error)
 
     def _cancelled(self, attempt: Attempt) -> None:
         """Handle a `CancelledError`, caused by the workflow's code, the host or the function
@@ -798,14 +740,14 @@ class StepRunner:
         attempt.task.is_partial = True
         if attempt.task.cancel_requested:
             error = StepCancelled(f"step '{name}' was cancelled while it ran")
-            self._fail(attempt, error, is_final=True)
+            self._reporter.fail(attempt, error, is_final=True)
         elif self.closing or (
             attempt.asyncio_task is not None and attempt.asyncio_task.cancelling() > 0
         ):
-            self._abandon(attempt)
+            self._reporter.abandon(attempt)
         else:
             text = f"step '{name}' raised CancelledError though nobody cancelled it"
-            self._fail(attempt, StepCancelled(text, spontaneous=True))
+            self._reporter.fail(attempt, StepCancelled(text, spontaneous=True))
 
     def _timed_out(self, attempt: Attempt) -> None:
         task = attempt.task
@@ -825,31 +767,6 @@ class StepRunner:
             self._request_stop(attempt, kills=True)
         if attempt.is_lost:
             return
-        self._fail(attempt, error)
+        self._reporter.fail(attempt, error)
         if attempt.task.pool and self._remote is not None:
             self._remote.on_expired(attempt)
-
-    def _fail(self, attempt: Attempt, error: BaseException, *, is_final: bool = False) -> None:
-        if attempt.items is not None:
-            attempt.items.close()
-        self._heartbeats.flush(attempt)
-        if attempt.timed_since_ns is not None and not is_final:
-            self._end_sample(attempt, attempt.timed_since_ns)
-        with self.stopping_on_error():
-            fail_attempt(self._core, attempt.task, error, attempt.started_us, is_final=is_final)
-
-    def _abandon(self, attempt: Attempt) -> None:
-        if attempt.items is not None:
-            attempt.items.close()
-        self._heartbeats.flush(attempt)
-        with self.stopping_on_error():
-            finish_attempt(self._core, attempt.task, None)
-
-    @contextmanager
-    def stopping_on_error(self) -> Generator[None]:
-        """Stop the engine if it raises: nothing awaits the caller, so the run would hang."""
-        try:
-            yield
-        except BaseException as error:
-            self._on_bug(error)
-            raise

@@ -1,5 +1,5 @@
 DESCRIPTION = "The workflow gets the object that the step returned, not the decoded recorded value."
-MODULE = "fusee.executor.runner"
+MODULE = "fusee.executor.reporter"
 FRAGMENT = "            payload, value = codec.roundtrip(value)"
 INSTEAD = "            payload = codec.encode(value)"
 LEVEL = "full"

@@ -1,0 +1,117 @@
+"""Tell the engine what an attempt has done, wherever its function runs."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any
+
+from fusee.base.errors import EncodeError, PayloadTooLarge
+from fusee.base.exceptions import add_note
+from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
+from fusee.base.limits import PAYLOAD_BYTES_WARN
+from fusee.base.logging import logger
+from fusee.engine.heartbeats import record_details
+from fusee.engine.ops.step import fail_attempt, finish_attempt
+from fusee.engine.program import OpResult
+from fusee.record.codec.payload import large_payload
+from fusee.record.kinds import Outcome
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Generator
+
+    from fusee.engine.core import Core
+    from fusee.executor.attempt import Attempt
+
+LOGGER = logger("fusee")
+_VALUE = Outcome.VALUE  # Looking up an enum member is slow.
+
+
+class Reporter:
+    """Passes on the end of each attempt, after its last items. Use it on the application's loop."""
+
+    def __init__(self, core: Core, on_bug: Callable[[BaseException], None]) -> None:
+        self._core = core
+        self._on_bug = on_bug
+
+    def returned(self, attempt: Attempt, value: Any) -> None:
+        """Report the value of an attempt, or fail its step if that cannot be encoded."""
+        if attempt.items is not None:
+            attempt.items.close()
+        if attempt.timed_since_ns is not None:
+            self._end_sample(attempt, attempt.timed_since_ns)
+        task, codec = attempt.task, attempt.spec.result
+        level = task.started.format_level
+        try:
+            if level < NEWEST_CODEC_LEVEL:
+                payload, value = call_at_level(level, codec.roundtrip, value)
+            else:
+                payload, value = codec.roundtrip(value)
+        except (EncodeError, PayloadTooLarge, MemoryError) as error:
+            add_note(
+                error,
+                f"step '{task.name}' ran and its effects happened; only its result could not be "
+                "recorded, so it is not run again",
+            )
+            self.fail(attempt, error, is_final=True)
+            return
+        if len(payload) > PAYLOAD_BYTES_WARN:
+            LOGGER.warning("%s", large_payload(f"the result of step '{task.name}'", len(payload)))
+        result = OpResult(task.position, _VALUE, payload, value, task.attempt)
+        try:  # `stopping_on_error` would cost four calls.
+            finish_attempt(self._core, task, result)
+        except BaseException as error:
+            self._on_bug(error)
+            raise
+
+    def fail(self, attempt: Attempt, error: BaseException, *, is_final: bool = False) -> None:
+        """Report the error of an attempt. With `is_final`, its step is not retried."""
+        if attempt.items is not None:
+            attempt.items.close()
+        self.flush_details(attempt)
+        if attempt.timed_since_ns is not None and not is_final:
+            self._end_sample(attempt, attempt.timed_since_ns)
+        with self.stopping_on_error():
+            fail_attempt(self._core, attempt.task, error, attempt.started_us, is_final=is_final)
+
+    def abandon(self, attempt: Attempt) -> None:
+        """Report that an attempt has no outcome. Its function runs again later (DR-3)."""
+        if attempt.items is not None:
+            attempt.items.close()
+        self.flush_details(attempt)
+        with self.stopping_on_error():
+            finish_attempt(self._core, attempt.task, None)
+
+    def restart(self, attempt: Attempt, writer: str = "") -> bool:
+        """Give readers the restart markers of a step. If they do not fit, fail it instead."""
+        from fusee.engine.streams.writes import REFUSALS, restart_step  # A late import (LI-1).
+
+        try:
+            restart_step(self._core, attempt.task, writer)
+        except REFUSALS as error:
+            self.fail(attempt, error.with_traceback(None), is_final=True)
+            return False
+        return True
+
+    def flush_details(self, attempt: Attempt) -> bool:
+        """Record the newest details of an attempt if they have changed; return whether they had."""
+        details = attempt.sent_details
+        if details is None or details == (attempt.recorded_details or attempt.task.details):
+            return False
+        attempt.recorded_details = details
+        with self.stopping_on_error():
+            record_details(self._core, attempt.task, details)
+        return True
+
+    def _end_sample(self, attempt: Attempt, began_ns: int) -> None:
+        assert self._core.meter is not None
+        attempt.timed_since_ns = None  # A function that has timed out may still return.
+        self._core.meter.end_step_sample(attempt.task.started.workflow, began_ns)
+
+    @contextmanager
+    def stopping_on_error(self) -> Generator[None]:
+        """Stop the engine if it raises: nothing awaits the caller, so the run would hang."""
+        try:
+            yield
+        except BaseException as error:
+            self._on_bug(error)
+            raise
