@@ -148,7 +148,7 @@ class Attempt(ObservedStep):
         self.timer: asyncio.TimerHandle | None = None
         """Fires at the attempt's timeout."""
         self.is_watched = False
-        """Whether the heartbeat monitor has been told of this attempt."""
+        """Whether the `TimeoutMonitor` has been told to watch its heartbeats."""
         self.has_permits = False
         """Whether the attempt has permits of limits, which must be returned."""
         self.items: Items | None = None
@@ -206,6 +206,11 @@ class Attempt(ObservedStep):
         if self.asyncio_task is not None:
             self.saw_stop = True
             self.asyncio_task.cancel()
+
+    def renewed(self) -> Attempt:
+        """Return the state for another call of the function, because this one had no outcome."""
+        self.task.details = self.sent_details or self.task.details
+        return Attempt(self.task, self._host)
 
     def call(self, function: Callable[..., Any]) -> Any:
         """Call the step's function.

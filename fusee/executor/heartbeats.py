@@ -1,4 +1,4 @@
-"""Watch the heartbeats of running attempts: detect silence, and record their details.
+"""Apply the timeouts and heartbeat timeouts of running attempts, and record heartbeat details.
 
 A heartbeat only sets attributes of its `Attempt`, so any thread may send one at any rate. A timer
 on the application's loop reads them `CHECKS_PER_TIMEOUT` times in each heartbeat timeout, and the
@@ -13,6 +13,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING
 
+from fusee.base.errors import HeartbeatTimeout, StepTimeout
 from fusee.engine.heartbeats import record_interval_s
 from fusee.io.host.wakeup import wake_loop
 
@@ -42,8 +43,8 @@ class _Watch:
         self.timer: asyncio.TimerHandle | None = None
 
 
-class HeartbeatMonitor:
-    """Watches the attempts that have a heartbeat timeout, or have sent details."""
+class TimeoutMonitor:
+    """Watches the attempts that have a timeout or a heartbeat timeout, or have sent details."""
 
     def __init__(
         self,
@@ -51,7 +52,7 @@ class HeartbeatMonitor:
         reporter: Reporter,
         *,
         is_running: Callable[[Attempt], bool],
-        on_timeout: Callable[[Attempt], None],
+        on_timeout: Callable[[Attempt, StepTimeout | HeartbeatTimeout], None],
     ) -> None:
         self._loop = loop
         self._wake = wake_loop(loop)
@@ -60,8 +61,26 @@ class HeartbeatMonitor:
         self._on_timeout = on_timeout
         self._watches: dict[Attempt, _Watch] = {}
 
-    def watch(self, attempt: Attempt) -> None:
-        """Begin to watch an attempt whose function is starting."""
+    def begin(self, attempt: Attempt) -> None:
+        """Start the timeout and the heartbeat timeout of an attempt whose function is starting."""
+        if timeout_s := attempt.task.timeout_s:
+            attempt.deadline = self._loop.time() + timeout_s
+            attempt.timer = self._loop.call_later(timeout_s, self._timed_out, attempt)
+        if attempt.task.call.heartbeat_s:
+            self._watch(attempt)
+
+    def end(self, attempt: Attempt) -> None:
+        """End both timeouts of an attempt. Idempotent."""
+        if attempt.timer is not None:
+            attempt.timer.cancel()
+        self._forget(attempt)
+
+    def _timed_out(self, attempt: Attempt) -> None:
+        task = attempt.task
+        text = f"step '{task.name}' ran longer than its timeout of {task.timeout_s:g} s"
+        self._on_timeout(attempt, StepTimeout(text))
+
+    def _watch(self, attempt: Attempt) -> None:
         attempt.is_watched = True
         if attempt not in self._watches:
             watch = self._watches[attempt] = _Watch(self._loop.time())
@@ -74,18 +93,17 @@ class HeartbeatMonitor:
 
     def _watch_if_running(self, attempt: Attempt) -> None:
         if self._is_running(attempt):
-            self.watch(attempt)
+            self._watch(attempt)
 
-    def forget(self, attempt: Attempt) -> None:
-        """Stop watching an attempt. Idempotent."""
+    def _forget(self, attempt: Attempt) -> None:
         watch = self._watches.pop(attempt, None)
         if watch is not None and watch.timer is not None:
             watch.timer.cancel()
 
     def close(self) -> None:
-        """Stop watching all attempts."""
+        """Stop watching the heartbeats of all attempts."""
         for attempt in list(self._watches):
-            self.forget(attempt)
+            self._forget(attempt)
 
     def _arm(self, attempt: Attempt, watch: _Watch) -> None:
         timeout_s = attempt.task.call.heartbeat_s
@@ -94,7 +112,7 @@ class HeartbeatMonitor:
 
     def _check(self, attempt: Attempt, watch: _Watch) -> None:
         if not self._is_running(attempt):  # A thread's start may be reported after its end.
-            self.forget(attempt)
+            self._forget(attempt)
             return
         timeout_s, now_s = attempt.task.call.heartbeat_s, self._loop.time()
         if attempt.has_beaten:
@@ -102,8 +120,9 @@ class HeartbeatMonitor:
         else:
             watch.silent_checks += 1
         if timeout_s and watch.silent_checks >= CHECKS_PER_TIMEOUT:
-            self.forget(attempt)
-            self._on_timeout(attempt)
+            self._forget(attempt)
+            text = f"step '{attempt.task.name}' sent no heartbeat for {timeout_s:g} s"
+            self._on_timeout(attempt, HeartbeatTimeout(text))
             return
         self._arm(attempt, watch)
         if now_s >= watch.record_at_s and self._reporter.flush_details(attempt):

@@ -59,6 +59,12 @@ class Limiter:
         task.awaits_permit = True
         self.table.request(task, task.call.limits)
 
+    def release(self, attempt: Attempt) -> None:
+        """Return the permits of an attempt, if it has any."""
+        if attempt.has_permits:
+            attempt.has_permits = False
+            self.table.release(attempt.task)
+
     def withdraw(self, task: StepTask) -> Attempt | None:
         """Remove and return an attempt if it is waiting for its permits."""
         attempt = self._waiting.pop(task, None)

@@ -1,8 +1,8 @@
 """The owner's side of remote steps: offer attempts to the broker, and report how they end.
 
 An attempt begins when the broker claims it for a step worker, and this engine agrees. It gets the
-same checks at that moment as a local function, and the runner applies its permits, its timeouts and
-its heartbeats in the same way (RP-1).
+same checks at that moment as a local function, and its permits, its timeouts and its heartbeats
+apply in the same way (RP-1).
 
     waiting ── permits ──> ready ── claim ──> waiting, and running ── outcome ──> closed
        ^                                            │
@@ -18,7 +18,7 @@ from collections import Counter, OrderedDict, defaultdict, deque
 from contextvars import Context
 from dataclasses import dataclass
 from itertools import count
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
 from msgspec import Raw
@@ -70,7 +70,10 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
+    from fusee.executor.heartbeats import TimeoutMonitor
+    from fusee.executor.limiter import Limiter
     from fusee.executor.reporter import Reporter
+    from fusee.io.host.environment import Environment
     from fusee.record.kinds import LimitRule
     from fusee.wire.calls import FinishStatus, OfferEvent, OfferState
 
@@ -86,33 +89,6 @@ RETRY_S = 0.05
 """The pause before an attempt is offered again that could not begin, and before a failed call."""
 _read_arguments = msgspec.json.Decoder(dict[str, Raw]).decode
 _read_result = msgspec.json.Decoder(StepResult).decode
-
-
-class RemoteHost(Protocol):
-    """What the attempts of pools use of the `StepRunner`."""
-
-    is_hosted: bool
-    """Whether the workflows are in the program of `fusee host`."""
-
-    def may_begin(self) -> bool:
-        """See `StepRunner.may_begin`."""
-        ...
-
-    def request_permits(self, attempt: Attempt) -> None:
-        """See `StepRunner.request_permits`."""
-        ...
-
-    def begin_remote(self, attempt: Attempt, *, is_attached: bool) -> dict[str, str]:
-        """See `StepRunner.begin_remote`."""
-        ...
-
-    def end_remote(self, attempt: Attempt, *, keeps_permits: bool = False) -> None:
-        """See `StepRunner.end_remote`."""
-        ...
-
-    def renew(self, attempt: Attempt) -> Attempt:
-        """See `StepRunner.renew`."""
-        ...
 
 
 @dataclass(slots=True, eq=False)
@@ -136,18 +112,23 @@ class RemoteAttempts:
 
     def __init__(
         self,
-        host: RemoteHost,
-        reporter: Reporter,
         core: Core,
         caller: Caller,
         loop: asyncio.AbstractEventLoop,
-        entropy: Callable[[int], bytes],
+        environment: Environment,
+        reporter: Reporter,
+        limiter: Limiter,
+        timeouts: TimeoutMonitor,
+        begin_span: Callable[[Attempt], dict[str, str]],
     ) -> None:
-        self._host = host
-        self._reporter = reporter
         self._core = core
         self._loop = loop
-        self._entropy = entropy
+        self._environment = environment
+        self._reporter = reporter
+        self._limiter = limiter
+        self._timeouts = timeouts
+        self._begin_span = begin_span
+        entropy = environment.entropy
         self._link = _BrokerLink(caller, loop, entropy, self._on_event, self._offer_again)
         self._numbers = count(1)
         self._by_task: dict[StepTask, _Remote] = {}
@@ -213,7 +194,7 @@ class RemoteAttempts:
             return
         remote.attempt.request_stop()
         if not remote.is_running:
-            self._host.end_remote(remote.attempt)
+            self._end(remote.attempt)
         if remote.offer.number in self._by_number:
             self._change(remote, "cancelled", is_gated=True)
         else:
@@ -245,10 +226,37 @@ class RemoteAttempts:
         # A server keeps the permits of a session that ends, and its broker takes them over (RP-9).
         is_remote = permits_of(self._core).is_remote
         for remote in list(self._by_number.values()):
-            self._host.end_remote(remote.attempt, keeps_permits=is_remote and remote.is_running)
+            self._end(remote.attempt, keeps_permits=is_remote and remote.is_running)
         for known in (self._by_task, self._by_number, self._counts, self._backlog):
             known.clear()
         self._link.reset()
+
+    # ------------------------------------------------------------ permits and timeouts
+
+    def _may_begin(self) -> bool:
+        """Return whether a step worker may be given an attempt now (E-2)."""
+        log = self._core.log
+        may_act = self._environment.clock.monotonic_ns() < log.may_act_until_ns
+        return may_act and not (log.pressure is Pressure.STOP_STEPS or self._core.draining)
+
+    def _request_permits(self, attempt: Attempt) -> None:
+        """Ask for the permits of an attempt's limits, unless it has them or has asked."""
+        if attempt.task.call.limits and not (attempt.has_permits or attempt.task.awaits_permit):
+            self._limiter.request(attempt)
+
+    def _begin(self, attempt: Attempt) -> None:
+        attempt.started_us = self._core.log.now_us()
+        if attempt.has_permits:
+            self._limiter.table.started(attempt.task)
+        self._timeouts.begin(attempt)
+
+    def _end(self, attempt: Attempt, *, keeps_permits: bool = False) -> None:
+        """End an attempt's timeouts and its wait for permits, and record its details."""
+        self._reporter.flush_details(attempt)
+        self._timeouts.end(attempt)
+        self._limiter.withdraw(attempt.task)
+        if not keeps_permits:
+            self._limiter.release(attempt)
 
     # ------------------------------------------------------------ offers
 
@@ -330,14 +338,14 @@ class RemoteAttempts:
         """Stop wanting an outcome. A function that still runs keeps its permits (LM-1)."""
         attempt = remote.attempt
         self._by_task.pop(attempt.task, None)
-        self._host.end_remote(attempt, keeps_permits=remote.is_running)
+        self._end(attempt, keeps_permits=remote.is_running)
         if remote.offer.number in self._by_number:
             self._change(remote, state, token, is_gated=state == "closed")
         else:
             del self._backlog[remote.offer.pool][remote]
 
     def _forget(self, remote: _Remote) -> None:
-        self._host.end_remote(remote.attempt)
+        self._end(remote.attempt)
         del self._by_number[remote.offer.number]
         self._counts[remote.offer.pool] -= 1
         if self._backlog[remote.offer.pool]:  # Not at once: many attempts may be leaving.
@@ -373,16 +381,17 @@ class RemoteAttempts:
         if attempt.is_lost:  # It is the start function of a completion that has ended (CP-3).
             self._close(remote)
             return
-        if not self._host.may_begin():
+        if not self._may_begin():
             self._change(remote, "waiting")  # The broker answers "idle".
             return
         task, spec = attempt.task, attempt.spec
         assert isinstance(task, AttemptState)
-        token = f"{offer.attempt_id}.{self._entropy(8).hex()}"
+        token = f"{offer.attempt_id}.{self._environment.entropy(8).hex()}"
         if task.run.writers and not self._reporter.restart(attempt, token):
             self._close(remote)
             return
         remote.is_running, task.awaits_pool = True, False
+        self._begin(attempt)
         call = StepCall(
             offer.pool,
             offer.step,
@@ -393,9 +402,9 @@ class RemoteAttempts:
             Raw(task.details) if task.details else ABSENT,
             task.timeout_s,
             task.call.heartbeat_s,
-            self._host.begin_remote(attempt, is_attached=False),
+            self._begin_span(attempt),
             dict(attempt.headers),
-            self._host.is_hosted,
+            self._environment.is_host,
         )
         cipher = self._core.table.codec.cipher if self._core.encryption.encrypts else None
         self._change(
@@ -406,10 +415,10 @@ class RemoteAttempts:
         """Take over an attempt that an earlier owner has begun, or whose step worker is back."""
         attempt = remote.attempt
         remote.is_running, attempt.task.awaits_pool = True, False
-        self._host.begin_remote(attempt, is_attached=True)
+        self._begin(attempt)
         if remote.offer.state == "ready":
             self._change(remote, "waiting")
-        self._host.request_permits(attempt)
+        self._request_permits(attempt)
 
     def _on_idle(self, remote: _Remote, losses: int) -> None:
         """Go on with an attempt that no step worker has."""
@@ -417,7 +426,8 @@ class RemoteAttempts:
         task.awaits_pool = True
         if was_running:
             remote.is_running = False
-            remote.attempt = self._host.renew(remote.attempt)
+            self._end(remote.attempt)
+            remote.attempt = remote.attempt.renewed()
         if task.cancel_requested:
             error = StepCancelled(f"step '{task.name}' was cancelled before it ran to its end")
             self._fail(remote, error, is_final=True)
@@ -430,7 +440,7 @@ class RemoteAttempts:
         elif remote.is_early and not remote.attempt.has_permits:
             self._offer_after_takeover(remote, remote.offer)
         elif task.call.limits and not remote.attempt.has_permits:
-            self._host.request_permits(remote.attempt)
+            self._request_permits(remote.attempt)
         elif was_running:
             self._make_ready(remote)
         else:  # It could not begin when it was claimed.
@@ -507,7 +517,7 @@ class RemoteAttempts:
             LOGGER.warning("the outcome of step %s cannot be read here: %s", task.key, error)
             return
         if not remote.is_running:
-            self._host.begin_remote(attempt, is_attached=True)
+            self._begin(attempt)
         remote.is_running = False
         # An ended run records nothing, so the step worker must not hear that it has.
         acknowledged = token if task.run.is_open and not attempt.is_lost else ""
@@ -520,7 +530,8 @@ class RemoteAttempts:
                     return
                 is_void = True
             if is_void:  # RP-8
-                remote.attempt = self._host.renew(attempt)
+                self._end(attempt)
+                remote.attempt = attempt.renewed()
                 self._change(remote, "waiting", token)
                 return
             failure = result.failure

@@ -34,7 +34,7 @@ from fusee.base.errors import (
 from fusee.engine.commit_log import Pressure
 from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
-from fusee.executor.heartbeats import HeartbeatMonitor
+from fusee.executor.heartbeats import TimeoutMonitor
 from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.limiter import Limiter
 from fusee.executor.reporter import Reporter
@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from fusee.executor.items import ItemAppender
     from fusee.executor.lag_admission import MeasureLag
     from fusee.executor.limiter import T, TableFactory
+    from fusee.executor.namespace import NamespaceWait
     from fusee.executor.pools import RemoteAttempts
     from fusee.executor.process_pool import ProcessPool
     from fusee.io.host.environment import Environment, Threads
@@ -79,6 +80,7 @@ class StepRunner:
     ) -> None:
         self._loop = loop
         self._threads = threads
+        self._environment = environment
         self._async_max = async_steps
         self._sync_max = sync_steps
         self._on_interrupt = on_interrupt
@@ -92,11 +94,9 @@ class StepRunner:
         self._queues = (self._waiting_async, self._waiting_sync, self._waiting_process)
         self._delayed: deque[Attempt] = deque()
         """Attempts that have their permits, and wait for the crash-loop guard (CL-4)."""
-        self._without_namespace: deque[Attempt] = deque()
-        """Attempts of transactional steps that wait for the engine's namespace."""
-        self._all_queues = (*self._queues, self._delayed, self._without_namespace)
-        self._namespace: str | None = None
-        self._fetching: asyncio.Task[None] | None = None
+        self._all_queues = [*self._queues, self._delayed]
+        self._namespace: NamespaceWait | None = None
+        """Made for the first transactional step."""
         self._caller: Caller
         """Takes requests to the primary or the server."""
         self._in_threads: set[Attempt] = set()
@@ -106,8 +106,6 @@ class StepRunner:
         self._processes_max = process_steps
         self._remote: RemoteAttempts | None = None
         """Made for the first step of a pool."""
-        self._has_pools, self._entropy = environment.has_pools, environment.entropy
-        self._clock, self.is_hosted = environment.clock, environment.is_host
         self._attempts: dict[StepTask, Attempt] = {}  # In the order in which they began.
         self.in_flight = self._attempts.keys()
         """A live view of the attempts whose function has started and not ended."""
@@ -131,11 +129,11 @@ class StepRunner:
         self._core = core
         self._log = core.log
         self._reporter = Reporter(core, self._on_bug)
-        self._heartbeats = HeartbeatMonitor(
+        self._timeouts = TimeoutMonitor(
             self._loop,
             self._reporter,
             is_running=self._is_running,
-            on_timeout=self._missed_heartbeat,
+            on_timeout=self._expire,
         )
 
     def connect(self, caller: Caller) -> None:
@@ -167,7 +165,8 @@ class StepRunner:
 
     def admit_by_lag(self, measure: MeasureLag) -> None:
         """From now on start sync steps only while the node's thread is on time (ST-10)."""
-        self._admission = LagAdmission(measure, self._loop, self._clock, self.start_waiting)
+        clock = self._environment.clock
+        self._admission = LagAdmission(measure, self._loop, clock, self.start_waiting)
 
     @property
     def running(self) -> list[Attempt]:
@@ -185,17 +184,16 @@ class StepRunner:
     def start(self, task: StepTask) -> None:
         """Run an attempt as soon as there is room."""
         attempt = Attempt(task, self)
-        if attempt.spec.pool and self._has_pools:
+        spec = attempt.spec
+        if spec.pool and self._environment.has_pools:
             self._start_remote(attempt)
-        elif task.is_restart and not (
-            attempt.spec.is_transactional or self._reporter.restart(attempt)
-        ):
+        elif task.is_restart and not (spec.is_transactional or self._reporter.restart(attempt)):
             pass  # It has failed. A transactional step marks its streams itself (SW-7).
-        elif attempt.spec.is_transactional and not self._give_namespace(attempt):
-            self._without_namespace.append(attempt)
+        elif spec.is_transactional and (self._namespace or self._open_namespace()).delays(attempt):
+            pass
         elif task.call.limits:
             self._limiter.request(attempt)
-        elif attempt.spec.is_async:
+        elif spec.is_async:
             if (
                 self._waiting_async
                 or self._async_running >= self._async_max
@@ -211,32 +209,20 @@ class StepRunner:
             else:
                 self._begin(attempt, waiting)
 
-    def _give_namespace(self, attempt: Attempt) -> bool:
-        """Give an attempt the namespace. If it is unknown, ask for it and return False."""
-        if self._namespace is None:
-            from fusee.executor.namespace import fetch_namespace  # Most applications need none.
+    def _open_namespace(self) -> NamespaceWait:
+        from fusee.executor.namespace import NamespaceWait  # Most applications need none.
 
-            if self._fetching is None:
-                self._fetching = fetch_namespace(self._loop, self._caller, self._take_namespace)
-            return False
-        attempt.namespace = self._namespace
-        if self._core.encryption.encrypts:
-            attempt.cipher = self._core.table.codec.cipher
-        return True
+        self._namespace = NamespaceWait(
+            self._core, self._caller, self._loop, self._resume, self._reporter.fail
+        )
+        self._all_queues.append(self._namespace.waiting)
+        return self._namespace
 
-    def _take_namespace(self, answer: str | Exception) -> None:
-        self._fetching = None
-        while self._without_namespace:
-            attempt = self._without_namespace.popleft()
-            if isinstance(answer, Exception):
-                self._reporter.fail(attempt, answer)
-                continue
-            self._namespace = answer
-            self._give_namespace(attempt)
-            if attempt.task.call.limits:
-                self._limiter.request(attempt)
-            else:
-                self._queue_permitted(attempt)
+    def _resume(self, attempt: Attempt) -> None:
+        if attempt.task.call.limits:
+            self._limiter.request(attempt)
+        else:
+            self._queue_permitted(attempt)
 
     def cancel(self, task: StepTask) -> None:
         """Ask the function of an attempt to stop. Its result is still reported."""
@@ -259,7 +245,7 @@ class StepRunner:
             for attempt in waiting:
                 if attempt.task is task:
                     waiting.remove(attempt)
-                    self._return_permits(attempt)
+                    self._limiter.release(attempt)
                     return attempt
         return None
 
@@ -279,7 +265,7 @@ class StepRunner:
             waiting.clear()
             waiting.extend(kept)
         for attempt in removed:
-            self._return_permits(attempt)
+            self._limiter.release(attempt)
         return withdrawn + [attempt.task for attempt in removed]
 
     def _permitted(self, attempt: Attempt) -> None:
@@ -315,11 +301,6 @@ class StepRunner:
         self._is_start_scheduled = False
         self.start_waiting()
 
-    def _return_permits(self, attempt: Attempt) -> None:
-        if attempt.has_permits:
-            attempt.has_permits = False
-            self.permits.release(attempt.task)
-
     def _request_stop(self, attempt: Attempt, *, kills: bool) -> None:
         """Ask a function to stop. With `kills`, a worker process that does not is killed."""
         attempt.request_stop()
@@ -348,13 +329,13 @@ class StepRunner:
         """Cut off every function, and start none any more."""
         self.closing = True
         self._shell.release()
-        if self._fetching is not None:
-            self._fetching.cancel()
+        if self._namespace is not None:
+            self._namespace.close()
         self.cut_off()
         for attempt in self.running:
             if attempt.items is not None:
                 attempt.items.close()  # A thread may be waiting for room.
-        self._heartbeats.close()
+        self._timeouts.close()
         self._limiter.close()
 
     def cut_off(self) -> None:
@@ -363,7 +344,7 @@ class StepRunner:
         if self._remote is not None:
             self._remote.cut_off()
         for attempt in self.queued:
-            self._return_permits(attempt)
+            self._limiter.release(attempt)
         for waiting in self._all_queues:
             waiting.clear()
         for attempt in list(self._attempts.values()):
@@ -416,20 +397,16 @@ class StepRunner:
 
     def watch_soon(self, attempt: Attempt) -> None:
         """Begin to watch the heartbeats of an attempt. Thread-safe."""
-        self._heartbeats.watch_soon(attempt)
+        self._timeouts.watch_soon(attempt)
 
     def open_items(self, attempt: Attempt) -> Items:
         """Return the items of an attempt, and create them at its first write. Thread-safe."""
         if self._appender is None:  # Two threads may each make one, which does no harm.
             from fusee.executor.items import ItemAppender  # A late import (LI-1).
 
+            entropy = self._environment.entropy
             self._appender = ItemAppender(
-                self._reporter,
-                self._stop_writer,
-                self._core,
-                self._loop,
-                self._thread_id,
-                self._entropy,
+                self._reporter, self._stop_writer, self._core, self._loop, self._thread_id, entropy
             )
         return self._appender.open(attempt)
 
@@ -448,49 +425,29 @@ class StepRunner:
             from fusee.executor.pools import RemoteAttempts  # Most applications have no pools.
 
             self._remote = RemoteAttempts(
-                self, self._reporter, self._core, self._caller, self._loop, self._entropy
+                self._core,
+                self._caller,
+                self._loop,
+                self._environment,
+                self._reporter,
+                self._limiter,
+                self._timeouts,
+                self._begin_span,
             )
         self._remote.start(attempt)
 
-    def end_session(self) -> None:
-        """Leave the attempts of pools to their runs' next owners: this worker has lost its runs."""
-        if self._remote is not None:
-            self._remote.end_session()
-
-    def may_begin(self) -> bool:
-        """Return whether a step worker may be given an attempt now (E-2)."""
-        return self._may_act() and not (self._log.pressure is _STOP_STEPS or self._core.draining)
-
-    def request_permits(self, attempt: Attempt) -> None:
-        """Ask for the permits of an attempt's limits, unless it has them or has asked."""
-        if attempt.task.call.limits and not (attempt.has_permits or attempt.task.awaits_permit):
-            self._limiter.request(attempt)
-
-    def begin_remote(self, attempt: Attempt, *, is_attached: bool) -> dict[str, str]:
-        """Start an attempt's timeouts and, unless it runs already, its span. Return its trace."""
-        attempt.started_us = self._log.now_us()
-        self._function_starts(attempt)
-        if is_attached:
-            return {}
+    def _begin_span(self, attempt: Attempt) -> dict[str, str]:
+        """Begin to observe an attempt of a pool, and return its trace context."""
         if self._core.meter is not None and self._core.meter.step_samples_left:
             attempt.timed_since_ns = self._core.meter.begin_step_sample()
         variables = attempt.task.call.variables.copy()
         variables.run(self._prepare_context, attempt)
         return variables.run(self.trace_headers) or attempt.task.started.trace_context
 
-    def end_remote(self, attempt: Attempt, *, keeps_permits: bool = False) -> None:
-        """End an attempt's timeouts and its wait for permits, and record its details."""
-        self._reporter.flush_details(attempt)
-        self._end_timeouts(attempt)
-        self._limiter.withdraw(attempt.task)
-        if not keeps_permits:
-            self._return_permits(attempt)
-
-    def renew(self, attempt: Attempt) -> Attempt:
-        """End a call that has no outcome, and return the attempt for the next one."""
-        self.end_remote(attempt)
-        attempt.task.details = attempt.sent_details or attempt.task.details
-        return Attempt(attempt.task, self)
+    def end_session(self) -> None:
+        """Leave the attempts of pools to their runs' next owners: this worker has lost its runs."""
+        if self._remote is not None:
+            self._remote.end_session()
 
     # ------------------------------------------------------------ starting
 
@@ -537,7 +494,7 @@ class StepRunner:
         if attempt.has_permits:
             self.permits.started(attempt.task)  # The thread may report its start after its end.
         if attempt.task.timeout_s or attempt.task.call.heartbeat_s:
-            on_start = functools.partial(self._begin_timeouts, attempt)
+            on_start = functools.partial(self._timeouts.begin, attempt)
         self._begin_thread(attempt, on_start)
 
     def _begin_async(self, attempt: Attempt) -> None:
@@ -642,24 +599,11 @@ class StepRunner:
     def _function_starts(self, attempt: Attempt) -> None:
         if attempt.has_permits:
             self.permits.started(attempt.task)
-        self._begin_timeouts(attempt)
+        self._timeouts.begin(attempt)
 
     def _function_ended(self, attempt: Attempt) -> None:
-        self._end_timeouts(attempt)
-        self._return_permits(attempt)
-
-    def _begin_timeouts(self, attempt: Attempt) -> None:
-        """Start the timeout and the heartbeat timeout of an attempt whose function is starting."""
-        if timeout_s := attempt.task.timeout_s:
-            attempt.deadline = self._loop.time() + timeout_s
-            attempt.timer = self._loop.call_later(timeout_s, self._timed_out, attempt)
-        if attempt.task.call.heartbeat_s:
-            self._heartbeats.watch(attempt)
-
-    def _end_timeouts(self, attempt: Attempt) -> None:
-        if attempt.timer is not None:
-            attempt.timer.cancel()
-        self._heartbeats.forget(attempt)
+        self._timeouts.end(attempt)
+        self._limiter.release(attempt)
 
     def _thread_done(self, attempt: Attempt, value: Any, error: BaseException | None) -> None:
         self._in_threads.discard(attempt)
@@ -749,19 +693,9 @@ class StepRunner:
             text = f"step '{name}' raised CancelledError though nobody cancelled it"
             self._reporter.fail(attempt, StepCancelled(text, spontaneous=True))
 
-    def _timed_out(self, attempt: Attempt) -> None:
-        task = attempt.task
-        text = f"step '{task.name}' ran longer than its timeout of {task.timeout_s:g} s"
-        self._expire(attempt, StepTimeout(text))
-
-    def _missed_heartbeat(self, attempt: Attempt) -> None:
-        task = attempt.task
-        text = f"step '{task.name}' sent no heartbeat for {task.call.heartbeat_s:g} s"
-        self._expire(attempt, HeartbeatTimeout(text))
-
     def _expire(self, attempt: Attempt, error: StepTimeout | HeartbeatTimeout) -> None:
         """Fail an attempt at one of its timeouts. Any later result of its function is dropped."""
-        self._end_timeouts(attempt)
+        self._timeouts.end(attempt)
         attempt.task.is_partial = True
         if not attempt.is_lost or attempt.asyncio_task is None:  # Else it is cancelled already.
             self._request_stop(attempt, kills=True)

@@ -65,7 +65,7 @@ async def it_saw_an_undecided_cancellation(
 async def it_ends_after_its_timeout(jobs: Jobs, one: InMemoryReplica, two: InMemoryReplica) -> None:
     jobs.elect(two)
     runner: Any = one.engine.runtime.runner
-    runner._timed_out(jobs.calls[0].step)  # Its hour has passed.
+    runner._timeouts._timed_out(jobs.calls[0].step)  # Its hour has passed.
     jobs.calls[0].give("late")
     await jobs.delivered(one)
     await the_successor_decides(jobs, two, 2)
