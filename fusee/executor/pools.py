@@ -70,9 +70,9 @@ if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.step_task import StepTask
     from fusee.executor.attempt import Attempt
-    from fusee.executor.heartbeats import TimeoutMonitor
     from fusee.executor.limiter import Limiter
     from fusee.executor.reporter import Reporter
+    from fusee.executor.timeouts import TimeoutMonitor
     from fusee.io.host.environment import Environment
     from fusee.record.kinds import LimitRule
     from fusee.wire.calls import FinishStatus, OfferEvent, OfferState

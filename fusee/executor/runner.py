@@ -34,10 +34,10 @@ from fusee.base.errors import (
 from fusee.engine.commit_log import Pressure
 from fusee.executor.attempt import Attempt, MayNotAct, is_caused_by_shutdown
 from fusee.executor.eager_task import CallbackTask, EagerTask, enter, leave
-from fusee.executor.heartbeats import TimeoutMonitor
 from fusee.executor.lag_admission import LagAdmission
 from fusee.executor.limiter import Limiter
 from fusee.executor.reporter import Reporter
+from fusee.executor.timeouts import TimeoutMonitor
 from fusee.sdk.current import CURRENT
 
 if TYPE_CHECKING:

@@ -28,7 +28,7 @@ from fusee.api.run_options import read_only_headers
 from fusee.base.errors import EncodeError
 from fusee.base.exceptions import add_note
 from fusee.executor.attempt import ObservedStep, refused_write
-from fusee.executor.heartbeats import CHECKS_PER_TIMEOUT
+from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.io.host.fork import keep_from_children
 from fusee.io.host.signals import STOP_SIGNALS, reset_stop_signals_in_children
 from fusee.record.failure.encode import encode_failure

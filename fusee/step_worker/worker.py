@@ -51,7 +51,7 @@ from fusee.base.exceptions import add_note
 from fusee.base.limits import MIB
 from fusee.base.logging import logger
 from fusee.executor.attempt import ObservedStep, refused_write
-from fusee.executor.heartbeats import CHECKS_PER_TIMEOUT
+from fusee.executor.timeouts import CHECKS_PER_TIMEOUT
 from fusee.record.codec.payload import too_large
 from fusee.record.encryption.cipher import key_id_of
 from fusee.record.failure.encode import describe_failure, encode_failure
