@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from fusee.base.format_levels import FormatLevel
-from fusee.engine.run_state import AttemptState
+from fusee.engine.run_state import AttemptState, Relayed
 from fusee.record.kinds import Heartbeat
 
 if TYPE_CHECKING:
@@ -45,7 +45,7 @@ def record_details(core: Core, task: StepTask, details: bytes) -> None:
     run = task.run
     if run.in_flight.get(task.position) is not task:
         return
-    if task.relay is not None:
-        task.relay.on_details(details)
+    if type(task.transfer) is Relayed:
+        task.transfer.on_details(details)
     elif run.is_open and not core.gate.shut:
         record_heartbeat(core, run, task.position, details)

@@ -25,7 +25,7 @@ from fusee.engine.inbox import has_arrived, record_undelivered
 from fusee.engine.lifecycle import reload
 from fusee.engine.ops.step import cancel_attempt, schedule_retry
 from fusee.engine.program import OpResult
-from fusee.engine.run_state import AttemptState, RunState
+from fusee.engine.run_state import AttemptState, Awaited, Forwarded, RunState
 from fusee.engine.streams.writes import REFUSALS, Item, count_of, read_writers, take_items
 from fusee.record.failure.encode import describe_failure, encode_failure
 from fusee.record.failure.recorded import name_of_class
@@ -199,7 +199,7 @@ def forward_late_results(tasks: Iterable[StepTask], send: Callable[[StepOutcome]
             step = pending.get(attempt.position)
             # The last items of an attempt that has written may be lost (SW-4).
             if step is not None and step.attempt == attempt.attempt and not attempt.writer:
-                attempt.forward = partial(forward, step)
+                attempt.transfer = Forwarded(partial(forward, step))
 
 
 # ---------------------------------------------------------------- the successor
@@ -224,7 +224,7 @@ def accept(core: Core, outcomes: Iterable[StepOutcome]) -> None:
         for outcome in offered:
             position = outcome.step.position
             task = run.in_flight.get(position)
-            if task is not None and task.is_straggler and task.attempt == outcome.step.attempt:
+            if task and type(task.transfer) is Awaited and task.attempt == outcome.step.attempt:
                 pending.pop(position, None)
                 _accept_straggler(core, task, outcome)
                 continue
@@ -314,7 +314,7 @@ def _record(core: Core, run: RunState, outcome: StepOutcome) -> None:
         schedule_retry(core, run, result)
     else:
         record_undelivered(core, run, result)
-    if own_copy is not None and not own_copy.is_straggler:
+    if own_copy is not None and type(own_copy.transfer) is not Awaited:
         cancel_attempt(core, own_copy)
     if run.held is None:
         core.queue(run)

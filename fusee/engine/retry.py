@@ -25,6 +25,7 @@ from fusee.base.exceptions import add_note
 from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import call_at_level
 from fusee.engine.program import OpResult
+from fusee.engine.run_state import Forwarded
 from fusee.record.failure.encode import decode_failure, encode_failure
 from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import AttemptFailed, Outcome
@@ -102,7 +103,7 @@ def retry_or_fail(
     """Return what a failed attempt becomes: the record of a retry, or the step's outcome."""
     level = attempt.started.format_level
     # A forwarded result ignores the cancellation, whose record the next primary may not have.
-    is_cancelled = attempt.cancel_requested and attempt.forward is None
+    is_cancelled = attempt.cancel_requested and type(attempt.transfer) is not Forwarded
     if is_cancelled or is_final:
         return call_at_level(level, _failure, attempt, error)
     first_us = attempt.first_started_us or started_us

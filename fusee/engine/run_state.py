@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from functools import cached_property
-from typing import TYPE_CHECKING, Any, NoReturn, Protocol
+from typing import TYPE_CHECKING, Any, NoReturn
 
 import msgspec
 
@@ -244,20 +244,25 @@ class Signals:
         return None
 
 
-class AttemptRelay(Protocol):
-    """Takes what an attempt would record, because its run has moved to another worker (SV-20)."""
+class Forwarded(msgspec.Struct):
+    """The function runs here, but this engine has lost its run. Only its result counts (LD-6)."""
 
-    def on_details(self, details: bytes) -> None:
-        """The function has sent new heartbeat details."""
-        ...
+    on_result: Callable[[OpResult | AttemptFailed], None]
 
-    def on_items(self, items: list[tuple[str, bytes]], on_committed: Callable[[], None]) -> None:
-        """The function has written items, each with the name of its stream."""
-        ...
 
-    def on_end(self, ended: OpResult | AttemptFailed | None) -> None:
-        """The attempt has ended; with None, it has no outcome."""
-        ...
+class Relayed(msgspec.Struct):
+    """The function is a straggler here. What it would record goes to the run's owner (SV-20)."""
+
+    on_details: Callable[[bytes], None]
+    """Takes new heartbeat details."""
+    on_items: Callable[[list[tuple[str, bytes]], Callable[[], None]], None]
+    """Takes items, each with the name of its stream, and what to call when they are committed."""
+    on_end: Callable[[OpResult | AttemptFailed | None], None]
+    """Takes the attempt's outcome, or None if it has ended without one."""
+
+
+class Awaited:
+    """The function is a straggler on an earlier owner of the shard; see `engine.stragglers`."""
 
 
 class AttemptState(StepTask, eq=False, kw_only=True):
@@ -266,11 +271,8 @@ class AttemptState(StepTask, eq=False, kw_only=True):
     run: RunState
     first_started_us: int = 0
     """When the step's first attempt started; 0 if this is the first attempt."""
-    forward: Callable[[OpResult | AttemptFailed], None] | None = None
-    """Set if the primary is deposed while the function runs. It then receives the result (LD-6)."""
-    relay: AttemptRelay | None = None
-    is_straggler: bool = False
-    """The function runs on an earlier owner of the shard; see `engine.stragglers`."""
+    transfer: Forwarded | Relayed | Awaited | None = None
+    """Set if the run has changed its owner while the function runs."""
 
     @property
     def key(self) -> str:

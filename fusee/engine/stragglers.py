@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, cast
 from fusee.engine.lifecycle import reload
 from fusee.engine.ops.completion import finish_start
 from fusee.engine.outcome_transfer import pending_attempts
-from fusee.engine.run_state import AttemptState
+from fusee.engine.run_state import AttemptState, Awaited
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -49,14 +49,14 @@ def await_straggler(run: RunState, position: int, attempt: int, on_cancel: OnCan
             None,
             run.facts(),
             run=run,
-            is_straggler=True,
+            transfer=Awaited(),
         )
 
 
 def drop_straggler(core: Core, run: RunState, position: int, attempt: int) -> None:
     """Stop waiting for a straggler that has sent no outcome. The step then runs here."""
     task = run.in_flight.get(position)
-    if task is None or not task.is_straggler or task.attempt != attempt:
+    if task is None or type(task.transfer) is not Awaited or task.attempt != attempt:
         return
     del run.in_flight[position]
     program = run.program

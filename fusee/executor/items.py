@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.engine.commit_log import Pressure
-from fusee.engine.run_state import AttemptState
+from fusee.engine.run_state import AttemptState, Forwarded, Relayed
 from fusee.engine.streams.writes import REFUSALS, too_much, write_items
 from fusee.executor.attempt import refused_write
 from fusee.executor.item_buffer import ItemBuffer
@@ -51,8 +51,8 @@ class AttemptItems:
         """See `RunningStep.write_item`."""
         task = self.task
         # An attempt that is forwarded may count again, which only the loop can decide.
-        is_lost = task.run.in_flight.get(task.position) is not task and task.forward is None
-        if is_lost or not self.buffer.add(name, payload):
+        is_lost = task.run.in_flight.get(task.position) is not task
+        if (is_lost and type(task.transfer) is not Forwarded) or not self.buffer.add(name, payload):
             raise refused_write(self.attempt, name)
         return self if self.buffer.is_full else None
 
@@ -155,15 +155,15 @@ class ItemAppender:
             if not batch:
                 return
             is_lost = task.run.in_flight.get(task.position) is not task
-            if is_lost or (core.gate.shut and task.relay is None):
+            if is_lost or (core.gate.shut and type(task.transfer) is not Relayed):
                 buffer.discard()
-                if task.forward is not None:  # Its outcome would lack these items (SW-4).
-                    task.forward = None
+                if type(task.transfer) is Forwarded:  # Its outcome would lack these items (SW-4).
+                    task.transfer = None
                     self._stop_writer(items.attempt, None)
                 return
             task.writer = task.writer or self._entropy(8).hex()
-            if task.relay is not None:
-                task.relay.on_items(batch, partial(buffer.release, size_bytes))
+            if type(task.transfer) is Relayed:
+                task.transfer.on_items(batch, partial(buffer.release, size_bytes))
                 continue
             try:
                 write_items(core, task, batch, size_bytes)

@@ -79,8 +79,8 @@ class DetachedSteps:
             forward_late_results(running, self._add)
             pending = pending_attempts(run, [task.position for task in running])
             kept = self._running.setdefault((run.workflow_id, run.ordinal), [])
-            kept += ((task, pending[task.position]) for task in running if task.forward)
-            self._interrupt([task for task in running if task.forward is None])
+            kept += ((task, pending[task.position]) for task in running if task.transfer)
+            self._interrupt([task for task in running if task.transfer is None])
         for outcome in ended:
             self._add(outcome)
 
@@ -115,7 +115,7 @@ class DetachedSteps:
         for task, step in running:
             # A function that was asked to stop may end without an outcome, so the run starts anew.
             if pending.get(task.position) == step and self._runner.is_undisturbed(task):
-                task.run, task.forward = run, None
+                task.run, task.transfer = run, None
                 run.in_flight[task.position] = task
             else:
                 unwanted.append(task)

@@ -28,7 +28,7 @@ from fusee.client.forwarding import RequestLost, TooManyRequests
 from fusee.client.outcome_forwarder import ENVELOPE_BYTES
 from fusee.engine.ops.step import cancel_attempt
 from fusee.engine.outcome_transfer import outcome_of, pending_attempts
-from fusee.engine.run_state import AttemptState, RunState
+from fusee.engine.run_state import AttemptState, Awaited, Relayed, RunState
 from fusee.engine.stragglers import await_straggler, drop_straggler
 from fusee.wire.calls import StepOutcome
 from fusee.wire.worker_messages import (
@@ -58,7 +58,7 @@ RETRY_S = 0.05
 
 @dataclass(slots=True, eq=False)
 class _Own:
-    """One straggler of this worker. It implements `run_state.AttemptRelay`."""
+    """One straggler of this worker. `run_state.Relayed` describes its methods."""
 
     name: Straggler
     step: StepAttempt
@@ -137,9 +137,8 @@ class OwnStragglers:
                 if has_room and position in pending:
                     shadow.in_flight[position] = run.in_flight.pop(position)
                     task.run = shadow
-                    task.relay = self._all[name] = _Own(
-                        name, pending[position], task, self._changed
-                    )
+                    own = self._all[name] = _Own(name, pending[position], task, self._changed)
+                    task.transfer = Relayed(own.on_details, own.on_items, own.on_end)
                     names.append(name)
         if names:
             self._link.send(Stragglers(names))
@@ -299,7 +298,7 @@ class AwaitedStragglers:
     def cancel(self, task: StepTask) -> None:
         """See `StepExecutor.cancel`."""
         assert isinstance(task, AttemptState)
-        if task.is_straggler:
+        if type(task.transfer) is Awaited:
             self._to_stop.append(_name_of(task))
             self._core.wake()
         else:
@@ -314,8 +313,8 @@ class AwaitedStragglers:
     def release(self, shards: Collection[int], runs: Iterable[RunState]) -> None:
         """Forget the stragglers of shards that are being released. The server still has them."""
         for run in runs:
-            for position in [at for at, task in run.in_flight.items() if task.is_straggler]:
-                del run.in_flight[position]
+            for at in [at for at, one in run.in_flight.items() if type(one.transfer) is Awaited]:
+                del run.in_flight[at]
         for key in [key for key in self._by_run if shard_of(key[0], SHARD_COUNT) in shards]:
             del self._by_run[key]
 

@@ -18,7 +18,7 @@ from fusee.engine.inbox import drop_from_inbox, has_arrived, record_undelivered
 from fusee.engine.ops.handler import OpHandler
 from fusee.engine.program import OpResult
 from fusee.engine.retry import retry_or_fail
-from fusee.engine.run_state import AttemptState
+from fusee.engine.run_state import AttemptState, Forwarded, Relayed
 from fusee.record.failure.encode import encode_failure
 from fusee.record.kinds import AttemptFailed, Outcome
 
@@ -155,8 +155,8 @@ def fail_attempt(
     With `is_final` the step must not run again: it was cancelled, or its value cannot be encoded.
     """
     assert type(task) is AttemptState
-    if task.is_partial:
-        task.forward = None
+    if task.is_partial and type(task.transfer) is Forwarded:
+        task.transfer = None
     ended = retry_or_fail(core, task, error, started_us, is_final=is_final)
     finish_attempt(core, task, ended)
     failed = task.run.attempts.get(task.position)
@@ -174,17 +174,17 @@ def finish_attempt(core: Core, task: StepTask, ended: OpResult | AttemptFailed |
     """
     assert type(task) is AttemptState
     run, position = task.run, task.position
-    if task.forward is not None:
+    if task.transfer is not None and type(task.transfer) is Forwarded:
         if task.is_partial:
-            task.forward = None
+            task.transfer = None
         elif ended is not None:
-            task.forward(ended)
+            task.transfer.on_result(ended)
             return
     if run.in_flight.get(position) is not task:
         return
     del run.in_flight[position]
-    if task.relay is not None:
-        task.relay.on_end(ended)
+    if task.transfer is not None and type(task.transfer) is Relayed:
+        task.transfer.on_end(ended)
         return
     if ended is None or run.closed_status is not None:
         return
