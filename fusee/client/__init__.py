@@ -6,5 +6,6 @@ engine needs nothing else.
 
 In a group, `router` finds the primary. It sends calls through `forwarding`, and keeps them in
 `retry_queue` while there is no primary. On the primary, `forwarded_handler` receives them.
-`outcome_forwarder` sends the step outcomes of a deposed primary the same way.
+`outcome_forwarder` sends the step outcomes of a deposed primary the same way, through
+`outcome_sender`, which workers use too.
 """

@@ -14,15 +14,10 @@ from collections import defaultdict
 from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
-from fusee.base.errors import EngineStopped, FuseeError, Overloaded
-from fusee.base.limits import (
-    FORWARDED_BYTES_MAX,
-    FORWARDED_OUTCOMES_MAX,
-    PAYLOAD_BYTES_MAX,
-    SHARD_COUNT,
-)
+from fusee.base.errors import FuseeError
+from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
-from fusee.client.outcome_forwarder import ENVELOPE_BYTES, OVERLOADED_PAUSE_S
+from fusee.client.outcome_sender import OutcomeSender, Unsent
 from fusee.engine.outcome_transfer import accept, forward_late_results, pending_attempts
 
 if TYPE_CHECKING:
@@ -50,13 +45,8 @@ class DetachedSteps:
         """`send` takes outcomes of one shard to its owner, and returns when they are durable."""
         self._core = core
         self._runner = runner
-        self._send = send
-        self._loop = loop
         self._running: dict[_RunKey, list[tuple[AttemptState, StepAttempt]]] = {}
-        self._outcomes: defaultdict[int, dict[_RunKey, list[StepOutcome]]] = defaultdict(dict)
-        """By shard and run, the outcomes that no owner has acknowledged."""
-        self._count = self._size_bytes = 0
-        self._senders: dict[int, asyncio.Task[None]] = {}
+        self._sender = OutcomeSender(loop, send, self._on_refused)
         self._has_warned = False
 
     # ------------------------------------------------------------ losing a shard
@@ -97,16 +87,15 @@ class DetachedSteps:
     def shards(self) -> set[int]:
         """Return the shards that have functions or outcomes here."""
         running = {shard_of(workflow_id, SHARD_COUNT) for workflow_id, _ in self._running}
-        return running | {shard for shard, by_run in self._outcomes.items() if by_run}
+        return running.union(self._sender.shards)
 
     def attach(self, run: RunState) -> None:
         """Give a run that has just been read from the server its functions and outcomes."""
         key = run.workflow_id, run.ordinal
         if running := self._running.pop(key, None):
             self._adopt(run, running)
-        if self._count and (outcomes := self._outcomes[run.shard].get(key)):
-            offered = list(outcomes)
-            self._remove(run.shard, offered)
+        sender = self._sender
+        if sender.count and (offered := sender.remove(sender.unsent(run.shard, key))):
             accept(self._core, offered)
 
     def _adopt(self, run: RunState, running: list[tuple[AttemptState, StepAttempt]]) -> None:
@@ -124,69 +113,25 @@ class DetachedSteps:
     # ------------------------------------------------------------ outcomes
 
     def _add(self, outcome: StepOutcome) -> None:
-        size_bytes = self._size_bytes + _size_of(outcome)
-        if self._count >= FORWARDED_OUTCOMES_MAX or size_bytes > FORWARDED_BYTES_MAX:
-            self._warn("too many outcomes wait for the server")
-            return
-        self._count, self._size_bytes = self._count + 1, size_bytes
         step = outcome.step
         shard = shard_of(step.workflow_id, SHARD_COUNT)
-        self._outcomes[shard].setdefault((step.workflow_id, step.ordinal), []).append(outcome)
-        if shard not in self._senders and not self._core.closing:
-            self._senders[shard] = self._loop.create_task(self._send_all(shard), name="fusee-call")
+        self._sender.add(one := Unsent(outcome, shard, (step.workflow_id, step.ordinal)))
+        if self._sender.is_overfull:
+            self._sender.remove([one])
+            self._warn("too many outcomes wait for the server")
+        elif not self._core.closing:
+            self._sender.start(shard)
 
-    def _remove(self, shard: int, outcomes: Iterable[StepOutcome]) -> None:
-        by_run = self._outcomes[shard]
-        for outcome in outcomes:
-            key = outcome.step.workflow_id, outcome.step.ordinal
-            if outcome in by_run.get(key, ()):  # Otherwise its run has taken it meanwhile.
-                by_run[key].remove(outcome)
-                self._count -= 1
-                self._size_bytes -= _size_of(outcome)
-                if not by_run[key]:
-                    del by_run[key]
-
-    async def _send_all(self, shard: int) -> None:
-        """Each shard has a task of its own, so that one without an owner delays no other."""
-        try:
-            while batch := self._next_batch(shard):
-                try:
-                    await self._send(batch)
-                except Overloaded:
-                    await asyncio.sleep(OVERLOADED_PAUSE_S)
-                    continue
-                except EngineStopped:
-                    return
-                except FuseeError as error:
-                    self._warn(f"their outcomes did not reach the shard's owner: {error}")
-                self._remove(shard, batch)
-        finally:
-            del self._senders[shard]
-
-    def _next_batch(self, shard: int) -> list[StepOutcome]:
-        """Return outcomes that fit into one message; at least one, if the shard has any."""
-        batch: list[StepOutcome] = []
-        size_bytes = 0
-        for outcomes in self._outcomes[shard].values():
-            for outcome in outcomes:
-                size_bytes += _size_of(outcome)
-                if batch and size_bytes > PAYLOAD_BYTES_MAX:
-                    return batch
-                batch.append(outcome)
-        return batch
+    def _on_refused(self, error: FuseeError) -> None:
+        self._warn(f"their outcomes did not reach the shard's owner: {error}")
 
     def stop(self) -> None:
         """Give up the outcomes, because the engine has stopped."""
-        if self._count:
+        if self._sender.count:
             self._warn("the engine has closed before the server had their outcomes")
-        for sender in self._senders.values():
-            sender.cancel()
+        self._sender.stop()
 
     def _warn(self, reason: str) -> None:
         if not self._has_warned:
             self._has_warned = True
             LOGGER.warning("steps that this worker has finished may run again: %s", reason)
-
-
-def _size_of(outcome: StepOutcome) -> int:
-    return len(outcome.payload) + ENVELOPE_BYTES

@@ -172,7 +172,7 @@ class ShardOwner:
                 self.awaited.add(grant.stragglers, (shard,))
                 self._index.add_shards((shard,))
                 done = partial(self._stragglers.on_recorded, shard, batch)
-                self._record_borrowed(shard, deque(outcome for _, outcome in batch), done)
+                self._record_borrowed(shard, deque(one.outcome for one in batch), done)
 
     def _record_borrowed(
         self, shard: int, outcomes: deque[StepOutcome], done: Callable[[], None]

@@ -13,19 +13,18 @@ from __future__ import annotations
 import asyncio
 import copy
 from collections import defaultdict
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import replace
 
 from fusee.base.checksum import shard_of
-from fusee.base.errors import EngineStopped, FuseeError, Overloaded
+from fusee.base.errors import FuseeError
 from fusee.base.ids import Ticket
-from fusee.base.limits import PAYLOAD_BYTES_MAX, SHARD_COUNT
+from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
-from fusee.client.forwarding import RequestLost, TooManyRequests
-from fusee.client.outcome_forwarder import ENVELOPE_BYTES
+from fusee.client.outcome_sender import OutcomeSender, Unsent
 from fusee.engine.ops.step import cancel_attempt
 from fusee.engine.outcome_transfer import outcome_of, pending_attempts
 from fusee.engine.run_state import AttemptState, Awaited, Relayed, RunState
@@ -41,7 +40,7 @@ from fusee.wire.worker_messages import (
 )
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Collection, Iterable
+    from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 
     from fusee.engine.core import Core
     from fusee.engine.program import OpResult
@@ -63,35 +62,40 @@ class _Own:
     name: Straggler
     step: StepAttempt
     task: AttemptState
+    sender: OutcomeSender
     on_change: Callable[[_Own], None]
-    unsent: list[StepOutcome] = field(default_factory=list[StepOutcome])
-    """Its items, newest heartbeat details and outcome, until an owner has committed them."""
-    on_sent: dict[int, Callable[[], None]] = field(default_factory=dict[int, "Callable[[], None]"])
-    """By `StepOutcome.written`, what makes room for further items."""
     has_ended: bool = False
 
+    def unsent(self) -> Iterator[Unsent]:
+        """Its items, newest heartbeat details and outcome, until an owner has committed them."""
+        return self.sender.unsent(self.task.run.shard, self)
+
     def on_details(self, details: bytes) -> None:
-        self.unsent = [other for other in self.unsent if not other.is_heartbeat]
-        self.unsent.append(StepOutcome(self.step, False, details, is_heartbeat=True))
-        self.on_change(self)
+        older = [one for one in self.unsent() if one.outcome.is_heartbeat]
+        self._add(StepOutcome(self.step, False, details, is_heartbeat=True))
+        self.sender.remove(older)
 
     def on_items(self, items: list[tuple[str, bytes]], on_committed: Callable[[], None]) -> None:
-        self.on_sent[self.task.written] = on_committed
-        self._add(StepOutcome(self.step, False, msgspec.msgpack.encode(items), has_items=True))
+        outcome = StepOutcome(self.step, False, msgspec.msgpack.encode(items), has_items=True)
+        self._add(outcome, on_committed)
         self.task.written += len(items)
-        self.on_change(self)
 
     def on_end(self, ended: OpResult | AttemptFailed | None) -> None:
         self.has_ended = True
-        if ended is not None:
+        if ended is None:
+            self.on_change(self)
+        else:
             self._add(outcome_of(self.step, ended))
-        self.on_change(self)
 
-    def _add(self, outcome: StepOutcome) -> None:
-        self.unsent.append(replace(outcome, writer=self.task.writer, written=self.task.written))
+    def _add(self, outcome: StepOutcome, make_room: Callable[[], None] = lambda: None) -> None:
+        def on_removed() -> None:
+            make_room()
+            self.on_change(self)
 
-
-Batch = list[tuple[_Own, StepOutcome]]
+        if not outcome.is_heartbeat:
+            outcome = replace(outcome, writer=self.task.writer, written=self.task.written)
+        self.sender.add(Unsent(outcome, self.task.run.shard, self, on_removed))
+        self.sender.start(self.task.run.shard)
 
 
 class OwnStragglers:
@@ -108,15 +112,12 @@ class OwnStragglers:
         """`send` makes one attempt to have the owner of a shard commit outcomes."""
         self._core = core
         self._runner = runner
-        self._loop = loop
         self._link = link
         self._send = send
         self._all: dict[Straggler, _Own] = {}
-        self._unsent: dict[int, dict[_Own, None]] = {}
-        """By shard, the stragglers that have something to send."""
-        self._senders: dict[int, asyncio.Task[None]] = {}
+        self._sender = OutcomeSender(loop, self._send_once, _on_refused, self._pause_after)
+        self.next_batch = self._sender.next_batch
         self._all_sent = asyncio.Event()
-        self._all_sent.set()
 
     def take(self, runs: Iterable[RunState]) -> None:
         """Take the running functions out of runs that have left the table, and declare them.
@@ -137,7 +138,8 @@ class OwnStragglers:
                 if has_room and position in pending:
                     shadow.in_flight[position] = run.in_flight.pop(position)
                     task.run = shadow
-                    own = self._all[name] = _Own(name, pending[position], task, self._changed)
+                    own = _Own(name, pending[position], task, self._sender, self._changed)
+                    self._all[name] = own
                     task.transfer = Relayed(own.on_details, own.on_items, own.on_end)
                     names.append(name)
         if names:
@@ -161,78 +163,36 @@ class OwnStragglers:
     # ------------------------------------------------------------ sending
 
     def _changed(self, own: _Own) -> None:
-        shard = shard_of(own.name.workflow_id, SHARD_COUNT)
-        if own.unsent:
-            self._unsent.setdefault(shard, {})[own] = None
-            self._all_sent.clear()
-            if shard not in self._senders:
-                self._start_sender(shard)
-        elif own.has_ended and self._all.pop(own.name, None) is not None:
+        if own.has_ended and not any(own.unsent()) and self._all.pop(own.name, None) is not None:
             self._link.send(StragglersEnded([own.name]))
-
-    def _start_sender(self, shard: int) -> None:
-        self._senders[shard] = self._loop.create_task(self._send_all(shard), name="fusee-call")
-
-    async def _send_all(self, shard: int) -> None:
-        while batch := self.next_batch(shard):
-            if self._core.closing:
-                self._link.send(Borrow(shard))  # There may be no other worker (SV-21).
-            try:
-                await self._send([outcome for _, outcome in batch])
-            except (RequestLost, TooManyRequests, Overloaded, EngineStopped):
-                if self._core.closing and self._link.heartbeats is None:
-                    return  # It does not connect again.
-                await asyncio.sleep(RETRY_S)
-                continue
-            except FuseeError as error:
-                _warn(f"their outcomes did not reach the shard's owner: {error}")
-            self._remove(shard, batch)
-        del self._senders[shard]
-
-    def next_batch(self, shard: int) -> Batch:
-        """Return outcomes that fit into one message; at least one, if the shard has any."""
-        batch: Batch = []
-        size_bytes = 0
-        for own in self._unsent.get(shard, ()):
-            for outcome in own.unsent:
-                size_bytes += len(outcome.payload) + ENVELOPE_BYTES
-                if batch and size_bytes > PAYLOAD_BYTES_MAX:
-                    return batch
-                batch.append((own, outcome))
-        return batch
-
-    def _remove(self, shard: int, batch: Batch) -> None:
-        waiting = self._unsent.get(shard, {})
-        for own, outcome in batch:
-            own.unsent = [other for other in own.unsent if other is not outcome]
-            if outcome.has_items and (make_room := own.on_sent.pop(outcome.written, None)):
-                make_room()
-            if not own.unsent and own in waiting:
-                del waiting[own]
-                self._changed(own)
-        if not waiting:
-            self._unsent.pop(shard, None)
-        if not self._unsent:
+        if not self._sender.count:
             self._all_sent.set()
+
+    async def _send_once(self, outcomes: list[StepOutcome]) -> None:
+        if self._core.closing:  # There may be no other worker (SV-21).
+            self._link.send(Borrow(shard_of(outcomes[0].step.workflow_id, SHARD_COUNT)))
+        await self._send(outcomes)
+
+    def _pause_after(self, _: Exception) -> float | None:
+        """Give up only if a closing worker has no session, because it does not connect again."""
+        return None if self._core.closing and self._link.heartbeats is None else RETRY_S
 
     # ------------------------------------------------------------ closing
 
     def leave(self) -> None:
         """Ask for the shards whose outcomes wait already, because the worker has begun to close."""
-        for shard in self._unsent:
+        for shard in self._sender.shards:
             self._link.send(Borrow(shard))
 
-    def on_recorded(self, shard: int, batch: Batch) -> None:
+    def on_recorded(self, shard: int, batch: list[Unsent]) -> None:
         """Drop outcomes that this worker has committed itself, in a borrowed shard."""
-        self._remove(shard, batch)
-        if (sender := self._senders.pop(shard, None)) is not None:
-            sender.cancel()
-        if shard in self._unsent:
-            self._start_sender(shard)
+        self._sender.remove(batch)
+        self._sender.restart(shard)
 
     async def wait_sent(self) -> None:
         """Wait until all outcomes are committed, or the session of a closing worker has ended."""
-        if self._link.heartbeats is not None:
+        if self._sender.count and self._link.heartbeats is not None:
+            self._all_sent.clear()
             await self._all_sent.wait()
 
     def end_session(self) -> None:
@@ -248,10 +208,8 @@ class OwnStragglers:
             own.task.run.in_flight = {}
         if self._all:
             self._link.send(StragglersEnded(list(self._all)))
-        for sender in self._senders.values():
-            sender.cancel()
-        for known in (self._all, self._unsent, self._senders):
-            known.clear()
+        self._sender.stop()
+        self._all.clear()
         self._all_sent.set()
 
 
@@ -334,6 +292,10 @@ def _name_of(task: AttemptState) -> Straggler:
     return Straggler(
         task.workflow_id, task.ordinal, task.position, task.attempt, task.call.on_cancel
     )
+
+
+def _on_refused(error: FuseeError) -> None:
+    _warn(f"their outcomes did not reach the shard's owner: {error}")
 
 
 def _warn(reason: str) -> None:
