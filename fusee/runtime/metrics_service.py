@@ -42,7 +42,6 @@ if TYPE_CHECKING:
 
     from fusee.engine.core import Core
     from fusee.engine.permits import LimitInfo
-    from fusee.executor.runner import StepRunner
     from fusee.io.host.environment import Environment
     from fusee.runtime.backends.interface import Backend
     from fusee.runtime.store_sync.feeder import RunStoreService
@@ -99,7 +98,6 @@ class MetricsService(Service):
     def __init__(
         self,
         core: Core,
-        runner: StepRunner,
         backend: Backend,
         store: RunStoreService | None,
         *,
@@ -110,7 +108,6 @@ class MetricsService(Service):
         pool_usage: Callable[[], dict[str, tuple[int, int]]],
     ) -> None:
         self._core = core
-        self._runner = runner
         self._backend = backend
         self._store = store
         self._loop = loop

@@ -116,7 +116,6 @@ class ServiceList:
         parts, local = self._parts, self._controller.local
         self.metrics = MetricsService(
             parts.core,
-            parts.runner,
             self._backend,
             self.store,
             loop=parts.loop,
