@@ -17,7 +17,7 @@ from fusee.api.requests import CheckedStart, CheckStartRequest
 from fusee.base.errors import DecodeError, PayloadMismatch, UnknownWorkflow
 from fusee.base.format_levels import FormatLevel, call_at_level, level_needed
 from fusee.base.names import check_id
-from fusee.sdk.registry import name_bare_argument
+from fusee.sdk.workflow import name_bare_argument
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import inspect
 import sys
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
-
-import msgspec
 
 from fusee.base.errors import UnknownWorkflow
 from fusee.base.logging import logger
@@ -133,14 +130,6 @@ def chain_of(interceptors: Iterable[Interceptor]) -> InterceptorChain | None:
     from fusee.sdk.interceptors import InterceptorChain  # Most applications have none.
 
     return InterceptorChain(interceptors)
-
-
-def name_bare_argument(workflow: Workflow[Any, Any], data: bytes) -> bytes:
-    """Return JSON that is no object as the first argument of a workflow, and an object as it is."""
-    parameters = list(inspect.signature(workflow.fn).parameters)[1:]
-    if data and parameters and not data.lstrip().startswith(b"{"):
-        return msgspec.json.encode({parameters[0]: msgspec.Raw(data)})
-    return data
 
 
 def _choose(name: str, versions: list[str], passed: str | None) -> str:

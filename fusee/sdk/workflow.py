@@ -20,6 +20,8 @@ from typing import (
     overload,
 )
 
+import msgspec
+
 from fusee.base.durations import seconds
 from fusee.base.errors import EncodeError
 from fusee.base.names import check_name
@@ -136,6 +138,14 @@ def _check_hold_on(classes: tuple[type[BaseException], ...]) -> tuple[type[BaseE
     if not all(isinstance(item, type) and issubclass(item, BaseException) for item in items):
         raise TypeError(f"hold_on={given!r}: a tuple of exception classes")
     return classes
+
+
+def name_bare_argument(workflow: Workflow[Any, Any], data: bytes) -> bytes:
+    """Return JSON that is no object as the first argument of a workflow, and an object as it is."""
+    parameters = list(inspect.signature(workflow.fn).parameters)[1:]
+    if data and parameters and not data.lstrip().startswith(b"{"):
+        return msgspec.json.encode({parameters[0]: msgspec.Raw(data)})
+    return data
 
 
 def _check_queue(queue: object) -> Queue:

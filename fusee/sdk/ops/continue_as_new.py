@@ -10,7 +10,8 @@ The call fixes the arguments of the next run, so no wait receives a signal after
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable
-from typing import TYPE_CHECKING, Any
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, Literal
 
 from fusee.base.errors import CodeError, PendingAtContinue
 from fusee.base.format_levels import FormatLevel
@@ -20,11 +21,13 @@ from fusee.journal.texts import CodeAction
 from fusee.loop.asyncgens import CLOSING
 from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import OpKind, Status
-from fusee.sdk.ops.updates import IN_HANDLER
 
 if TYPE_CHECKING:
     from fusee.journal.machine import Machine
     from fusee.record.kinds import Started
+
+IN_HANDLER: ContextVar[Literal["update", "signal"]] = ContextVar("fusee_in_handler")
+"""Set in the task of a handler, and in the tasks that it creates."""
 
 
 class Continuation:

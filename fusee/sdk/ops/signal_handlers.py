@@ -28,8 +28,8 @@ from fusee.record.kinds import (
     Scheduled,
 )
 from fusee.record.main_module import replayed_module
+from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.patches import is_past_journal
-from fusee.sdk.ops.updates import IN_HANDLER
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext

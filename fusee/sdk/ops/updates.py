@@ -10,9 +10,8 @@ from __future__ import annotations
 import inspect
 import weakref
 from collections.abc import Awaitable, Callable
-from contextvars import ContextVar
 from functools import partial
-from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar, overload
+from typing import TYPE_CHECKING, Any, Generic, TypeVar, overload
 
 from fusee.base.errors import (
     DecodeError,
@@ -29,6 +28,7 @@ from fusee.record.failure.encode import encode_failure
 from fusee.record.failure.recorded import repr_of, text_of
 from fusee.record.kinds import Completed, OpKind, Outcome, Scheduled
 from fusee.record.main_module import replayed_module
+from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.repeated_updates import Repetitions
 
 if TYPE_CHECKING:
@@ -42,8 +42,6 @@ I = TypeVar("I")  # noqa: E741 - input, as in the documentation
 O = TypeVar("O")  # noqa: E741 - output
 R = TypeVar("R")
 
-IN_HANDLER: ContextVar[Literal["update", "signal"]] = ContextVar("fusee_in_handler")
-"""Set in the task of a handler, and in the tasks that it creates."""
 _IN_VALIDATOR = "the validator of an update: a validator reads, it changes nothing"
 
 

@@ -25,8 +25,8 @@ from fusee.record.failure.recorded import text_of
 from fusee.record.kinds import Drawn, OpKind, Outcome
 from fusee.record.schedules import SCHEDULE
 from fusee.sdk.ops.children import Child, ChildOptions, record_child, send_message
-from fusee.sdk.registry import name_bare_argument
 from fusee.sdk.schedules.messages import BadInput, NoWorkflow, UncheckedInput
+from fusee.sdk.workflow import name_bare_argument
 
 if TYPE_CHECKING:
     from collections.abc import Callable
