@@ -9,7 +9,33 @@ import pytest
 import fusee
 
 ROOT = Path(fusee.__file__).parent
-PACKAGES = ("engine", "executor", "admin", "client", "runtime", "embed", "server", "worker")
+PACKAGES = (
+    "engine",
+    "executor",
+    "admin",
+    "client",
+    "runtime",
+    "embed",
+    "server",
+    "worker",
+    "step_worker",
+)
+SDK_BACK_REFERENCES = {
+    "activation": (
+        "context",
+        "ops.children",
+        "ops.completion",
+        "ops.conditions",
+        "ops.later_calls",
+        "ops.patches",
+        "ops.repeated_updates",
+        "ops.signal_handlers",
+        "ops.updates",
+    ),
+    "workflow": ("context", "ops.children"),
+}
+"""The modules that may name `Activation` or `Workflow` in annotations. The parts of an activation
+use so much of it that a protocol would repeat the class, and `ctx.child` takes a workflow."""
 
 
 def sources_of(package: str) -> dict[str, str]:
@@ -39,6 +65,19 @@ def check_no_cycle(sources: dict[str, str]) -> None:
 def test_a_package_has_no_import_cycle(package):
     sources = sources_of(package)
     assert sources
+    check_no_cycle(sources)
+
+
+def test_only_the_listed_annotations_form_cycles_in_the_sdk():
+    sources = sources_of("sdk")
+    for target, users in SDK_BACK_REFERENCES.items():
+        line = f"from fusee.sdk.{target} import {target.title()}"
+        for name in (f"fusee.sdk.{user}" for user in users):
+            tree = ast.parse(sources[name])
+            (block,) = (one for one in tree.body if ast.unparse(one).startswith("if TYPE_CHECKING"))
+            block.body[[ast.unparse(one) for one in block.body].index(line)] = ast.Pass()
+            sources[name] = ast.unparse(tree)
+
     check_no_cycle(sources)
 
 

@@ -6,8 +6,7 @@ The object is only a definition. `fusee.engine.queues` admits the runs.
 from __future__ import annotations
 
 import copy
-import inspect
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Self
 from uuid import UUID
 
 from msgspec.structs import replace
@@ -24,7 +23,6 @@ if TYPE_CHECKING:
 
     from fusee.api.run_options import RunOptions
     from fusee.sdk.retry import Duration
-    from fusee.sdk.workflow import Workflow
 
 DEFINED_NAMES: set[str] = set()
 """The queues that this process has defined. A deferred start in one needs no check (SQ-6)."""
@@ -176,24 +174,15 @@ def with_queue(
     return replace(run, queue=options)
 
 
-def rules_of_queues(
-    queues: Iterable[object], workflows: Iterable[Workflow[Any, Any]]
-) -> list[QueueRule]:
-    """Return the definitions of some queues, of the workflows' own, and of their modules' globals.
+def rules_of_queues(queues: Iterable[object], candidates: Iterable[object]) -> list[QueueRule]:
+    """Return the definitions of some queues, and of those `candidates` that are queues.
 
     Raises `ValueError` if one name has two.
     """
     if isinstance(queues, Queue | str):
         raise TypeError(f"queues={queues!r}: pass a list of objects of fusee.Queue")
-    found: list[object] = [*queues]
-    scopes: dict[int, dict[str, object]] = {}
-    for workflow in workflows:
-        found += [] if workflow.queue is None else [workflow.queue]
-        scope = getattr(inspect.unwrap(workflow.fn), "__globals__", {})
-        scopes[id(scope)] = scope
-    for scope in scopes.values():
-        # Ask for the type, because `isinstance` would wake a lazy proxy.
-        found += [value for value in list(scope.values()) if issubclass(type(value), Queue)]
+    # Ask for the type, because `isinstance` would wake a lazy proxy.
+    found = [*queues, *(value for value in candidates if issubclass(type(value), Queue))]
     rules: dict[str, QueueRule] = {}
     for queue in found:
         if not isinstance(queue, Queue):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import sys
 from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
@@ -12,7 +13,7 @@ from fusee.base.version_order import follows, in_order, newest_versions, unorder
 from fusee.record.kinds import QueueOptions, QueueRule
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.limits import LimitOption, rules_of, uses_of
-from fusee.sdk.step import limits_in_modules
+from fusee.sdk.step import limits_among
 from fusee.sdk.workflow import Workflow
 
 if TYPE_CHECKING:
@@ -53,8 +54,10 @@ class Registry:
                     "of them another name= or version="
                 )
             versions[workflow.version] = workflow
-        found = limits_in_modules(workflow.fn for workflow in self)
-        self.limits = rules_of([*uses_of(limits, "limits"), *found])
+        scopes = [getattr(inspect.unwrap(one.fn), "__globals__", {}) for one in self]
+        distinct = {id(scope): scope for scope in scopes}.values()
+        in_modules = [value for scope in distinct for value in list(scope.values())]
+        self.limits = rules_of([*uses_of(limits, "limits"), *limits_among(in_modules)])
         """The definitions of the limits that are known before any step runs."""
         self.queues: list[QueueRule] = []
         """The queues that were passed, that a workflow has, or that are globals of its module."""
@@ -64,7 +67,7 @@ class Registry:
         if queues or "fusee.sdk.queues" in sys.modules:  # Otherwise no `Queue` exists.
             from fusee.sdk.queues import rules_of_queues
 
-            self.queues = rules_of_queues(queues, self)
+            self.queues = rules_of_queues(queues, [*(one.queue for one in self), *in_modules])
 
     def __iter__(self) -> Any:
         return (w for versions in self._by_name.values() for w in versions.values())

@@ -374,18 +374,14 @@ def _declaration_of(fn: Any) -> _Declaration | None:
     return found if isinstance(found, _Declaration) else None  # A proxy has every attribute.
 
 
-def limits_in_modules(functions: Iterable[Callable[..., Any]]) -> Iterator[LimitUse]:
-    """Yield the limits, and those of step functions, that are globals of these functions."""
-    scopes = [getattr(inspect.unwrap(function), "__globals__", {}) for function in functions]
-    for scope in {id(scope): scope for scope in scopes}.values():
-        for value in list(scope.values()):
-            # Ask for the type, because `isinstance` would wake a lazy proxy.
-            if issubclass(type(value), BaseLimit):
-                yield value.use
-            elif type(value) in (FunctionType, remote_step) and (
-                declared := _declaration_of(value)
-            ):
-                yield from declared.options.limits or ()
+def limits_among(values: Iterable[Any]) -> Iterator[LimitUse]:
+    """Yield the values that are limits, and the limits of those that are step functions."""
+    for value in values:
+        # Ask for the type, because `isinstance` would wake a lazy proxy.
+        if issubclass(type(value), BaseLimit):
+            yield value.use
+        elif type(value) in (FunctionType, remote_step) and (declared := _declaration_of(value)):
+            yield from declared.options.limits or ()
 
 
 def pool_steps_in(module: ModuleType) -> Iterator[StepSpec]:
@@ -471,9 +467,7 @@ def spec_of(fn: Callable[..., Any]) -> StepSpec:
 
 
 def _check_no_workflow(fn: Callable[..., Any]) -> None:
-    from fusee.sdk.workflow import Workflow  # It imports this module.
-
-    if isinstance(fn, Workflow):
+    if hasattr(fn.__class__, "_is_fusee_workflow"):
         raise TypeError(
             f"{fn!r} is a workflow and no step: `await {fn.__name__}(ctx, ...)` makes it a part of"
             f" this run, and `await ctx.child({fn.__name__}, id, ...)` starts a separate run"

@@ -48,6 +48,8 @@ WorkflowFunction = Callable[Concatenate[Context, P], Coroutine[Any, Any, R]]
 class Workflow(Generic[P, R_co]):
     """A workflow definition, made by `@workflow`. Pass it to `Engine.open` and to `start`."""
 
+    _is_fusee_workflow = True  # For the modules that this one imports, instead of `isinstance`.
+
     def __init__(
         self,
         fn: WorkflowFunction[P, R_co],

@@ -248,7 +248,7 @@ class _Start(Op[None]):
 
 def is_workflow(value: object) -> bool:
     """Return whether a value is a `Workflow`. That class imports this module, through `Context`."""
-    return hasattr(type(value), "hold_reason")
+    return hasattr(type(value), "_is_fusee_workflow")
 
 
 def _new_record(machine: Machine, position: int) -> Scheduled | None:
