@@ -196,8 +196,9 @@ class Activation:
         self.said: list[tuple[int, str]] | tuple[()] = ()
         """The log lines since the last `take_log_lines`. The engine checks it after every turn."""
         self._workflow = workflow
-        self._run = run
-        self._services = services
+        self.run_state = run
+        """The engine's state of this run."""
+        self.services = services
         self.continued_at: str | None = None
         self.pending: dict[int, AnyOp] = {}
         """Operations without an outcome, by position."""
@@ -220,17 +221,17 @@ class Activation:
     @cached_property
     def run_log(self) -> RunLog:
         """The logger of the run."""
-        return self._keep(RunLog(self._run.key, self.is_replaying, self.say))
+        return self._keep(RunLog(self.run_state.key, self.is_replaying, self.say))
 
     @cached_property
     def search(self) -> RunAttributes:
         """The search attributes of the run, at the point that its code has reached."""
-        return self._keep(RunAttributes(self, self._run.facts().attributes))
+        return self._keep(RunAttributes(self, self.run_state.facts().attributes))
 
     @cached_property
     def draws(self) -> ValueSource:
         """The run's source of time and random values."""
-        return self._keep(ValueSource(self, self._services.entropy, self._services.now_us))
+        return self._keep(ValueSource(self, self.services.entropy, self.services.now_us))
 
     @cached_property
     def queries(self) -> Queries:
@@ -240,7 +241,7 @@ class Activation:
     @cached_property
     def patches(self) -> Patches:
         """The patches that the code has asked about."""
-        return self._keep(Patches(self, self._services.group_level))
+        return self._keep(Patches(self, self.services.group_level))
 
     @cached_property
     def conditions(self) -> Conditions:
@@ -269,16 +270,6 @@ class Activation:
         """The signals that waits have received and that the code has not read yet (CN-8)."""
         return continue_as_new.UnseenSignals(self.run_log.error)
 
-    @property
-    def services(self) -> RunServices:
-        """What the run's operations need from the engine."""
-        return self._services
-
-    @property
-    def run_state(self) -> RunState:
-        """The engine's state of this run."""
-        return self._run
-
     def _keep(self, part: Part) -> Part:
         """Register a helper to be closed on eviction. Close it now if the run is evicted."""
         if self.loop.host is DETACHED_HOST:
@@ -292,7 +283,9 @@ class Activation:
     def begin(self, input_payload: bytes) -> None:
         """Run the code from its first line until it waits for something."""
         if (chain := self.interceptors) is not None:
-            self._block = self._keep(chain.around_run(self._run, self.machine, self._variables))
+            self._block = self._keep(
+                chain.around_run(self.run_state, self.machine, self._variables)
+            )
         facts = self.machine.facts
         identity = RunIdentity(facts.workflow_id, facts.ordinal, facts.workflow, facts.version)
         try:
@@ -339,7 +332,7 @@ class Activation:
 
     def _cancel(self) -> None:
         """Raise `CancelledError` where the main task waits, and run the code until it waits."""
-        control = self._run.control
+        control = self.run_state.control
         assert control is not None
         assert control.state.cancel is not None, "only a recorded request is delivered"
         self.loop.is_run_cancelled = True
@@ -362,7 +355,7 @@ class Activation:
 
     def _cancel_cause(self) -> FuseeError:
         """Return the error for the callers of updates that the run's cancellation ends."""
-        control, key = self._run.control, self._run.key
+        control, key = self.run_state.control, self.run_state.key
         cancel = None if control is None else control.state.cancel
         assert cancel is not None, "only a recorded request is delivered"
         if cancel.action == Action.TIME_OUT:
@@ -392,7 +385,7 @@ class Activation:
             pending = self.pending.values()
             self.ending = continue_as_new.hold_if_stuck(self.continued_at, pending, self.machine)
         if self.loop.errors:
-            hides_data = self._run.codec.cipher is not None
+            hides_data = self.run_state.codec.cipher is not None
             self.run_log.log_unawaited(self.loop.take_errors(), hides_data=hides_data)
 
     def _end(self, main: Any) -> None:
@@ -450,7 +443,7 @@ class Activation:
             return self._cancel_cause()
         if error is None:
             return None
-        return WorkflowFailed(f"run {self._run.key} failed: {repr_of(error)}")
+        return WorkflowFailed(f"run {self.run_state.key} failed: {repr_of(error)}")
 
     def _returned(self, value: Any) -> RunOutcome:
         if (site := self.continued_at) is not None:
@@ -528,9 +521,9 @@ class Activation:
 
     def start_timer(self, due_us: int, fire: Callable[[], None], name: str) -> int:
         """Schedule a durable timer for `asyncio.sleep`, `asyncio.timeout` or `call_later`."""
-        position = self._schedule(OpKind.SLEEP, name, b"", due_us)
+        position = self.schedule_call(OpKind.SLEEP, name, b"", due_us)
         op = TimerOp(position, self.machine.recorded_due_us(position) or due_us, name, fire)
-        self._add(op)
+        self.add_pending(op)
         return position
 
     def cancel_timer(self, position: int) -> None:
@@ -558,7 +551,7 @@ class Activation:
             read_only = spec.read_only
         else:
             read_only = spec.read_only if options.read_only is None else options.read_only
-        position = self._schedule(STEP, name, data, 0, SCHEDULED_READ_ONLY if read_only else 0)
+        position = self.schedule_call(STEP, name, data, 0, SCHEDULED_READ_ONLY if read_only else 0)
         op: StepOp[Any] = StepOp(self, position, name, spec, args, kwargs)
         if self.machine.history is not None:
             recorded = self.machine.recorded_input(position)
@@ -590,25 +583,13 @@ class Activation:
         `data` is its recorded input, `due_us` its timer, and `codec` decodes its result. After the
         turn the engine passes the handle to the `OpHandler` of `kind`.
         """
-        position = self._schedule(kind, name, data, due_us)
+        position = self.schedule_call(kind, name, data, due_us)
         due_us = self.machine.recorded_due_us(position) or due_us
         op = op_type(self, kind, position, name, codec, due_us, default)
-        self._add(op)
+        self.add_pending(op)
         if self.machine.history is None and not OP_TRAITS[kind].has_effects:
             track_op(self.loop, op)  # It is useless unless the code awaits it.
         return op
-
-    def schedule_call(self, kind: OpKind, name: str, data: bytes, due_us: int) -> int:
-        """Record a call and return its position. The caller passes its handle to `add_pending`."""
-        return self._schedule(kind, name, data, due_us)
-
-    def add_pending(self, op: Op[Any]) -> None:
-        """Take the handle of an operation from `schedule_call`."""
-        self._add(op)
-
-    def number_call(self, kind: OpKind, name: str, data: bytes, target: str) -> int:
-        """Record a call that is addressed to another run, and return its position."""
-        return self._schedule(kind, name, data, 0, 0, target)
 
     @property
     def is_in_query(self) -> bool:
@@ -621,7 +602,7 @@ class Activation:
             signal.codec.check_legacy()
         except EncodeError:
             # Those levels record the wait before they find the error.
-            self._schedule(OpKind.WAIT, signal.name, b"", due_us)
+            self.schedule_call(OpKind.WAIT, signal.name, b"", due_us)
             raise
 
     def immediate(self, record: ImmediateT) -> ImmediateT | None:
@@ -648,9 +629,10 @@ class Activation:
         """Send a signal to another run. Without an outbox, its outcome is known in this turn."""
         if self._signals_through_outbox():
             return send_signal(self, target_id, name, payload)
-        has_field = self._services.group_level() >= FormatLevel.MESSAGE_TARGETS
+        has_field = self.services.group_level() >= FormatLevel.MESSAGE_TARGETS
         target = target_id if has_field else ""
-        position = self._schedule(OpKind.MESSAGE, f"{name} to {target_id}", payload, 0, 0, target)
+        text = f"{name} to {target_id}"
+        position = self.schedule_call(OpKind.MESSAGE, text, payload, target=target)
         op: Op[None] = Op(self, OpKind.MESSAGE, position, name)
         if position == PARKED:
             return op
@@ -658,7 +640,7 @@ class Activation:
         if recorded is None:
             outcome, failure = Outcome.VALUE, b""
             try:
-                self._services.stage(self._run, position, target_id, name, payload)
+                self.services.stage(self.run_state, position, target_id, name, payload)
             except FuseeError as error:
                 outcome, failure = Outcome.FAILURE, encode_failure(error)
             recorded = Completed(position, outcome, self.machine.now_us, failure)
@@ -676,7 +658,7 @@ class Activation:
             return True  # It must not overtake an earlier message (OB-2).
         history = machine.history
         recorded = None if history is None else history.scheduled.get(machine.next_position)
-        return self._services.is_worker() if recorded is None else recorded.op == OpKind.SEND
+        return self.services.is_worker() if recorded is None else recorded.op == OpKind.SEND
 
     def call_continue(
         self, args: tuple[Any, ...], kwargs: dict[str, Any], version: str | None
@@ -685,7 +667,7 @@ class Activation:
         self._check_may_call("continue_as_new")
         continue_as_new.check_not_in_handler(self.format_level)
         continue_as_new.check_nothing_pending(self.pending.values())
-        start = self._services.begin_next(self._run, self.search, args, kwargs, version)
+        start = self.services.begin_next(self.run_state, self.search, args, kwargs, version)
         site = self.continued_at = self.machine.locate()
         self.unseen.sites.append(site)
         if self.updates is not None and self.updates.running:
@@ -735,9 +717,10 @@ class Activation:
                 "takes values and returns one"
             )
 
-    def _schedule(
-        self, op: OpKind, name: str, data: bytes, due_us: int, flags: int = 0, target: str = ""
+    def schedule_call(
+        self, op: OpKind, name: str, data: bytes, due_us: int = 0, flags: int = 0, target: str = ""
     ) -> int:
+        """Record a call and return its position. `target` is the run that it is addressed to."""
         machine = self.machine
         # A query handler runs between turns, so it fails the first test.
         if (
@@ -757,7 +740,8 @@ class Activation:
         self._check_may_call(what)
         return not self.loop.evicting and self.machine.mismatch is None
 
-    def _add(self, op: AnyOp) -> None:
+    def add_pending(self, op: AnyOp) -> None:
+        """Take the handle of an operation from `schedule_call`."""
         self.pending[op.position] = op
         self.called.append(op)
 

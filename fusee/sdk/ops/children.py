@@ -153,7 +153,7 @@ class Child(Op[R]):
         """
         name = f"start of {self.id}"
         activation = self._activation
-        position = activation.number_call(OpKind.SEND, name, b"", self.id)
+        position = activation.schedule_call(OpKind.SEND, name, b"", target=self.id)
         _record_message(activation, OpKind.SEND, name, self.id, position, "", self.position, "")
         start = _Start(activation, OpKind.SEND, position, name)
         start.child = self
@@ -324,7 +324,7 @@ def record_child(
     data = b"" if encode is None else call_at_level(NEWEST_LEVEL, encode, registered)
     check_later_call(activation, "a child workflow")
     name = f"{workflow_name} as {workflow_id}"
-    position = activation.number_call(OpKind.CHILD, name, data, workflow_id)
+    position = activation.schedule_call(OpKind.CHILD, name, data, target=workflow_id)
     if (plain := _new_record(machine, position)) is not None:
         run = (
             options.run
@@ -403,7 +403,7 @@ def send_message(
     terminates: bool = False,
 ) -> Op[None]:
     """Record a message for the outbox, and return the handle of its receipt."""
-    position = activation.number_call(kind, name, payload, target_id)
+    position = activation.schedule_call(kind, name, payload, target=target_id)
     return _add_message(
         activation, kind, name, target_id, position, signal, child, reason, terminates
     )
