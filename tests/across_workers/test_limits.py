@@ -42,8 +42,11 @@ class Work:
 
 
 async def until_counted(engine: Engine, in_use: int, waiting: int) -> None:
-    while [(one.in_use, one.waiting) for one in await engine.limits.list()] != [(in_use, waiting)]:
-        await asyncio.sleep(0.005)
+    await until(
+        engine.limits.list,
+        lambda limits: [(one.in_use, one.waiting) for one in limits] == [(in_use, waiting)],
+        every_s=0.005,
+    )
 
 
 def test_two_workers_share_a_limit_and_its_changes(tmp_path: Path) -> None:

@@ -141,6 +141,13 @@ def lose_worker(
 STAGES = ["prepared", "applied", "receiver applied", "answered"]
 
 
+async def until_listed(engine, workflow_id: str) -> None:
+    async def listed() -> list[str]:
+        return [one.id async for one in engine.runs()]
+
+    await until(listed, lambda ids: workflow_id in ids, every_s=0.005)
+
+
 @pytest.mark.parametrize("stage", STAGES)
 def test_a_reset_child_gets_its_close_policy_if_a_worker_is_lost(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, stage: str
@@ -149,8 +156,7 @@ def test_a_reset_child_gets_its_close_policy_if_a_worker_is_lost(
         async with cluster_of(tmp_path, FLOWS) as cluster:
             engine, child_id = cluster.engine, cluster.id_on(1)
             parent = await engine.start(survivor, cluster.id_on(0), child_id)
-            while (await parent.describe()).status_text != "done":
-                await asyncio.sleep(0.01)
+            await until(parent.describe, lambda info: info.status_text == "done", every_s=0.01)
             lost = lose_worker(monkeypatch, cluster, ReopenChild, stage, 1)
 
             child = await engine.get(collector, child_id).reset(to=1, reapply="none")
@@ -257,8 +263,7 @@ def test_the_next_owner_applies_close_policies_before_the_next_run_starts_childr
         async with cluster_of(tmp_path, FLOWS) as cluster:
             engine, parent, child = cluster.workers[1], cluster.id_on(0), cluster.id_on(1)
             await engine.start(keeper, parent, child)
-            while not [one async for one in engine.runs() if one.id == child]:
-                await asyncio.sleep(0.005)
+            await until_listed(engine, child)
             with monkeypatch.context() as patch:
                 patch.setattr(
                     MessageSender, "_send", lambda *_: asyncio.Future()
@@ -267,8 +272,14 @@ def test_the_next_owner_applies_close_policies_before_the_next_run_starts_childr
                 run = await replacing.start(keeper, parent, child)
                 await run.signal(item, 0)
                 cluster.end_session(0)
-            while (await engine.get(collector, child).describe()).ordinal < 2:
+
+            async def has_continued() -> bool:
+                if (await engine.get(collector, child).describe()).ordinal >= 2:
+                    return True
                 assert (await run.describe()).status == "running"
+                return False
+
+            await until(has_continued)
             await engine.get(collector, child).signal(item, -1)
 
             assert await run.result() == []
@@ -312,8 +323,7 @@ def test_a_reset_parent_gets_the_result_of_its_child(tmp_path: Path, has_ended: 
         async with cluster_of(tmp_path, FLOWS) as cluster:
             engine, parent, child = cluster.engine, cluster.id_on(0), cluster.id_on(1)
             run = await engine.start(keeper, parent, child)
-            while not [one async for one in engine.runs() if one.id == child]:
-                await asyncio.sleep(0.005)
+            await until_listed(engine, child)
             if has_ended:
                 await engine.get(collector, child).terminate()
             await run.reset(to=2, repeat_effects=True)

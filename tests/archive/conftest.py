@@ -5,7 +5,6 @@ from __future__ import annotations
 import http.client
 import os
 import subprocess
-import time
 from contextlib import closing, suppress
 
 import pytest
@@ -13,6 +12,7 @@ import pytest
 from cluster.local.ports import free_ports
 from tests.archive import shop
 from tests.archive.stand_in import serving
+from tests.support.waiting import wait_until
 
 KEY, SECRET = "testkey", "testsecret"
 
@@ -84,9 +84,9 @@ def s3_endpoint(tmp_path_factory):
         subprocess.Popen(command, env=variables, stdout=out, stderr=out) as server,
     ):
         try:
-            while not _succeeds(port, *ready):
-                assert server.poll() is None, log.read_text()
-                time.sleep(0.05)
+            wait_until(
+                lambda: _succeeds(port, *ready), every_s=0.05, process=server, details=log.read_text
+            )
             yield f"http://127.0.0.1:{port}"
         finally:
             server.kill()

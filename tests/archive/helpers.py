@@ -17,6 +17,7 @@ from fusee.cli.main import cli
 from fusee.engine.run_table import NAMESPACE_ID
 from fusee.offline.runs import read_runs
 from tests.archive.shop import WORKFLOWS
+from tests.support.waiting import until
 
 
 def open_engine(directory, url=None, **settings):
@@ -40,9 +41,9 @@ async def beside(command, *arguments):
 
 
 async def report_when(engine, claim, base_since_us=0):
-    while not claim(report := await engine.runtime.client.call(BackupRequest(base_since_us))):
-        await asyncio.sleep(0.005)
-    return report
+    return await until(
+        lambda: engine.runtime.client.call(BackupRequest(base_since_us)), claim, every_s=0.005
+    )
 
 
 async def archived(engine):

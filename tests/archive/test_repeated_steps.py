@@ -22,7 +22,7 @@ from fusee import (
 from fusee.server import Server
 from tests.archive.helpers import archived, beside, document
 from tests.archive.shop import calls, charge, hang
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.server_mode import LEASE_S
 
 
@@ -59,8 +59,7 @@ BACKUP = BackupConfig(url="backup", interval=0.02)
 
 
 async def called(count):
-    while len(calls) < count:
-        await asyncio.sleep(0.005)
+    await until(lambda: len(calls) >= count, every_s=0.005)
 
 
 async def start_reviews(engine):

@@ -8,6 +8,7 @@ import signal
 import pytest
 
 from cluster.local.ports import free_ports
+from tests.support.waiting import wait_until
 
 
 @pytest.fixture
@@ -109,8 +110,10 @@ def test_run_serves_a_replica_that_commands_find_without_flags(fusee, start_fuse
     while "runs checkout@1 as replica a" not in (line := process.stderr.readline()):
         assert line, "the process has ended"
 
-    while (founded := fusee("--config", file, "cluster", "init")).exit_code == 7:
-        pass  # The replica does not listen yet.
+    # The replica does not listen yet.
+    founded = wait_until(
+        lambda: fusee("--config", file, "cluster", "init"), lambda founded: founded.exit_code != 7
+    )
     status = fusee("cluster", "members", FUSEE_CONFIG=str(file))
     shared = file.with_name("shared.toml")
     shared.write_text(

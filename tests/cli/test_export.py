@@ -10,6 +10,7 @@ import pytest
 from fusee import Context, Engine, Signal, workflow
 from fusee.testing import Replayer
 from tests.support.trimmed_directories import founded, trim
+from tests.support.waiting import until
 
 go = Signal[None]("go")
 
@@ -89,8 +90,7 @@ def test_runs_of_a_chain_count_one_by_one_and_replay_without_those_before(fusee,
             await run.signal("unread", 1)
             for _ in range(5):
                 await engine.get(counts, "a").signal(go)
-            while (await engine.count()).total < 6:
-                pass
+            await until(engine.count, lambda counted: counted.total >= 6)
 
     asyncio.run(fill_with_chain())
 

@@ -13,6 +13,7 @@ from fusee import Engine
 from tests.embed.hooks import tenants
 from tests.encryption.canaries import KEY
 from tests.support.children import environment
+from tests.support.waiting import wait_until
 from tests.support.web import Client
 
 APP = tenants.__name__
@@ -36,9 +37,7 @@ def test_a_header_of_the_command_line_reaches_the_interceptors(fusee, tmp_path, 
     with running(
         *command, f"{APP}:WORKFLOWS", FUSEE_DIR=str(tmp_path), FUSEE_HEALTH="false"
     ) as app:
-        while not (tmp_path / "owner.sock").is_socket():
-            with pytest.raises(subprocess.TimeoutExpired):
-                app.wait(0.02)
+        wait_until((tmp_path / "owner.sock").is_socket, process=app)
         assert fusee(*start).exit_code == 0
 
         fusee("runs", "watch", "a", "--dir", tmp_path)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import signal
 import socket
-import time
 from contextlib import closing
 
 import pytest
@@ -14,6 +13,7 @@ from cluster.local.ports import free_ports
 from fusee import Context, Engine, workflow
 from tests.server.page_worker import PageWorker
 from tests.support.probes import probe
+from tests.support.waiting import wait_until
 
 
 @workflow
@@ -51,8 +51,7 @@ def test_a_server_offers_what_an_engine_offers_to_operators(fusee, start_fusee, 
     assert '"completed"' in listed.stdout
     assert "double" in fusee("runs", "show", "a", *data).stdout
     assert probe(health, "/readyz")[0] == 200
-    while "fusee_runs_open 0" not in probe(health, "/metrics")[1]:
-        time.sleep(0.05)
+    wait_until(lambda: "fusee_runs_open 0" in probe(health, "/metrics")[1], every_s=0.05)
     assert json.loads(probe(api, "/api/v1/runs/a")[1])["status"] == "completed"
     assert fusee("backup", "now", *data).exit_code == 0
     server.send_signal(signal.SIGTERM)

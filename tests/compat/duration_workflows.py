@@ -4,6 +4,7 @@ import asyncio
 import sys
 
 from fusee import Context, Engine, Retry, workflow
+from tests.support.waiting import until
 
 TEXTS = ("10 min", "PT10M", "10", "10M", "1y", "1h 30m", " 10m ", "1 s")
 
@@ -40,8 +41,9 @@ async def start(directory: str) -> list[str]:
     """Bring a run up to its last wait, and return what it has seen."""
     async with Engine.open(directory, workflows=[reminders]) as engine:
         run = await engine.start(reminders, "reminders")
-        while not any(op.name == "finish" for op in (await run.describe()).pending):
-            await asyncio.sleep(0.01)
+        await until(
+            run.describe, lambda info: any(op.name == "finish" for op in info.pending), every_s=0.01
+        )
         return await run.query("seen")
 
 

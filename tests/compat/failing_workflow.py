@@ -5,7 +5,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import enum
 import json
 import sys
@@ -14,6 +13,7 @@ from dataclasses import dataclass
 import pydantic
 
 from fusee import Context, Engine, Query, Signal, StepFailed, workflow
+from tests.support.waiting import until
 
 proceed: Signal[None] = Signal[None]("proceed")
 taken: Query[None, list[str]] = Query[None, list[str]]("taken")
@@ -85,6 +85,7 @@ async def branches(ctx: Context) -> list[str]:
 async def start(directory: str) -> None:
     async with Engine.open(directory, workflows=[branches]) as engine:
         run = await engine.start(branches, "run")
-        while len(seen := await run.query(taken)) < len(KINDS):
-            await asyncio.sleep(0.01)
+        seen = await until(
+            lambda: run.query(taken), lambda seen: len(seen) >= len(KINDS), every_s=0.01
+        )
     sys.stdout.write(json.dumps(seen))

@@ -16,6 +16,7 @@ from typing import Any, Literal, NotRequired, TypedDict
 import pydantic
 
 import fusee
+from tests.support.waiting import until
 
 
 class Client:
@@ -135,12 +136,11 @@ async def corners(ctx: fusee.Context, known: Review | None = None) -> list[str]:
 
 
 async def waiting_for(run, name):
-    while True:
-        info = await run.describe()
+    def is_waiting(info):
         assert not info.held, info.held_text
-        if any(op.name == name for op in info.pending):
-            return
-        await asyncio.sleep(0.01)
+        return any(op.name == name for op in info.pending)
+
+    await until(run.describe, is_waiting, every_s=0.01)
 
 
 async def begin(directory):

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import tarfile
+from functools import partial
 
 import pytest
 
@@ -29,11 +29,8 @@ def directory(tmp_path):
 
 async def update_when_there_is_room(run, update_id):
     """The repetitions count as updates in flight until their steps have failed."""
-    while True:
-        try:
-            return await run.update("refund", 5, update_id=update_id)
-        except Backlogged:
-            await asyncio.sleep(0.01)
+    update = partial(run.update, "refund", 5, update_id=update_id)
+    return await until(update, lambda _: True, every_s=0.01, retry_on=Backlogged)
 
 
 @in_loop

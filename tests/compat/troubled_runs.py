@@ -16,6 +16,7 @@ from contextlib import suppress
 
 import fusee
 from fusee import Cluster, Context, Engine, Retry
+from tests.support.waiting import until
 
 STATES = {
     "failed": (None, "charge", 2, "ValueError: declined"),
@@ -61,15 +62,17 @@ async def record(directory: str) -> None:
         await engine.options(delay="1d").start(troubled, "delayed", "delayed")
         await engine.start(troubled, "waiting", "waiting")
         run = await engine.start(troubled, "retrying", "retrying")
-        while not any(one.attempt == 2 for one in (await run.describe()).pending):
-            await asyncio.sleep(0.01)
+        await until(
+            run.describe, lambda info: any(one.attempt == 2 for one in info.pending), every_s=0.01
+        )
 
 
 async def obey(engine: Engine, command: str, run_id: str) -> None:
     if command == "expire":
         await engine.run(brief, run_id)
-        while (await engine.count(f"id = '{run_id}'")).total:
-            await asyncio.sleep(0.1)
+        await until(
+            lambda: engine.count(f"id = '{run_id}'"), lambda counted: not counted.total, every_s=0.1
+        )
     else:
         await getattr(engine.get(troubled, run_id), command)()
     print("done", f"{command}-{run_id}", flush=True)

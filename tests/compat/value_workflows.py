@@ -7,6 +7,7 @@ from typing import Any
 
 from fusee import Context, EncodeError, Engine, Run, Signal, workflow
 from tests.support.payload_models import BEFORE_SUMMER, Account, Job, Loose, Meter, Patch, visible
+from tests.support.waiting import until
 
 edit = Signal[Patch]("edit")
 
@@ -53,8 +54,9 @@ async def start(engine: Engine, nickname: str = "new") -> Run[list[str]]:
 async def main(directory: str) -> None:
     async with Engine.open(directory, workflows=[values]) as engine:
         run = await start(engine)
-        while not any(op.name == "finish" for op in (await run.describe()).pending):
-            await asyncio.sleep(0.01)
+        await until(
+            run.describe, lambda info: any(op.name == "finish" for op in info.pending), every_s=0.01
+        )
         print("\n".join(await run.query("seen")))
 
 

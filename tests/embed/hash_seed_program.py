@@ -7,6 +7,7 @@ import json
 import sys
 
 from fusee import Context, Engine, Signal, workflow
+from tests.support.waiting import until
 
 go: Signal[str] = Signal[str]("go")
 
@@ -83,11 +84,8 @@ async def write(engine: Engine) -> None:
     for target in ALL:
         await engine.start(target, target.name)
     for target in ALL:
-        while True:
-            info = await engine.get(target, target.name).describe()
-            if any(p.name == "go" for p in info.pending):
-                break
-            await asyncio.sleep(0)
+        run = engine.get(target, target.name)
+        await until(run.describe, lambda info: any(op.name == "go" for op in info.pending))
 
 
 async def replay(engine: Engine) -> None:

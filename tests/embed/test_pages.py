@@ -18,6 +18,7 @@ from fusee.record.encryption.turns import TurnCodec
 from fusee.record.failure.encode import encode_failure
 from fusee.record.group import encode_records
 from fusee.record.kinds import AttemptFailed, Completed, OpKind, Scheduled, Started
+from tests.support.waiting import until
 
 go = Signal[int]("go")
 double = Update[int, int]("double")
@@ -87,12 +88,13 @@ async def check_pages(engine):
 
 
 async def until_waiting(run, operations):
-    while True:
-        info = await run.describe()
+    def is_waiting(info):
         assert info.status == "running", info.error
-        if info.journal_operations >= operations and "wait" in [one.kind for one in info.pending]:
-            return
-        await asyncio.sleep(0.001)
+        return info.journal_operations >= operations and "wait" in [
+            one.kind for one in info.pending
+        ]
+
+    await until(run.describe, is_waiting, every_s=0.001)
 
 
 @pytest.mark.stays("what a description knows of the code")

@@ -15,6 +15,7 @@ from fusee.api.step_documents import decrypted, encrypted, is_encrypted
 from fusee.io.encryption.keys import cipher_of
 from fusee.wire.calls import StepReport
 from tests.support.step_workers import ScriptedWorker
+from tests.support.waiting import until
 
 KEY, OTHER_KEY = bytes(range(32)), bytes(range(1, 33))
 
@@ -171,23 +172,18 @@ WORKFLOWS = [everything, helper, waiter, failing, repeated, rendering, holding]
 
 
 async def next_token() -> str:
-    while not tokens:
-        await asyncio.sleep(0.001)
+    await until(lambda: tokens, every_s=0.001)
     return tokens.popitem()[1]
 
 
 async def until_held(run) -> fusee.RunInfo:
-    while (info := await run.describe()).held is None:
-        await asyncio.sleep(0.001)
-    return info
+    return await until(run.describe, lambda info: info.held is not None, every_s=0.001)
 
 
 async def run_remotely(engine, outcome: dict) -> dict:
     """Act as a step worker that has the key for one attempt, and return the attempt's call."""
     worker = ScriptedWorker(engine)
-    while not (calls := (await worker.poll()).calls):
-        pass
-    ((token, call),) = calls
+    ((token, call),) = (await until(worker.poll, lambda reply: reply.calls)).calls
     cipher = cipher_of([KEY]) if is_encrypted(call) else None
     for kind, value in (("details", canary("remote-details")), ("outcome", outcome)):
         data = encrypted(cipher, kind, token, json.dumps(value).encode())
@@ -258,8 +254,7 @@ async def exercise(engine) -> None:
     debounced = debounced.options(headers={"h": canary("debounced-header")})
     first = await debounced.start(repeated, "debounced", canary("debounced-input"))
     await engine.queues.resume(QUEUE)
-    while not await first.journal():
-        await asyncio.sleep(0.001)
+    await until(first.journal, every_s=0.001)
     debounced = debounced.options(
         memo={"m": canary("next-memo")}, headers={"h": canary("next-header")}
     )

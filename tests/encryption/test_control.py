@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from fusee import Context, Engine, workflow
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 KEY = bytes(range(32))
 
@@ -48,6 +48,6 @@ async def test_an_engine_without_the_key_terminates_and_times_out_runs(tmp_path)
         await engine.get(flow, "a").terminate()
 
         assert (await engine.get(flow, "a").describe()).status == "terminated"
-        while (status := (await engine.get(sleeper, "b").describe()).status) == "running":
-            await asyncio.sleep(0.01)
-        assert status == "timed_out"
+        run = engine.get(sleeper, "b")
+        info = await until(run.describe, lambda info: info.status != "running", every_s=0.01)
+        assert info.status == "timed_out"

@@ -183,8 +183,11 @@ async def test_a_parent_learns_of_a_child_that_was_terminated_without_its_key(tm
     async with opened(tmp_path, KEY) as engine:
         await engine.start(echo, "child", "a")
         await (await engine.start(parent, "parent")).signal(go, "")
-        while len(await engine.get(parent, "parent").journal()) < 2:
-            await asyncio.sleep(0.001)
+        await until(
+            lambda: engine.get(parent, "parent").journal(),
+            lambda journal: len(journal) >= 2,
+            every_s=0.001,
+        )
 
     async with opened(tmp_path, key) as engine:
         await engine.get(echo, "child").terminate()
@@ -225,8 +228,11 @@ async def test_repeated_requests_are_recognised_across_a_rotation(tmp_path):
         _, answer = await engine.options(request_id="r-2").update_with_start(
             waiter, "waiter", change, text
         )
-        while (await engine.get(echo, "chain").describe()).ordinal < 2:
-            await asyncio.sleep(0.001)
+        await until(
+            lambda: engine.get(echo, "chain").describe(),
+            lambda info: info.ordinal >= 2,
+            every_s=0.001,
+        )
         return run.input_differs, answer
 
     async with opened(tmp_path, KEY) as engine:

@@ -7,7 +7,7 @@ import asyncio
 import pytest
 
 from fusee import BadQuery, Context, Engine, Retry, WorkflowFailed, workflow
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 KEY = bytes(range(32))
 
@@ -48,8 +48,7 @@ async def test_errors_are_in_no_row_and_in_no_file(tmp_path):
         run = await engine.start(insists, "retrying")
         with pytest.raises(WorkflowFailed):
             await engine.run(gives_up, "failed")
-        while not await engine.count("state = 'retrying'"):
-            await asyncio.sleep(0.005)
+        await until(lambda: engine.count("state = 'retrying'"), every_s=0.005)
 
         assert await problems_of(engine) == {
             "retrying": ("retrying", "charge", 2, None, None),

@@ -23,6 +23,7 @@ from tests.embed.children.flows import FLOWS, go, spawner, status_of, waiter
 from tests.support.crash_device import CrashDevice
 from tests.support.engines import engine_of, formatted
 from tests.support.facts import facts_of
+from tests.support.waiting import until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -88,8 +89,7 @@ def test_an_outbox_that_only_the_run_store_knows_is_completed(
     async def main() -> None:
         async with Engine.open(tmp_path, workflows=FLOWS) as engine:
             run = await engine.start(spawner, "p", "terminate", 40)
-            while (await run.describe()).open_children < 40:
-                await asyncio.sleep(0)
+            await until(run.describe, lambda info: info.open_children >= 40)
             core = engine.runtime.core
             parent = core.table.latest_open("p")
             assert parent is not None

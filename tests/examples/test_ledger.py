@@ -1,11 +1,11 @@
 """The ledger example does what its README says."""
 
 import subprocess
-import time
 
 import pytest
 
 from tests.support import children
+from tests.support.waiting import wait_until
 
 
 @pytest.mark.real
@@ -22,9 +22,12 @@ def test_a_transfer_survives_a_kill_and_a_rolled_back_one_has_no_run(tmp_path):
     def work_until(*words):
         worker = begin("work")
         try:
-            while not any(word in (shown := output("show")) for word in words):
-                assert worker.poll() is None
-                time.sleep(0.2)
+            shown = wait_until(
+                lambda: output("show"),
+                lambda shown: any(word in shown for word in words),
+                every_s=0.2,
+                process=worker,
+            )
         finally:
             worker.kill()
             assert worker.communicate()[0] == ""

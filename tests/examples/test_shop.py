@@ -13,11 +13,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 from cluster.lab.load import request
-from cluster.lab.shell import wait_until
 from cluster.local.ports import free_ports
 from tests.server.supervised import balanced, pid_of
 from tests.server.supervised import status as cluster_status
 from tests.support.children import ROOT, begin, command, environment
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
 TEA, KETTLES = {"product": "tea", "quantity": 2}, {"product": "kettle", "quantity": 10}
@@ -33,7 +33,9 @@ class Shop:
         return status, json.loads(content or b"null")
 
     def receipt(self, order):
-        wait_until(lambda: self.ask("GET", f"/orders/{order}")[1]["receipt"], "the order has ended")
+        wait_until(
+            lambda: self.ask("GET", f"/orders/{order}")[1]["receipt"], every_s=0.1, retry_on=OSError
+        )
         return self.ask("GET", f"/orders/{order}")[1]["receipt"]
 
 
@@ -48,7 +50,7 @@ def running_shop(directory, *options, **variables):
     ) as process:
         try:
             shop = Shop(port, process)
-            wait_until(lambda: process.poll() or shop.ask("GET", "/"), "the shop listens")
+            wait_until(lambda: shop.ask("GET", "/"), every_s=0.1, retry_on=OSError, process=process)
             yield shop
         finally:
             with suppress(ProcessLookupError):
@@ -173,7 +175,7 @@ def test_four_uvicorn_workers_share_a_server_and_survive_the_loss_of_one(tmp_pat
             assert shop.ask("PUT", f"/orders/{order}", KETTLES)[0] == 202
 
         os.kill(pid_of(lost), signal.SIGKILL)
-        wait_until(lambda: lost not in balanced(data, 4).values(), "uvicorn has replaced it")
+        wait_until(lambda: lost not in balanced(data, 4).values(), every_s=0.1)
         for order in orders:
             assert shop.ask("PUT", f"/orders/{order}/approval", {"approved": True})[0] == 204
 

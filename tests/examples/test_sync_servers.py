@@ -12,9 +12,9 @@ from contextlib import contextmanager, suppress
 import pytest
 
 from cluster.lab.load import request
-from cluster.lab.shell import wait_until
 from cluster.local.ports import free_ports
 from tests.support.children import environment
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 FLASK, DJANGO = "examples.flask_expenses", "examples.django_signup"
@@ -54,7 +54,13 @@ def serving(folder, command):
     ):
         try:
             server = Server(port, process, log)
-            wait_until(lambda: process.poll() or server.ask("GET", "/"), "the server listens")
+            wait_until(
+                lambda: server.ask("GET", "/"),
+                every_s=0.1,
+                retry_on=OSError,
+                process=process,
+                details=log.read_text,
+            )
             assert process.poll() is None, log.read_text()
             yield server
         finally:
@@ -71,9 +77,11 @@ def test_a_flask_claim_survives_a_kill_and_a_reload_and_is_paid_once(tmp_path):
     with serving(tmp_path, f"{GUNICORN} {FLASK}.wsgi") as server:
         assert server.ask("GET", "/claims/1") == (200, {"status": "running", "outcome": None})
         server.process.send_signal(signal.SIGHUP)
-        wait_until(lambda: "Worker exiting" in server.log.read_text(), "the old worker ends")
+        wait_until(lambda: "Worker exiting" in server.log.read_text())
         assert server.ask("PUT", "/claims/1/decision", True)[0] == 204
-        wait_until(lambda: server.ask("GET", "/claims/1") == (200, PAID), "the claim is paid")
+        wait_until(
+            lambda: server.ask("GET", "/claims/1") == (200, PAID), every_s=0.1, retry_on=OSError
+        )
         assert server.ask("PUT", "/claims/1", CLAIM)[0] == 202
         assert server.ask("GET", "/claims/1") == (200, PAID)
 
@@ -96,7 +104,9 @@ def test_a_django_signup_survives_a_kill_and_commands_run_beside_the_server(tmp_
     manage("migrate")
     with serving(tmp_path, "django runserver 127.0.0.1:{port}") as server:
         assert server.ask("POST", "/signups/ada")[0] == 202
-        wait_until(lambda: server.ask("GET", "/accounts/ada")[0] == 200, "the account exists")
+        wait_until(
+            lambda: server.ask("GET", "/accounts/ada")[0] == 200, every_s=0.1, retry_on=OSError
+        )
         assert server.ask("GET", "/accounts/ada") == (200, {"active": False})
         manage("check")
 

@@ -4,13 +4,13 @@ import signal
 import sqlite3
 import subprocess
 import sys
-import time
 from contextlib import closing, contextmanager
 
 import pytest
 
 from tests.integrations.apps import on_sqlite, with_one_driver
 from tests.support.children import environment
+from tests.support.waiting import wait_until
 
 pytestmark = [pytest.mark.real, on_sqlite, with_one_driver]
 
@@ -52,15 +52,21 @@ def running(app, directory, outbox, *arguments, then=""):
             process.communicate(timeout=300)
 
 
+def until_entered(app, process):
+    def errors():
+        process.kill()
+        return process.stderr.read()
+
+    wait_until(app.entries, every_s=0.02, process=process, details=errors)
+
+
 @pytest.mark.parametrize(
     ("outbox", "arguments"),
     [("default", ["run"]), ("billing", ["dev", "--no-ui", "--relay", "shop:db"])],
 )
 def test_the_command_delivers_the_outbox(app, tmp_path, outbox, arguments):
     with running(app, tmp_path, outbox, *arguments) as process:
-        while not app.entries():
-            assert process.poll() is None, process.stderr.read()
-            time.sleep(0.02)
+        until_entered(app, process)
 
     assert (process.returncode, app.query("SELECT * FROM fusee_outbox")) == (0, [])
 
@@ -73,9 +79,7 @@ def test_the_command_delivers_once_a_migration_has_created_the_tables(app, tmp_p
         assert "tries again" in warning
         with closing(sqlite3.connect(app.url.partition(":///")[2])) as connection:
             connection.execute("ALTER TABLE hidden RENAME TO fusee_outbox")
-        while not app.entries():
-            assert process.poll() is None, process.stderr.read()
-            time.sleep(0.02)
+        until_entered(app, process)
 
     assert (process.returncode, app.query("SELECT * FROM fusee_outbox")) == (0, [])
 

@@ -23,6 +23,7 @@ from django.db import connection, models
 
 from fusee import Context, Engine, Op, Query, Signal, workflow
 from tests.libraries.error_server import SECRET
+from tests.support.waiting import until
 
 phase, directory, address = sys.argv[1:]
 os.environ.update(
@@ -132,8 +133,9 @@ async def main() -> None:
     async with Engine.open(f"{directory}/data", workflows=[handles]) as engine:
         if phase == "start":
             run = await engine.start(handles, "run")
-            while len(seen := await run.query(report)) < len(KINDS):
-                await asyncio.sleep(0.01)
+            seen = await until(
+                lambda: run.query(report), lambda seen: len(seen) >= len(KINDS), every_s=0.01
+            )
         else:
             run = engine.get(handles, "run")
             await run.signal(proceed)

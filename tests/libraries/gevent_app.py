@@ -19,6 +19,7 @@ from pathlib import Path
 import gevent
 
 from fusee import Cluster, Context, Engine, Signal, workflow
+from tests.support.waiting import wait_until
 
 if sys.argv[2] == "import-first":  # As with `gunicorn --preload`.
     monkey.patch_all()
@@ -62,8 +63,10 @@ def requests(engine: Engine) -> list[int]:
 
 def create_group(address: str) -> None:
     command = [sys.executable, "-m", "fusee.cli", "cluster", "init", "--seed", address]
-    while subprocess.run(command, capture_output=True, check=False).returncode:
-        time.sleep(0.1)
+    wait_until(
+        lambda: not subprocess.run(command, capture_output=True, check=False).returncode,
+        every_s=0.1,
+    )
 
 
 directory, ports = Path(sys.argv[1]), [int(port) for port in sys.argv[3:]]

@@ -18,7 +18,7 @@ from fusee.runtime import metrics_service
 from fusee.store.search.executor import SearchExecutor
 from sim.harness.engine_group import Group
 from tests.admin.scrapes import Scrape, scrape
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import replicas
 from tests.support.counter_app import add_one, count_up
 from tests.support.held_writes import SlowDisk
@@ -72,10 +72,10 @@ def scraped(engine: Engine) -> Scrape:
     return scrape(engine._health_monitor().read_vitals())
 
 
-async def until(engine: Engine, value: float | None, name: str, **labels: str) -> Scrape:
-    while (found := scraped(engine)).get(name, **labels) != value:
-        await asyncio.sleep(0.02)
-    return found
+async def until_metric(engine: Engine, value: float | None, name: str, **labels: str) -> Scrape:
+    return await until(
+        lambda: scraped(engine), lambda found: found.get(name, **labels) == value, every_s=0.02
+    )
 
 
 @pytest.mark.stays("how often timers fire")
@@ -87,7 +87,7 @@ async def test_steps_are_told_from_sleeps_waits_and_messages(tmp_path):
         with pytest.raises(FuseeError):
             await engine.run(varied, "varied")
         await listening.result()
-        found = await until(engine, 0, "fusee_runs_open")
+        found = await until_metric(engine, 0, "fusee_runs_open")
         assert not engine.runtime.core.meter._not_steps
 
     assert before.get("fusee_steps_total", workflow="varied", outcome="failed") == 0
@@ -116,7 +116,7 @@ async def test_the_signals_that_a_run_ends_without_reading_are_counted(tmp_path)
             await run.signal(name)
         await run.result()
 
-        found = await until(engine, 0, "fusee_runs_open")
+        found = await until_metric(engine, 0, "fusee_runs_open")
 
     assert found.nonzero("fusee_signals_unread_total") == {("listener",): 2}
 
@@ -152,7 +152,7 @@ async def test_nothing_is_counted_before_its_commit():
 async def test_replay_counts_no_run_and_no_step(tmp_path):
     async with measured(Engine.open(tmp_path, workflows=[listener])) as engine:
         await engine.start(listener, "one")
-        await until(engine, 1, "fusee_steps_total", workflow="listener", outcome="completed")
+        await until_metric(engine, 1, "fusee_steps_total", workflow="listener", outcome="completed")
 
     async with Engine.open(tmp_path, workflows=[listener]) as engine:
         assert engine.runtime.measurements is None
@@ -170,18 +170,20 @@ async def test_replay_counts_no_run_and_no_step(tmp_path):
 async def test_held_runs_include_parked_runs_without_code(tmp_path):
     async with measured(Engine.open(tmp_path, workflows=[listener])) as engine:
         await engine.start(listener, "one")
-        await until(engine, 1, "fusee_steps_total", workflow="listener", outcome="completed")
+        await until_metric(engine, 1, "fusee_steps_total", workflow="listener", outcome="completed")
         engine.runtime.scheduler.parking.park(engine.runtime.core.table.latest("one"))
 
     async with measured(Engine.open(tmp_path, workflows=[buggy])) as engine:
-        found = await until(engine, 1, "fusee_runs_held", workflow="_other", reason="no-code")
+        found = await until_metric(
+            engine, 1, "fusee_runs_held", workflow="_other", reason="no-code"
+        )
         assert found.get("fusee_runs_open") == 1
 
         await engine.start(buggy, "two")
-        await until(engine, 1, "fusee_runs_held", workflow="buggy", reason="hold_on")
+        await until_metric(engine, 1, "fusee_runs_held", workflow="buggy", reason="hold_on")
 
         await engine.options(on_conflict="terminate_existing").start(buggy, "one")
-        found = await until(engine, 2, "fusee_runs_held", workflow="buggy", reason="hold_on")
+        found = await until_metric(engine, 2, "fusee_runs_held", workflow="buggy", reason="hold_on")
 
     assert found.nonzero("fusee_runs_held") == {("hold_on", "buggy"): 2}
     assert found.nonzero("fusee_runs_finished_total") == {("terminated", "_other"): 1}
@@ -193,14 +195,14 @@ async def test_retrying_runs_are_counted_by_attempt_even_if_they_are_parked(tmp_
     name = "fusee_runs_retrying"
     async with measured(Engine.open(tmp_path, workflows=[insists])) as engine:
         await engine.start(insists, "slow", "1h")
-        await until(engine, 1, name, workflow="insists", attempt="2-4")
+        await until_metric(engine, 1, name, workflow="insists", attempt="2-4")
         engine.runtime.scheduler.parking.park(engine.runtime.core.table.latest("slow"))
 
     async with measured(Engine.open(tmp_path, workflows=[insists])) as engine:
         fast = await engine.start(insists, "fast", "1ms")
-        await until(engine, 1, name, workflow="insists", attempt="20+")
+        await until_metric(engine, 1, name, workflow="insists", attempt="20+")
         await fast.pause()
-        paused = await until(engine, 0, name, workflow="insists", attempt="20+")
+        paused = await until_metric(engine, 0, name, workflow="insists", attempt="20+")
 
     assert paused.nonzero(name) == {("2-4", "insists"): 1}
 
@@ -251,14 +253,14 @@ async def test_a_group_counts_each_step_once_across_a_handover(tmp_path):
         first = await group.primary()
         old = group.engines[first]
         runs = [await old.start(listener, f"run-{number}") for number in range(5)]
-        await until(old, 5, "fusee_steps_total", workflow="listener", outcome="completed")
+        await until_metric(old, 5, "fusee_steps_total", workflow="listener", outcome="completed")
         await group.hand_over(first)
         new = group.engines[await group.primary(but=first)]
         for run in runs:
             await run.signal("go")
             await run.result()
-        await until(new, 0, "fusee_runs_open")
-        deposed = await until(old, None, "fusee_runs_open")
+        await until_metric(new, 0, "fusee_runs_open")
+        deposed = await until_metric(old, None, "fusee_runs_open")
 
         steps = [sum(scraped(one).nonzero("fusee_steps_total").values()) for one in engines]
         assert sorted(steps) == [0, 5, 5]
@@ -276,8 +278,7 @@ async def test_a_deposed_primary_never_counts_what_it_did_not_commit():
         await group.settle()
         core = first.engine.runtime.core
         lost = asyncio.ensure_future(first.engine.start(count_up, "lost", 0))
-        while core.log.appended == core.log.committed:
-            await asyncio.sleep(0)
+        await until(lambda: core.log.appended != core.log.committed)
         group.elect(second)
         await group.finish(lost)
         group.elect(first)

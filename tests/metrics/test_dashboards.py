@@ -12,7 +12,6 @@ import os
 import re
 import socket
 import subprocess
-import time
 from contextlib import contextmanager, suppress
 from itertools import count
 from pathlib import Path
@@ -26,7 +25,7 @@ from fusee.io.net.dev_certificates import Authority
 from tests.archive.helpers import archived, beside, document
 from tests.server.supervised import balanced, client, supervised
 from tests.server.supervised_app import job
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, replicas
 from tests.support.probes import ask
 
@@ -130,14 +129,15 @@ async def has_data(server: str, query: str) -> bool:
     return any(math.isfinite(float(one["value"][1])) for one in json.loads(text)["data"]["result"])
 
 
-async def without_data(server: str, queries: dict[str, str]) -> list[str]:
-    """Return the queries that have found nothing when the patience ends."""
-    deadline = time.monotonic() + PATIENCE_S
-    while True:
+async def until_all_have_data(server: str, queries: dict[str, str]) -> None:
+    """Wait until each query has found something. A failure names the others."""
+
+    async def without_data() -> list[str]:
+        nonlocal queries
         queries = {at: query for at, query in queries.items() if not await has_data(server, query)}
-        if not queries or time.monotonic() > deadline:
-            return sorted(queries)
-        await asyncio.sleep(0.5)
+        return sorted(queries)
+
+    await until(without_data, lambda left: left == [], every_s=0.5, timeout_s=PATIENCE_S)
 
 
 @pytest.mark.slow
@@ -168,7 +168,7 @@ async def test_every_query_has_data_from_a_group_under_load_with_a_failover(tmp_
             loading = asyncio.create_task(load())
             try:
                 scraped = {"before": "count(rate(fusee_log_written_bytes_total[1m])) == 3"}
-                assert await without_data(server, scraped) == []
+                await until_all_have_data(server, scraped)
                 await group.close(first)
                 second = await group.primary(but=first)
                 await group.open(first)
@@ -187,7 +187,7 @@ async def test_every_query_has_data_from_a_group_under_load_with_a_failover(tmp_
                 for variable, value in variables.items():
                     queries = {at: query.replace(variable, value) for at, query in queries.items()}
 
-                assert await without_data(server, queries) == []
+                await until_all_have_data(server, queries)
                 assert not await has_data(server, "rate(fusee_step_total[5m])")
                 assert not await has_data(server, 'ALERTS{alertstate="firing"}')
                 assert not loading.done()
@@ -225,4 +225,4 @@ def test_every_query_about_workers_has_data_and_workers_are_not_taken_for_replic
             refused.sendall(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
             refused.recv(1)
 
-        assert asyncio.run(without_data(server, queries)) == []
+        asyncio.run(until_all_have_data(server, queries))

@@ -13,7 +13,7 @@ from fusee.engine.commit_log import BackupRole, PrimaryRole, Stopped
 from fusee.io.host.clock import SystemClock
 from fusee.io.host.environment import Environment
 from tests.embed.lifecycle.test_few_threads import no_more_threads
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.node_threads import SHARD, Member, group, primary
 from tests.support.threads import NewThreads
 
@@ -94,8 +94,8 @@ async def test_a_handover_is_a_matter_of_milliseconds_and_loses_nothing():
         await target.until(lambda: target.leads)
         await target.commit(b"after")
         await old.until(lambda: isinstance(old.commit_log.role, BackupRole))
-        while old.thread.history()[-1] == before:
-            await asyncio.sleep(0)  # It may be the last for whom the next view begins.
+        # It may be the last for whom the next view begins.
+        await until(lambda: old.thread.history()[-1] != before)
 
         assert old.log.leads == [True, False]
         assert old.thread.history()[-1].cause == "handover"
@@ -167,8 +167,7 @@ async def test_closing_returns_whatever_the_node_is_doing():
 
     reading = Member(1, read_for_long)
     opening = asyncio.ensure_future(reading.open())
-    while not is_reading.is_set():
-        await asyncio.sleep(0)
+    await until(is_reading.is_set)
     opening.cancel()
     assert not reading.thread.close(timeout_s=0.01)
     may_go_on.set()

@@ -15,6 +15,7 @@ from tests.real.capabilities import found, needs
 from tests.real.helpers import Hangs, Helper, HelperDied
 from tests.real.janitor import Janitor
 from tests.support.children import ROOT, environment
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
 END_S = 300.0
@@ -63,8 +64,9 @@ def test_nothing_stays_mounted_and_no_helper_lives_on(tmp_path, how):
         os.close(helper)
     assert str(tmp_path) not in Path("/proc/self/mounts").read_text()
     # The system lets go of a loop device when whoever looks at it at that moment has closed it.
-    while str(tmp_path) in subprocess.check_output([found("losetup"), "--all"], text=True):
-        pass
+    wait_until(
+        lambda: str(tmp_path) not in subprocess.check_output([found("losetup"), "--all"], text=True)
+    )
 
 
 def test_the_janitor_undoes_what_is_left_the_last_first_and_each_once(tmp_path):

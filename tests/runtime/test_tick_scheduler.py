@@ -9,7 +9,7 @@ from fusee import Context, Engine, workflow
 from fusee.base.limits import KIB
 from fusee.log.segment import SegmentSizes, segment_name
 from fusee.runtime.tick_scheduler import DELAY_S, DUE_BYTES
-from tests.support.aio import in_loop, spin
+from tests.support.aio import in_loop, spin, until
 from tests.support.call_counts import counted_calls
 from tests.support.counter_app import count_up
 from tests.support.held_writes import SlowDisk
@@ -62,8 +62,7 @@ async def test_a_write_that_outlasts_the_delay_still_reaches_the_store():
         while not running.done():
             await disk.tick()
 
-        while unfed_batches(engine):
-            await asyncio.sleep(0)
+        await until(lambda: not unfed_batches(engine))
 
         assert running.result() == 1
         await disk.drain()

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
-from cluster.lab.shell import wait_until
 from fusee import Engine
 from fusee.cli.main import cli
 from tests.support.children import ROOT, command, environment
+from tests.support.waiting import wait_until
 
 APP = "tests.server.supervised_app:job"
 
@@ -37,7 +37,7 @@ def balanced(directory, count, *options):
         shares = [len(one["leases"]) for one in workers]
         return len(shares) == count and sum(shares) == 64 and max(shares) - min(shares) <= 1
 
-    wait_until(is_balanced, f"{count} workers share the shards")
+    wait_until(is_balanced, every_s=0.1)
     return found
 
 

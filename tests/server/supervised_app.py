@@ -8,13 +8,13 @@ import time
 from pathlib import Path
 
 from fusee import Context, workflow
+from tests.support.waiting import wait_until
 
 
 def wait_for_file(path: str) -> int:
     with Path(f"{path}.calls").open("a") as calls:
         calls.write("called\n")
-    while not os.path.exists(path):
-        time.sleep(0.01)
+    wait_until(lambda: os.path.exists(path))
     return os.getpid()
 
 

@@ -20,7 +20,7 @@ from fusee.wire.admin_messages import GetStatus, HandOver, StatusReply
 from fusee.wire.calls import StartReply
 from fusee.wire.certificate_roles import worker_certificate_name
 from tests.server.scripted import LEASE_S, Site, close, encode, start, turn
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, Replicas, found
 from tests.support.timings import PATIENT
 
@@ -160,8 +160,7 @@ async def test_a_primary_without_a_quorum_acknowledges_no_heartbeat_and_no_appen
             group.kill(name)
         worker.send(m.Heartbeat(100, worker.stamp), worker.appending(start("a")))
         session = group.sites[primary].server.coordinator.sessions[worker.worker_id]
-        while not session.appended and not session.is_ended:
-            await asyncio.sleep(0.005)
+        await until(lambda: session.appended or session.is_ended, every_s=0.005)
         await group.sites.pop(primary).server.close()
 
         await worker.expect(m.SessionEnd)

@@ -27,7 +27,7 @@ from tests.server.scripted import (
     start,
     with_manual_time,
 )
-from tests.support.aio import spin
+from tests.support.aio import until
 
 decode_reply = msgspec.msgpack.Decoder(CallReply).decode
 decode_request = msgspec.msgpack.Decoder(requests.AnyRequest).decode
@@ -170,8 +170,7 @@ async def test_lists_show_the_holds_of_workers_for_as_long_as_their_leases_last(
         assert await held() == {"a": "mismatch", "later": "no-code"}
 
         await worker.close()
-        while site.server.coordinator.sessions:
-            await spin()
+        await until(lambda: not site.server.coordinator.sessions)
         assert await held() == {}
 
 

@@ -12,7 +12,6 @@ import pytest
 from click.testing import CliRunner
 
 from cluster.lab.load import request
-from cluster.lab.shell import wait_until
 from cluster.local.ports import free_port_range, free_ports
 from fusee import Engine
 from fusee.cli.main import cli
@@ -31,6 +30,7 @@ from tests.server.supervised import (
 )
 from tests.server.supervised_app import job
 from tests.support.children import run
+from tests.support.waiting import wait_until
 
 
 def test_the_delay_of_restarts_doubles_up_to_a_bound_and_is_reset_by_a_stable_worker():
@@ -87,7 +87,7 @@ def test_a_hung_worker_is_replaced_and_the_run_that_hangs_it_is_held(tmp_path):
         balanced(data, 1)
         engine.sync.start(job, "bad", "block")
         held = "runs", "list", "--dir", data, "-o", "json"
-        wait_until(lambda: "blocked-loop" in fusee(*held).stdout, "the run is held")
+        wait_until(lambda: "blocked-loop" in fusee(*held).stdout, every_s=0.1)
 
         assert engine.sync.run(job, "good", str(go)) > 0
     log = data.with_suffix(".log").read_text()
@@ -104,8 +104,8 @@ def test_a_worker_whose_step_keeps_the_gil_is_ended_and_shows_the_line(tmp_path)
     with supervised(data, 1, FUSEE_SERVER_LEASE="1s", **variables), client(data) as engine:
         balanced(data, 1)
         engine.sync.start(job, "bad", "block-gil")
-        wait_until(lambda: re.search(r'app.py", line \d+ in block', log.read_text()), "a stack")
-        wait_until(lambda: "it restarts" in log.read_text(), "the worker is replaced")
+        wait_until(lambda: re.search(r'app.py", line \d+ in block', log.read_text()))
+        wait_until(lambda: "it restarts" in log.read_text())
 
 
 @pytest.mark.real
@@ -122,7 +122,11 @@ def test_workers_are_shown_and_restarted_and_finish_their_steps_at_a_stop(tmp_pa
         first = balanced(data, 2)
         shown = fusee("cluster", "status", "--dir", data)
         assert (shown.exit_code, shown.stdout.count("job@1")) == (0, 2), shown.output
-        wait_until(lambda: metrics().get("fusee_server_worker_leases", worker="w/2") == 32, "32")
+        wait_until(
+            lambda: metrics().get("fusee_server_worker_leases", worker="w/2") == 32,
+            every_s=0.1,
+            retry_on=OSError,
+        )
         assert metrics().get("fusee_server_shards", state="held") == 64
 
         second = run("fusee.cli", "run", APP, "--workers=2", FUSEE_DIR=str(data))
@@ -132,7 +136,7 @@ def test_workers_are_shown_and_restarted_and_finish_their_steps_at_a_stop(tmp_pa
         for address in first.values():
             os.kill(pid_of(address), signal.SIGKILL)
         log = data.with_suffix(".log")
-        wait_until(lambda: "code 2; it restarts in 0.2 s" in log.read_text(), "a restart fails")
+        wait_until(lambda: "code 2; it restarts in 0.2 s" in log.read_text())
         assert [one["code"] for one in status(data)["reasons"]] == ["no_workers"]
         assert fusee("cluster", "status", "--dir", data).exit_code == 3
         broken.unlink()
@@ -141,9 +145,9 @@ def test_workers_are_shown_and_restarted_and_finish_their_steps_at_a_stop(tmp_pa
 
         with client(data) as engine:
             engine.sync.start(job, "last", str(go))
-        wait_until(go.with_suffix(".calls").exists, "the step runs")
+        wait_until(go.with_suffix(".calls").exists)
         process.terminate()
-        wait_until(lambda: "still run" in log.read_text(), "its worker waits for the step")
+        wait_until(lambda: "still run" in log.read_text())
         go.touch()
         assert process.wait() == 0
 
@@ -168,7 +172,7 @@ def test_no_worker_outlives_the_command_even_if_it_is_paused(tmp_path, signals):
         for number in signals:
             process.send_signal(number)
         assert process.wait() == (130 if len(signals) > 1 else -signal.SIGKILL)
-        wait_until(lambda: all(map(has_ended, pids)), "the workers have ended")
+        wait_until(lambda: all(map(has_ended, pids)), every_s=0.1)
 
 
 @pytest.mark.real
@@ -192,7 +196,7 @@ def test_the_workers_of_a_group_follow_the_primary_over_tls(tmp_path):
                 "FUSEE_SERVER_LISTEN": f"127.0.0.1:{port + 1}",
             }
             hosts[name] = stack.enter_context(supervised(tmp_path / name, 1, **variables))
-        wait_until(lambda: fusee("cluster", "init", *seeds).exit_code == 0, "the group exists")
+        wait_until(lambda: fusee("cluster", "init", *seeds).exit_code == 0, every_s=0.1)
         assert list(balanced(tmp_path, 3, *seeds)) == ["a/1", "b/1", "c/1"]
         assert "c/1" in fusee("cluster", "status", *seeds).stdout
 
@@ -205,4 +209,4 @@ def test_the_workers_of_a_group_follow_the_primary_over_tls(tmp_path):
             "runs", "start", "job", "one", json.dumps({"path": str(tmp_path / "tls")}), *seeds
         )
         assert done.exit_code == 0, done.output
-        wait_until(lambda: "completed" in fusee("runs", "show", "one", *seeds).stdout, "it has run")
+        wait_until(lambda: "completed" in fusee("runs", "show", "one", *seeds).stdout, every_s=0.1)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import sqlite3
 import tempfile
-from contextlib import suppress
 from itertools import count
 from threading import Event, Semaphore, Thread
 from typing import TYPE_CHECKING
@@ -18,6 +17,7 @@ from fusee.store.validation import open_database, read_state
 from sim.store.run_log import GROUP_ID, RunLog
 from tests.support.stores import contents
 from tests.support.trimmed_directories import files_of
+from tests.support.waiting import wait_until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -60,9 +60,9 @@ def test_a_copy_leaves_nothing_behind_and_can_be_written(
 
 def copied_at_last(directory: Path) -> sqlite3.Connection:
     """Copy a store whose writes will end, though it may change faster than it can be copied."""
-    while True:
-        with suppress(DirectoryRefused):
-            return CopyLocation(directory, FILE).connect()
+    return wait_until(
+        lambda: CopyLocation(directory, FILE).connect(), every_s=0, retry_on=DirectoryRefused
+    )
 
 
 def test_a_copy_is_of_one_moment_however_much_is_written_meanwhile(tmp_path: Path) -> None:

@@ -26,6 +26,7 @@ from fusee.sdk.registry import Registry
 from fusee.vr.state import ProtocolTiming
 from fusee.wire.admin_messages import Answer, GetStatus, HandOver, StatusReply
 from tests.support.timings import PATIENT
+from tests.support.waiting import until
 
 NAMES = ("a", "b", "c")
 
@@ -124,15 +125,17 @@ class Replicas:
     async def until_connected(self) -> None:
         """Wait until each replica is connected to both others: two replicas suffice for a start."""
         for name in self.engines:
-            while sum(peer.is_connected for peer in (await self.standing(name)).peers) < 2:
-                await asyncio.sleep(0.01)
+            await until(
+                partial(self.standing, name),
+                lambda status: sum(peer.is_connected for peer in status.peers) >= 2,
+                every_s=0.01,
+            )
 
     async def until_equal(self) -> None:
         """Wait until each replica has on its disk what any of them has: two suffice for a start."""
         head_op = max([(await self.standing(name)).head_op for name in self.engines])
         for name in self.engines:
-            while (await self.standing(name)).durable_op < head_op:
-                pass
+            await until(partial(self.standing, name), lambda status: status.durable_op >= head_op)
 
     async def hand_over(self, name: str, *, grace_ms: int = 2_000) -> Answer:
         """Ask a primary, as an operator does, to let the next replica lead."""

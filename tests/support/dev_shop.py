@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from pathlib import Path
 from subprocess import Popen
 
 import fusee
 from fusee import Context, Query, Retry, Signal, workflow
+from tests.support.waiting import until, wait_until
 
 review = Signal[bool]("review")
 cart = Query[None, dict[str, int]]("cart")
@@ -78,9 +78,8 @@ class Mark:
 
     def wait_for_start(self, process: Popen[str]) -> None:
         """Return once the step runs, in that process."""
-        while self.read() != "running":
-            assert process.poll() is None, process.communicate()
-            os.sched_yield()
+        wait_until(lambda: self.read() == "running" or process.poll() is not None)
+        assert process.returncode is None, process.communicate()
 
     def let_end(self) -> None:
         self._end.touch()
@@ -92,8 +91,7 @@ class Mark:
 async def touch(path: str) -> str:
     mark = Mark(Path(path))
     mark.leave("running")
-    while not mark.may_end():
-        await asyncio.sleep(0.005)
+    await until(mark.may_end, every_s=0.005)
     mark.leave("done")
     return "done"
 

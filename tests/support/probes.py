@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from http.client import HTTPConnection
 
+from tests.support.waiting import until
+
 TIMEOUT_S = 300.0
 
 
@@ -26,13 +28,10 @@ async def ask(address: str, path: str) -> tuple[int, str]:
 
 async def until_said(address: str, path: str, part: str) -> None:
     """Ask until the answer has a text in it."""
-    while part not in (await ask(address, path))[1]:
-        pass
+    await until(lambda: ask(address, path), lambda answer: part in answer[1])
 
 
 async def until_code(address: str, path: str, code: int) -> str:
     """Ask until the answer has a code; return its text."""
-    while True:
-        found, text = await ask(address, path)
-        if found == code:
-            return text
+    _, text = await until(lambda: ask(address, path), lambda answer: answer[0] == code)
+    return text

@@ -11,6 +11,7 @@ from click.testing import CliRunner
 
 from fusee.cli.main import cli
 from tests.admin.scrapes import Scrape
+from tests.support.waiting import until
 from tests.support.web import Client
 
 
@@ -33,8 +34,11 @@ class Surfaces:
 
     async def agree_on(self, *codes):
         """Wait for these problems, check each surface, and return the text of `cluster status`."""
-        while await asyncio.to_thread(self._codes) != (list(codes), set(codes)):
-            await asyncio.sleep(0.02)
+        await until(
+            lambda: asyncio.to_thread(self._codes),
+            lambda found: found == (list(codes), set(codes)),
+            every_s=0.02,
+        )
         return await asyncio.to_thread(self._check, codes)
 
     def _check(self, codes):

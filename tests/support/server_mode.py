@@ -6,7 +6,6 @@ so a test that reopens a directory also restarts the server.
 
 from __future__ import annotations
 
-import asyncio
 import math
 import shutil
 import tempfile
@@ -35,6 +34,7 @@ from fusee.worker.backend import open_worker_backend
 from tests.support import memory_worlds
 from tests.support.memory_worlds import Log, ManualClock, World, groups_of
 from tests.support.pipes import Pipes
+from tests.support.waiting import until
 
 LEASE_S = 600.0
 """No pause of the machine ends a session."""
@@ -96,8 +96,7 @@ class EngineWithServer(Engine):
         except BaseException:
             await self._close_server()
             raise
-        while len(self.runtime.core.shards) < 64:
-            await asyncio.sleep(0.001)
+        await until(lambda: len(self.runtime.core.shards) >= 64, every_s=0.001)
         return self
 
     async def close(self, drain: Any = None) -> None:
@@ -188,8 +187,7 @@ async def open_served_world(
             )
             world.engine = Engine(opener, registry, config, environment=environment)
             async with world.engine:
-                while len(world.core.shards) < 64:
-                    await asyncio.sleep(0)
+                await until(lambda: len(world.core.shards) >= 64)
                 yield world
 
 
@@ -198,8 +196,7 @@ async def _append_log(server: Server, log: Sequence[Sequence[bytes]]) -> None:
         for data, group in zip(ticket, groups_of(ticket), strict=True):
             server.coordinator.reign.log.append_own(group.workflow_id, [data])
     core = server.runtime.core
-    while core.gate.committed < core.log.appended:
-        await asyncio.sleep(0)
+    await until(lambda: core.gate.committed >= core.log.appended)
     server.coordinator.reign.queues.admitter._load()  # As if the reign began after these groups.
 
 

@@ -5,7 +5,11 @@ import json
 
 from fusee.api.requests import PollStepsRequest
 from fusee.wire.calls import StepPoll, StepReport
-from tests.support.aio import advance
+from tests.support.aio import advance, until
+
+
+def _is_decided(reply):
+    return reply.status != "pending"
 
 
 class ScriptedWorker:
@@ -21,9 +25,7 @@ class ScriptedWorker:
 
     async def take(self):
         """Wait for an attempt, and return its token and its call."""
-        while not (calls := (await self.poll()).calls):
-            pass
-        ((token, call),) = calls
+        ((token, call),) = (await until(self.poll, lambda reply: reply.calls)).calls
         return token, json.loads(call)
 
     async def heartbeat(self, token, details=None):
@@ -35,9 +37,8 @@ class ScriptedWorker:
         items = [{"stream": stream, "value": value} for value in values]
         data = json.dumps({"first": first, "items": items}).encode()
         report = StepReport(token, False, data, is_write=True)
-        while (status := (await self.ask(report=report)).status) == "pending":
-            pass
-        return status
+        reply = await until(lambda: self.ask(report=report), _is_decided)
+        return reply.status
 
     async def send(self, token, slots=0, **outcome):
         return await self.ask(
@@ -46,15 +47,12 @@ class ScriptedWorker:
 
     async def finish(self, token, **outcome):
         """Send an outcome until it is decided, and return its status."""
-        while (status := (await self.send(token, **outcome)).status) == "pending":
-            pass
-        return status
+        reply = await until(lambda: self.send(token, **outcome), _is_decided)
+        return reply.status
 
     async def keep(self, *tokens):
         """Renew leases until one of the attempts is asked to stop, and return those tokens."""
-        while not (stop := (await self.poll(0, tokens)).stop):
-            pass
-        return stop
+        return (await until(lambda: self.poll(0, tokens), lambda reply: reply.stop)).stop
 
 
 async def pass_time(seconds):

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import http.client
 import json
 import uuid
@@ -11,6 +10,7 @@ from contextlib import contextmanager
 from typing import Any
 
 from fusee import Context, Retry, Signal, Stream, step, workflow
+from tests.support.waiting import until
 
 words = Stream[Any]("words")
 go_on = Signal[None]("go-on")
@@ -34,14 +34,12 @@ def say(workflow_id, *script):
 async def speak(workflow_id: str) -> None:
     script = _scripts[workflow_id]
     while True:
-        if not script:
-            await asyncio.sleep(0.005)
-        elif (value := script.popleft()) is FAIL:
+        await until(lambda: script, every_s=0.005)
+        if (value := script.popleft()) is FAIL:
             raise ConnectionError("the model has broken off")
-        elif value is DONE:
+        if value is DONE:
             return
-        else:
-            await words.write(value)
+        await words.write(value)
 
 
 @workflow

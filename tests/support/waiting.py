@@ -7,6 +7,8 @@ that is the first true value:
     info = await until(run.describe, lambda info: info.held)
     wait_until(socket_path.exists, process=server)
 
+An exception of the probe ends the wait, unless it is of the class `retry_on`.
+
 This module imports only the standard library, because programs on earlier releases use it too.
 """
 
@@ -17,7 +19,7 @@ import inspect
 import time
 from collections.abc import Awaitable, Callable
 from subprocess import Popen
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 T = TypeVar("T")
 HANG_S = 240.0
@@ -31,6 +33,7 @@ async def until(
     *,
     every_s: float = 0,
     timeout_s: float = HANG_S,
+    retry_on: type[Exception] | tuple[()] = (),
 ) -> T:
     """Let the event loop run until the probe, which may be async, gives an accepted value.
 
@@ -42,12 +45,16 @@ async def until(
     """
     deadline = time.monotonic() + timeout_s
     while True:
-        value: Any = probe()
-        found: T = await value if inspect.isawaitable(value) else value
-        if accept(found):
-            return found
+        try:
+            last: Any = probe()
+            if inspect.isawaitable(last):
+                last = await last
+            if accept(last):
+                return cast("T", last)
+        except retry_on as error:
+            last = error
         if time.monotonic() >= deadline:
-            raise _failure(f"{timeout_s:g} s have passed", probe, accept, found)
+            raise _failure(f"{timeout_s:g} s have passed", probe, accept, last)
         await asyncio.sleep(every_s)
 
 
@@ -57,6 +64,7 @@ def wait_until(
     *,
     every_s: float = 0.005,
     timeout_s: float = HANG_S,
+    retry_on: type[Exception] | tuple[()] = (),
     process: Popen[Any] | None = None,
     details: Callable[[], object] = str,
 ) -> T:
@@ -69,13 +77,17 @@ def wait_until(
     while True:
         # This comes before the probe, because a process may cause the event and then end.
         exit_code = process.poll() if process else None
-        if accept(found := probe()):
-            return found
+        try:
+            last: Any = probe()
+            if accept(last):
+                return cast("T", last)
+        except retry_on as error:
+            last = error
         if exit_code is not None:
             why = f"the process has ended with code {exit_code}"
-            raise _failure(why, probe, accept, found, details())
+            raise _failure(why, probe, accept, last, details())
         if time.monotonic() >= deadline:
-            raise _failure(f"{timeout_s:g} s have passed", probe, accept, found, details())
+            raise _failure(f"{timeout_s:g} s have passed", probe, accept, last, details())
         time.sleep(every_s)
 
 

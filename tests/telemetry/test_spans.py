@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 from opentelemetry import baggage, context, metrics, trace
 from opentelemetry.sdk.metrics import MeterProvider
@@ -42,8 +40,7 @@ def names(spans):
 
 
 async def until_waiting(run):
-    while [one.name for one in (await run.describe()).pending] != ["go"]:
-        await asyncio.sleep(0)
+    await until(run.describe, lambda info: [one.name for one in info.pending] == ["go"])
 
 
 @in_loop

@@ -11,6 +11,7 @@ import pytest
 from fusee import Context, Engine, RunNotFound, workflow
 from fusee.offline.directory import NoFuseeDirectory
 from fusee.testing import Replayer
+from tests.support.waiting import until
 from tests.testing import journal_flows
 from tests.testing.journal_flows import chain, leaves_a_generator, unordered, waits
 
@@ -26,8 +27,9 @@ def journals(tmp_path_factory: pytest.TempPathFactory) -> Path:
             for number in range(3):
                 await engine.run(chain, f"c-{number}", number)
             await engine.start(waits, "w-1")
-            while not (await engine.get(waits, "w-1").describe()).pending:
-                await asyncio.sleep(0.01)
+            await until(
+                lambda: engine.get(waits, "w-1").describe(), lambda info: info.pending, every_s=0.01
+            )
 
     asyncio.run(write())
     return folder

@@ -10,6 +10,7 @@ from pydantic import BaseModel
 
 from fusee import Completion, CompletionClosed, Context, Engine, workflow
 from fusee.testing import Simulator
+from tests.support.waiting import until
 
 links: list[str] = []
 notes: list[str] = []
@@ -67,8 +68,7 @@ def test_the_first_decision_counts(verdict: Literal["approve", "reject"], result
     async def decide() -> str:
         async with Engine.open(":memory:", workflows=[expense]) as engine:
             run = await engine.start(expense, CLAIM.id, CLAIM)
-            while not links:
-                await asyncio.sleep(0)
+            await until(lambda: links)
             await webhook(engine, links[0], Decision(verdict=verdict, by="the manager"))
             with pytest.raises(CompletionClosed):
                 await webhook(engine, links[0], Decision(verdict="approve", by="someone else"))

@@ -34,9 +34,10 @@ def served():
 def followed(browser, reply):
     """Return the page that a form has led to. For a bulk call, wait for its end."""
     assert reply.status == 303, reply.data.decode().partition("<main")[2]
-    while ": running</h1>" in (page := browser.get(reply.headers["location"][2:]).data.decode()):
-        pass
-    return page
+    return wait_until(
+        lambda: browser.get(reply.headers["location"][2:]).data.decode(),  # noqa: PLW0108
+        lambda page: ": running</h1>" not in page,
+    )
 
 
 def problem_in(reply):

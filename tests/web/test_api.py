@@ -22,6 +22,7 @@ from fusee.base.limits import PAYLOAD_BYTES_MAX, SHARD_COUNT, WEB_BODY_BYTES_MAX
 from fusee.record.completion_token import parse_token
 from tests.across_workers.cluster import cluster_of
 from tests.support.clusters import replicas
+from tests.support.waiting import until, wait_until
 from tests.support.web import TEA, WORKFLOWS, Client, completion_urls, run_path, served_api
 
 CART = "/runs/cart-1"
@@ -122,8 +123,7 @@ def test_a_listed_run_has_its_state(api):
     api.start_cart("idle")
     path = "/runs?query=" + quote("id = 'idle' AND state = 'waiting'")
 
-    while not (runs := api.get(path).json["runs"]):
-        pass
+    runs = wait_until(lambda: api.get(path).json["runs"])
 
     shown = {name: runs[0][name] for name in ("state", "attempt", "error", "has_later_run")}
     assert shown == {"state": "waiting", "attempt": None, "error": None, "has_later_run": False}
@@ -298,8 +298,7 @@ async def mounted(engine, check):
     thread = threading.Thread(target=asyncio.run, args=(server.serve(),))
     thread.start()
     try:
-        while not server.started:
-            await asyncio.sleep(0.01)
+        await until(lambda: server.started, every_s=0.01)
         await asyncio.to_thread(check, Client(port, "/tools/fusee/api/v1"))
     finally:
         server.should_exit = True

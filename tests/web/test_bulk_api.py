@@ -11,6 +11,7 @@ from fusee.client import bulk
 from fusee.web import bulk_jobs
 from tests.embed.runs.test_bulk import inbox, started
 from tests.support.aio import in_loop
+from tests.support.waiting import wait_until
 from tests.support.web import served_api
 from tests.web.test_roles import SECRET, actors, bearer
 
@@ -20,9 +21,10 @@ CARTS = {"query": "workflow = 'cart'"}
 def finished(api, path, body, **headers):
     """Repeat a request with its key until its call has finished, as a client should."""
     headers = {"Idempotency_Key": path, **headers}
-    while not (answer := api.post(f"/bulk/{path}?wait=0", body, **headers).json)["is_finished"]:
-        pass
-    return answer
+    return wait_until(
+        lambda: api.post(f"/bulk/{path}?wait=0", body, **headers).json,
+        lambda answer: answer["is_finished"],
+    )
 
 
 def test_each_route_acts_on_the_runs_of_a_query_or_a_list():

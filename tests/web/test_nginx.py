@@ -8,7 +8,6 @@ import shutil
 import socket
 import ssl
 import subprocess
-import time
 import tomllib
 from urllib.parse import urlencode
 
@@ -19,6 +18,7 @@ from fusee import Engine, WebConfig
 from fusee.io.net.dev_certificates import Authority
 from tests.support import talk
 from tests.support.children import ROOT
+from tests.support.waiting import wait_until
 from tests.support.web import TEA, WORKFLOWS, Client, completion_urls, run_path
 
 NGINX = shutil.which("nginx", path=f"{os.environ['PATH']}:{ROOT}/.venv-nginx/usr/sbin")
@@ -57,9 +57,8 @@ def proxy(tmp_path_factory):
         subprocess.Popen(command) as nginx,
     ):
         try:
-            while not is_listening(outer):
-                assert nginx.poll() is None, "nginx has refused the configuration"
-                time.sleep(0.02)
+            # nginx ends if it refuses the configuration.
+            wait_until(lambda: is_listening(outer), every_s=0.02, process=nginx)
             client = Client(outer, "/fusee/api/v1", tls)
             client.tls = tls
             client.log = directory / "access.log"

@@ -25,7 +25,7 @@ from fusee.web.ui.charts import duration_rows, percentiles
 from tests.archive.helpers import archived, document
 from tests.compat.record_fixture import FIXTURES
 from tests.support import ui_shop as shop
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import replicas
 from tests.web.test_ui import Browser
 
@@ -62,8 +62,7 @@ GROUPS = [["retry"], [f"markup-{n}" for n in (3, 2, 1, 0)], ["odd-1", "odd-0"]]
 async def run_jobs(engine):
     for workflow_id, text in TEXTS.items():
         run = await engine.start(job, workflow_id, text)
-        while (await run.describe()).state not in (None, "retrying"):
-            await asyncio.sleep(0.01)
+        await until(run.describe, lambda info: info.state in (None, "retrying"), every_s=0.01)
 
 
 def groups_in(browser):

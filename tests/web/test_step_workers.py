@@ -74,8 +74,7 @@ def resume() -> str:
         return f"attempt {step.attempt} resumed at {step.details}"
     step.heartbeat(5)
     begun.put(step.key)
-    while not step.closing:
-        time.sleep(0.001)
+    wait_until(lambda: step.closing)
     return "half of it"
 
 

@@ -20,7 +20,7 @@ from fusee.web.access import AccessPolicy
 from fusee.web.server import WebServer
 from tests.support import ui_shop as shop
 from tests.support.clusters import replicas
-from tests.support.waiting import wait_until
+from tests.support.waiting import until, wait_until
 from tests.support.web import Client
 
 
@@ -267,8 +267,10 @@ def test_a_backup_shows_the_runs_and_the_group(tmp_path):
 
             assert "<b>2</b> <span>Completed" in await asyncio.to_thread(text)
             assert "parcel-7731" in await asyncio.to_thread(text, "run", id="a")
-            while 'id="views"' not in (page := await group_page(port)):
-                await asyncio.sleep(0.05)  # A poll gives each replica only a second.
+            # A poll gives each replica only a second.
+            page = await until(
+                lambda: group_page(port), lambda page: 'id="views"' in page, every_s=0.05
+            )
             assert all(address in page for address in group.addresses.values())
 
     async def group_page(port):
@@ -305,8 +307,11 @@ def test_a_server_and_its_worker_show_runs_and_take_actions(tmp_path):
             assert "standalone" not in of_worker
 
             await worker.close()
-            while "No worker" not in (page := await asyncio.to_thread(browsers[0].text, "cluster")):
-                await asyncio.sleep(0.01)
+            page = await until(
+                lambda: asyncio.to_thread(browsers[0].text, "cluster"),
+                lambda page: "No worker" in page,
+                every_s=0.01,
+            )
             assert "Degraded" in page
 
     with tempfile.TemporaryDirectory() as sockets:

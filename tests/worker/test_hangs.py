@@ -102,15 +102,14 @@ async def test_a_run_is_held_after_two_hangs_until_it_is_retried(tmp_path, caplo
             await until(lambda count=count: hangs.count == count)
             await hangs.add_worker(site, pay)
         run = await starting
-        while (await run.describe()).held is None:
-            assert hangs.count == 2
+        await until(run.describe, lambda info: info.held is not None or hangs.count != 2)
+        assert hangs.count == 2
         await hangs.workers[-1].close()
         await site.stop_server()
         await site.start_server()
         await hangs.add_worker(site, pay)
 
-        while (info := await run.describe()).held is None:
-            assert hangs.count == 2
+        info = await until(run.describe, lambda info: info.held is not None or hangs.count != 2)
         assert (hangs.count, info.held) == (2, "blocked-loop")
         what = "the workflow's code" if "turn" in place else "step '.*call_bank'"
         assert re.search(f"{what} at tests/worker/test_hangs.py:", info.held_text)
@@ -146,8 +145,13 @@ async def test_a_run_that_is_active_at_many_hangs_of_others_is_not_held(tmp_path
                 await hangs.add_worker(site, pay, innocent)
             await starting
 
-        while calls[-1] < hangs.count or (await client.count("held IS NOT NULL")).total <= number:
+        async def only_the_others_are_held():
             assert (await run.describe()).held is None
+            return (
+                calls[-1] >= hangs.count and (await client.count("held IS NOT NULL")).total > number
+            )
+
+        await until(only_the_others_are_held)
         assert hangs.count > CRASHES_MAX
 
 
@@ -179,8 +183,10 @@ async def test_a_block_that_ends_in_time_is_no_hang_even_if_the_session_ends_lat
 
         for count in (1, 2, 3):
             await run.signal("go", True)
-            while len(reports) < count:
-                assert (await run.describe()).held is None
+            info = await until(
+                run.describe, lambda info, count=count: info.held or len(reports) >= count
+            )
+            assert info.held is None
             await pass_time(LEASE_S / 2)
             await lose_session(site, worker)
 

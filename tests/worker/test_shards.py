@@ -269,8 +269,11 @@ async def test_lists_show_the_runs_that_a_worker_holds(tmp_path):
         await ctx.wait_for("never")
 
     async def until_held(count):
-        while (await worker.count("held IS NOT NULL")).total != count:
-            await asyncio.sleep(0.01)
+        await until(
+            lambda: worker.count("held IS NOT NULL"),
+            lambda counted: counted.total == count,
+            every_s=0.01,
+        )
 
     async with deployed(tmp_path) as site:
         (worker,) = await site.workers(1, fragile)

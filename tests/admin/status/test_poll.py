@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import socket
 import threading
-from contextlib import suppress
 from functools import partial
 
 import msgspec
@@ -235,10 +234,8 @@ async def test_more_visitors_than_there_is_room_for_are_hung_up_on():
         for _, writer in there:
             writer.close()
             await writer.wait_closed()
-        answer = None
-        while answer is None:  # The listener hears of it a little later.
-            with suppress(NoAnswer):
-                answer = await ask(address, GetStatus())
+        # The listener hears of it a little later.
+        answer = await until(lambda: ask(address, GetStatus()), retry_on=NoAnswer)
         assert answer == standing(0)
 
 

@@ -22,7 +22,7 @@ from fusee.admin.status.problems import ENGINE_CODES, EngineFacts, problems_of, 
 from fusee.cli.main import cli
 from fusee.wire.admin_messages import RunsAnswer, RunsRequest
 from tests.server.scripted import with_manual_time
-from tests.support.aio import in_loop, let_pass
+from tests.support.aio import in_loop, let_pass, until
 from tests.support.fake_replicas import staged
 from tests.support.problems import Surfaces
 
@@ -121,8 +121,10 @@ async def test_a_primary_whose_engine_does_not_answer_is_blocked():
         group.on_question = lambda slot, question: asyncio.Event().wait()
         view = evaluate_group(await poll_group(group.addresses))
         asking = asyncio.create_task(with_engine_status(view, None))
-        while not any(isinstance(question, RunsRequest) for _, question in group.asked):
-            await asyncio.sleep(0.001)
+        await until(
+            lambda: any((isinstance(question, RunsRequest) for _, question in group.asked)),
+            every_s=0.001,
+        )
         let_pass(BLOCKED_S)
         view = await asking
 

@@ -19,6 +19,7 @@ from fusee.io.wal.replica_open import open_replica_log
 from tests.support import dev_shop as shop
 from tests.support.children import ROOT, environment
 from tests.support.owners import live
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.real
 
@@ -93,11 +94,11 @@ def status(fusee, seed):
     return json.loads(result.stdout)
 
 
-def until(fusee, seed, state, claim=lambda look: True):
-    """Look until the group is in a state and a claim holds; the test's own time limit ends it."""
-    while (look := status(fusee, seed))["state"] != state or not claim(look):
-        pass
-    return look
+def until_state(fusee, seed, state, claim=lambda look: True):
+    """Look until the group is in a state and a claim holds."""
+    return wait_until(
+        lambda: status(fusee, seed), lambda look: look["state"] == state and claim(look)
+    )
 
 
 def test_a_group_from_empty_directories_to_a_failover_and_back(fusee, machines):
@@ -111,7 +112,7 @@ def test_a_group_from_empty_directories_to_a_failover_and_back(fusee, machines):
     again = fusee("cluster", "init", "--seed", seeds)
     assert again.stdout.splitlines()[:4] == first.stdout.splitlines()[:4]
 
-    until(fusee, machines.addresses[0], "healthy")
+    until_state(fusee, machines.addresses[0], "healthy")
     target = (machines.have_committed("before") + 1) % 3
     moved = fusee("cluster", "failover", "--to", f"r{target}", "--yes", "--seed", seeds)
     assert moved.exit_code == 0, moved.stderr
@@ -119,7 +120,7 @@ def test_a_group_from_empty_directories_to_a_failover_and_back(fusee, machines):
     target = machines.have_committed("after")
     machines.kill(target)
     old = machines.have_committed("without it")
-    look = until(fusee, machines.addresses[old], "degraded")
+    look = until_state(fusee, machines.addresses[old], "degraded")
     assert look["primary"]["replica"] != target
     assert look["commit_op"] >= 2
     lost = fusee("cluster", "check", "--can-lose", f"r{old}", "--seed", machines.addresses[old])
@@ -127,7 +128,7 @@ def test_a_group_from_empty_directories_to_a_failover_and_back(fusee, machines):
 
     # By its own directory: the members are in its superblock.
     assert machines.start(target) == "member"
-    until(fusee, machines.addresses[target], "healthy")
+    until_state(fusee, machines.addresses[target], "healthy")
     own = fusee("node", "status", "--dir", machines.path / f"r{target}", "-o", "json")
     assert (own.exit_code, json.loads(own.stdout)["name"]) == (0, f"r{target}")
     history = fusee("cluster", "history", "--seed", seeds, "-o", "json")
@@ -159,7 +160,7 @@ def test_an_engine_that_ran_alone_goes_on_as_a_group(fusee, machines):
     def is_level(look):  # A group is healthy though a disk is a little behind.
         return {replica["durable_op"] for replica in look["replicas"]} == {look["commit_op"]}
 
-    look = until(fusee, machines.addresses[0], "healthy", is_level)
+    look = until_state(fusee, machines.addresses[0], "healthy", is_level)
     assert look["commit_op"] > 0
 
 
@@ -191,7 +192,7 @@ def test_a_replica_that_lost_its_directory_does_not_come_back_by_init(fusee, mac
     (machines.path / "r1").rename(machines.path / "lost")
     assert machines.start(1) == "blank"
 
-    look = until(fusee, machines.addresses[0], "degraded")
+    look = until_state(fusee, machines.addresses[0], "degraded")
     assert [reason["code"] for reason in look["reasons"]] == ["replica_blank"]
     result = fusee("cluster", "init", "--seed", seeds)
     assert result.exit_code == 5
@@ -239,7 +240,7 @@ def test_a_blank_replica_takes_the_place_of_a_lost_one_under_load(fusee, machine
         machines.start(slot)
     assert fusee("cluster", "init", "--seed", seeds).exit_code == 0
     machines.wait_for_members()
-    look = until(fusee, machines.addresses[0], "healthy")
+    look = until_state(fusee, machines.addresses[0], "healthy")
     lost = (look["primary"]["replica"] + 1) % 3
     left = [slot for slot in range(3) if slot != lost]
     machines.kill(lost)
@@ -253,7 +254,7 @@ def test_a_blank_replica_takes_the_place_of_a_lost_one_under_load(fusee, machine
     assert replaced.exit_code == 0, replaced.stderr
     assert machines.hear(lost) == "member"
     assert replaced.stdout.endswith("is a member since epoch 2\n")
-    until(fusee, machines.addresses[left[0]], "healthy")
+    until_state(fusee, machines.addresses[left[0]], "healthy")
     committed = load.end()
     machines.kill(left[1])
     machines.have_committed("with the new one")
@@ -289,7 +290,7 @@ def test_a_group_of_one_becomes_three_and_five_while_it_commits(fusee, machines)
                 f"grown: orders has {new[-1] + 1} replicas since epoch {epoch}; "
             )
     committed = load.end()
-    look = until(fusee, seed, "healthy")
+    look = until_state(fusee, seed, "healthy")
     assert look["quorum"]["members"] == 5
 
     for slot in (0, 1):

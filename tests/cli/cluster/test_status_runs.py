@@ -8,7 +8,7 @@ import json
 import pytest
 
 from fusee import Context, workflow
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, Replicas, found
 from tests.support.fake_replicas import staged
 
@@ -42,10 +42,16 @@ async def test_a_deploy_that_drops_a_version_degrades_the_group_until_it_is_fixe
         return await asyncio.to_thread(fusee, *arguments, *seeds)
 
     async def until_status(reasons, runs):
-        while True:
-            document = json.loads((await command("cluster", "status", "-o", "json")).stdout)
-            if ([one["code"] for one in document["reasons"]], document["runs"]) == (reasons, runs):
-                return document["state"]
+        async def status():
+            return json.loads((await command("cluster", "status", "-o", "json")).stdout)
+
+        def is_expected(document):
+            return ([one["code"] for one in document["reasons"]], document["runs"]) == (
+                reasons,
+                runs,
+            )
+
+        return (await until(status, is_expected))["state"]
 
     async def deploy(*workflows):
         await asyncio.gather(*(group.close(name) for name in list(group.engines)))
@@ -64,8 +70,9 @@ async def test_a_deploy_that_drops_a_version_degrades_the_group_until_it_is_fixe
 
         await deploy(order_2)
         assert await until_status(["runs_held"], {"open": 2, "held": {"no-code": 2}}) == "degraded"
-        while "held    2 no-code\n" not in (text := await command("cluster", "status")).stdout:
-            pass
+        text = await until(
+            lambda: command("cluster", "status"), lambda text: "held    2 no-code\n" in text.stdout
+        )
         assert text.exit_code == 3
         assert "state   degraded: 2 runs held\n" in text.stdout
         assert "fusee runs list --status held" in text.stdout

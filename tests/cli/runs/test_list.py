@@ -12,6 +12,7 @@ from fusee import Context, Retry, SearchKey, workflow
 from fusee.cli.exit_codes import CommandFailed, ExitCode
 from fusee.cli.runs.bulk import each
 from tests.support.owners import live
+from tests.support.waiting import wait_until
 
 size = SearchKey[int]("Size")
 
@@ -79,8 +80,9 @@ def test_lists_and_counts_show_states_and_errors_at_an_owner_and_in_files(fusee,
         owner.start(sized, "healthy", 7)
         owner.until_waiting("healthy", 2)
         owner.start(insistent, "stuck")
-        while len(from_owner := runs("list", "--state", "retrying", "-o", "tsv")) < 2:
-            pass
+        from_owner = wait_until(
+            lambda: runs("list", "--state", "retrying", "-o", "tsv"), lambda rows: len(rows) >= 2
+        )
 
     assert from_owner[1].split("\t")[7:10] == ["retrying", "call_bank", "2"]
     _, stuck, healthy = runs("list")
@@ -210,8 +212,7 @@ def test_watching_says_which_attempt_a_step_is_at(start_fusee, tmp_path):
 
     with live(tmp_path, [retries]) as owner:
         run = owner.start(retries, "a")
-        while [op.attempt for op in owner.call(run.describe).pending] != [2]:
-            pass
+        wait_until(lambda: [op.attempt for op in owner.call(run.describe).pending] == [2])
         line = start_fusee("runs", "watch", "a", "--dir", tmp_path).stdout.readline()
 
     assert line == "a/1  running  waits for step 'fails' (position 1, attempt 2)\n"
@@ -319,8 +320,7 @@ def test_a_signal_to_many_follows_a_chain_and_spares_a_later_run_of_the_id(start
 
         with asking(start_fusee, *asked) as command:
             owner.call(lambda: goes_on.signal("go", "again"))
-            while not owner.call(lambda: owner.engine.count("run = 2")).total:
-                pass
+            wait_until(lambda: owner.call(lambda: owner.engine.count("run = 2")).total)
             owner.call(lambda: ends.signal("go", "end"))
             owner.call(ends.result)
             later = owner.call(lambda: owner.engine.options(reuse="allow").start(entity, "ends"))

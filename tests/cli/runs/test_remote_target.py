@@ -9,7 +9,7 @@ import pytest
 
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from tests.support import dev_shop as shop
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, replicas
 from tests.support.owners import live
 
@@ -103,8 +103,7 @@ async def test_every_command_works_through_any_replica_that_lives(fusee, tmp_pat
         assert (missing.exit_code, stranger.exit_code) == (9, 7)
 
         await runs("start", "checkout", "four", '{"sku": "tea"}')
-        while '"wait"' not in await runs("show", "four", "-o", "json"):
-            pass
+        await until(lambda: runs("show", "four", "-o", "json"), lambda found: '"wait"' in found)
         typo = await asyncio.to_thread(fusee, "runs", "signal", "four", "reveiw", *seeds, **secured)
         assert "the run waits for 'review' (bool)" in typo.stderr
 

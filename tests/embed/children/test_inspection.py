@@ -11,7 +11,7 @@ import fusee
 from fusee import Context, Engine
 from fusee.testing import Replayer
 from tests.embed.children.flows import FLOWS, awaiter, double, go, spawner, waiter
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -19,8 +19,7 @@ if TYPE_CHECKING:
 
 async def until_children(run: fusee.Run[Any], open_count: int) -> None:
     """Wait for starts and results, which in server mode arrive after their causes commit."""
-    while (await run.describe()).open_children != open_count:
-        await asyncio.sleep(0.001)
+    await until(run.describe, lambda info: info.open_children == open_count, every_s=0.001)
 
 
 @in_loop

@@ -11,7 +11,7 @@ import fusee
 from fusee import Context, Engine, acting_as, workflow
 from fusee.client.actor import ACTOR, process_user
 from fusee.testing import Simulator
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 actors_of_steps = []
 
@@ -115,8 +115,7 @@ async def test_the_reason_for_retrying_a_held_run_is_encrypted(tmp_path):
     async with Engine.open(tmp_path, **settings) as engine:
         run = await engine.start(obeys, "a")
         await run.signal("go", "hold")
-        while not (await run.describe()).held:
-            await asyncio.sleep(0.01)
+        await until(run.describe, lambda info: info.held, every_s=0.01)
         await run.retry("a secret reason")
 
     async with Engine.open(tmp_path, **settings) as engine:

@@ -31,7 +31,7 @@ from fusee.runtime.backends.standalone import (
     open_directory_backend,
 )
 from fusee.sdk.registry import Registry
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, free_addresses
 from tests.support.clusters import found as made
 from tests.support.trimmed_directories import trim
@@ -47,9 +47,9 @@ async def doubled(ctx: Context, number: int) -> int:
 
 async def found(addresses: list[str], log_of: str | None = None) -> None:
     """What `fusee cluster init` does, once every engine listens."""
-    asked = await poll_group(addresses)
-    while not all(isinstance(one, Reply) for one in asked):
-        asked = await poll_group(addresses)
+    asked = await until(
+        lambda: poll_group(addresses), lambda asked: all(isinstance(one, Reply) for one in asked)
+    )
     plan = plan_init(addresses, asked, b"a fresh identity", log_of)
     await carry_out(plan, lambda address, question: ask(address, question, timeout_s=300))
 
@@ -129,8 +129,12 @@ async def test_who_asks_for_it_gets_an_engine_that_answers(tmp_path):
         tmp_path, workflows=[doubled], cluster=Cluster("a", addresses), wait="ready"
     )
     opening = asyncio.ensure_future(engine.__aenter__())
-    while not isinstance((await poll_group([addresses["a"]]))[0], Reply):
-        assert not opening.done()
+
+    def listens(asked) -> bool:
+        assert isinstance(asked[0], Reply) or not opening.done()
+        return isinstance(asked[0], Reply)
+
+    await until(lambda: poll_group([addresses["a"]]), listens)
     await found(list(addresses.values()))
     await opening
     assert engine.runtime.controller is not None

@@ -35,8 +35,7 @@ async def test_a_retried_pause_does_not_undo_a_later_resume():
         run = await first.engine.start(waiter, "a", "one")
         first.line.send = lambda slot, data: True
         pausing = asyncio.ensure_future(third.engine.get(waiter, "a").pause())
-        while not (await run.describe()).paused:
-            await asyncio.sleep(0)
+        await until(run.describe, lambda info: info.paused)
         await run.resume()
 
         group.elect(second)

@@ -122,8 +122,12 @@ async def test_engines_see_the_level_that_their_group_has_committed(tmp_path, na
         assert f"reads only format level {NEWEST_LEVEL}" in too_new.text
         assert engine_levels(group) == {INITIAL_LEVEL}
 
-        while await ask_to_raise(group, NEWEST_LEVEL) != Replaced(2):
-            await asyncio.sleep(0.01)  # The third replica may not have connected yet.
+        # The third replica may not have connected yet.
+        await until(
+            lambda: ask_to_raise(group, NEWEST_LEVEL),
+            lambda answer: answer == Replaced(2),
+            every_s=0.01,
+        )
         await until(lambda: engine_levels(group) == {NEWEST_LEVEL})
         assert await group.engines["a"].run(echo, "after", "2") == "2"
         with pytest.raises(EncodeError, match="dry_run"):
@@ -148,8 +152,11 @@ async def test_only_runs_that_start_after_the_raise_write_the_new_encodings(tmp_
         engine = group.engines["a"]
         older = await engine.start(level_3_features, "older", ZONED)
 
-        while await ask_to_raise(group, NEWEST_LEVEL) != Replaced(2):
-            await asyncio.sleep(0.01)
+        await until(
+            lambda: ask_to_raise(group, NEWEST_LEVEL),
+            lambda answer: answer == Replaced(2),
+            every_s=0.01,
+        )
         await until(lambda: engine_levels(group) == {NEWEST_LEVEL})
         newer = await engine.start(level_3_features, "newer", ZONED)
 

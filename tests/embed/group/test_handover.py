@@ -13,7 +13,7 @@ from fusee import Context
 from fusee.sdk.workflow import Workflow
 from fusee.wire.admin_messages import InterruptedStep
 from sim.harness.engine_group import Group, InMemoryReplica
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.steps import Held
 
 held = Held()
@@ -99,8 +99,7 @@ async def test_a_result_that_waits_for_its_turn_is_kept():
         await held.called("c 1")
         arrived = one.engine.runtime.core.table.find("c", 1)
         held.give("c 1", "kept")
-        while not arrived.inbox:
-            await asyncio.sleep(0)
+        await until(lambda: arrived.inbox)
 
         await ask(one, two, grace_s=0)
 

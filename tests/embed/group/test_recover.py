@@ -9,7 +9,7 @@ import shutil
 import pytest
 
 from fusee import Engine
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, Replicas, replicas
 from tests.support.lost_groups import added, fusee, go
 
@@ -56,8 +56,11 @@ async def test_what_one_directory_has_goes_on_alone_and_as_a_group(tmp_path):
     group = Replicas(new.parent, [added], addresses)
     opening = asyncio.gather(*(group.open(name) for name in NAMES))
     seeds = ",".join(addresses.values())
-    while (founded := await fusee("init", "--from", "a", "--seed", seeds)).exit_code in (5, 7):
-        pass  # Not all of them listen yet.
+    # Not all of them listen yet.
+    founded = await until(
+        lambda: fusee("init", "--from", "a", "--seed", seeds),
+        lambda founded: founded.exit_code not in (5, 7),
+    )
     assert founded.exit_code == 0, founded.stderr
     await opening
     try:

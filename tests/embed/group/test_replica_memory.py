@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import asyncio
 import gc
 
 from fusee import Context, workflow
 from fusee.engine.run_state import RunState
 from fusee.io.host.environment import Environment
 from sim.harness.engine_group import Group, InMemoryReplica
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 IMPATIENT = Environment(park_after_s=0.0)
 
@@ -22,8 +21,7 @@ async def sleeps(ctx: Context) -> None:
 async def is_left(replica: InMemoryReplica) -> None:
     """Return once there is an open run, and none in memory."""
     table = replica.engine.runtime.core.table
-    while not table.open_count or table.open_runs():
-        await asyncio.sleep(0)
+    await until(lambda: table.open_count and not table.open_runs())
 
 
 def count_kept(workflow_id: str) -> int:

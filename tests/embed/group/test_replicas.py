@@ -144,8 +144,10 @@ async def test_steps_whose_primary_dies_run_once_more_at_most_with_one_input(tmp
 async def test_blank_directories_wait_for_the_command_that_founds_their_group(tmp_path, caplog):
     group = Replicas(tmp_path, [steps], free_addresses())
     opening = [asyncio.ensure_future(group.open(name)) for name in NAMES]
-    while len([text for text in caplog.messages if "fusee cluster init" in text]) < 3:
-        await asyncio.sleep(0.001)
+    await until(
+        lambda: len([text for text in caplog.messages if "fusee cluster init" in text]) >= 3,
+        every_s=0.001,
+    )
 
     seeds = ",".join(group.addresses.values())
     process = await asyncio.create_subprocess_exec(

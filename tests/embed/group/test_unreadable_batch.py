@@ -65,8 +65,11 @@ async def test_a_batch_that_rotted_everywhere_is_given_up_by_hand(tmp_path):
     supervising = asyncio.ensure_future(group.supervise())
     try:
         seed = ("--seed", group.addresses["a"])
-        while (shown := await fusee("decide", *seed)).exit_code != 0:
-            assert "has no primary, but no replica reports" in shown.stderr
+        shown = await until(
+            lambda: fusee("decide", *seed),
+            lambda shown: "has no primary, but no replica reports" not in shown.stderr,
+        )
+        assert shown.exit_code == 0, shown.stderr
         assert f"no replica can read op {op}" in shown.stdout
         assert [line.strip() for line in shown.stdout.splitlines()[1:4]] == [
             "a  damaged",

@@ -13,7 +13,7 @@ from fusee.admin.status.view_history import changes_of
 from fusee.node.history_file import HISTORY_FILE, HistoryFile
 from fusee.vr.status import Cause, ViewChange
 from fusee.wire.admin_messages import GetViewHistory, ViewBegun
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, replicas
 
 VIEWS = (ViewChange(1_000, 4, 1, Cause.HANDOVER, 12.5, 0, "operator@host"),)
@@ -21,21 +21,24 @@ VIEWS = (ViewChange(1_000, 4, 1, Cause.HANDOVER, 12.5, 0, "operator@host"),)
 
 async def logged(caplog, pattern):
     """Wait for a line that matches; return all that do."""
-    while not (found := [line for line in caplog.messages if re.match(pattern, line)]):
-        await asyncio.sleep(0.01)
-    return found
+    return await until(
+        lambda: [line for line in caplog.messages if re.match(pattern, line)], every_s=0.01
+    )
 
 
 async def history(group):
     """Return what `cluster history` shows, once all replicas are in one view."""
-    while True:
-        told = {
+
+    async def histories():
+        return {
             slot: (await ask(group.addresses[name], GetViewHistory(), timeout_s=60)).views
             for slot, name in enumerate(NAMES)
         }
-        if all(told.values()) and len({views[-1].view for views in told.values()}) == 1:
-            return changes_of(told)
-        await asyncio.sleep(0.01)
+
+    def end_in_one_view(told):
+        return all(told.values()) and len({views[-1].view for views in told.values()}) == 1
+
+    return changes_of(await until(histories, end_in_one_view, every_s=0.01))
 
 
 @pytest.mark.real

@@ -9,7 +9,7 @@ import pytest
 
 import fusee
 from fusee import Context, Engine, Query, Signal, Update, current_context, workflow
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
 
 go = Signal[None]("go")
@@ -119,8 +119,7 @@ async def test_is_replaying_is_true_through_the_last_recorded_turn_and_while_unw
 
     async with opened(flow) as world:
         await world.engine.start(flow, "f")
-        while len(seen) < 2:
-            await asyncio.sleep(0.001)
+        await until(lambda: len(seen) >= 2, every_s=0.001)
         await world.settle()
     live, seen[:] = seen[:], []
     async with opened(flow, log=world.log) as again:

@@ -14,7 +14,7 @@ from fusee.record.kinds import Started
 from tests.embed.hooks import tenants
 from tests.embed.hooks.tenants import INTERCEPTORS, WORKFLOWS, family, go, leaf, setting, tenant
 from tests.encryption.canaries import KEY
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
 
 QUEUE = fusee.Queue("one", concurrency=1)
@@ -37,8 +37,7 @@ async def finish(run, word="end"):
 
 
 async def until_waiting(run):
-    while len(await run.journal()) < 2:
-        await asyncio.sleep(0.001)
+    await until(run.journal, lambda journal: len(journal) >= 2, every_s=0.001)
 
 
 @workflow

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import threading
 from contextlib import asynccontextmanager, contextmanager, suppress
+from functools import partial
 
 import pytest
 
@@ -13,7 +14,7 @@ from fusee import Context, Engine, Interceptor, Retry, workflow
 from fusee.testing import Faults, Replayer, Simulator
 from tests.embed.hooks import tenants
 from tests.embed.hooks.tenants import INTERCEPTORS, WORKFLOWS, family, go, setting, tenant
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 
 class Recorder(Interceptor):
@@ -163,8 +164,7 @@ async def test_the_blocks_of_a_run_report_its_end_and_its_error_once(tmp_path):
         await failed.query("any")
         await (await engine.signal_with_start(obeys, "done", go, "ok")).result()
         held = await engine.signal_with_start(obeys, "held", go, "hold")
-        while (await held.describe()).held is None:
-            await asyncio.sleep(0.001)
+        await until(held.describe, lambda info: info.held is not None, every_s=0.001)
 
     assert runs.events == [
         ("failed", 1, False, False, None),
@@ -249,8 +249,9 @@ async def test_interceptors_are_added_and_removed_while_a_run_is_open(tmp_path):
         async with open_engine(*interceptors, path=tmp_path, workflows=[flow]) as engine:
             view = engine.options(on_conflict="use_existing", headers={"tenant": "acme"})
             run = await view.signal_with_start(flow, "f", go, "")
-            while await run.query("count") < count:
-                await asyncio.sleep(0.001)
+            await until(
+                partial(run.query, "count"), lambda seen, count=count: seen >= count, every_s=0.001
+            )
             if count == 3:
                 assert await run.result() == ["unset", "acme", "unset"]
 

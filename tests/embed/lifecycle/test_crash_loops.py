@@ -11,7 +11,7 @@ import pytest
 from fusee import Context, Limit, Signal, step, workflow
 from fusee.engine.residency.crash_loop import SUSPECTS_MAX
 from fusee.record.kinds import Resumed
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.children import ROOT, environment
 from tests.support.memory_worlds import opened
 
@@ -146,8 +146,7 @@ async def test_a_retry_releases_the_run():
 
     async def retry(engine) -> None:
         run = engine.get("in_step", "guilty")
-        while (await run.describe()).held is None:
-            await asyncio.sleep(0)
+        await until(run.describe, lambda info: info.held is not None)
         await (await run.retry()).result()
 
     assert await host.live(retry) == {}

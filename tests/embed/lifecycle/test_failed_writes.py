@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import shutil
+from functools import partial
 from itertools import count
 
 import pytest
@@ -249,9 +250,7 @@ def test_a_quota_that_ends_before_the_disk_refuses_starts_and_stops_nothing():
             assert (await run.result())[-2] == "yes"
             device.is_spent = False
             upkeep_of(engine)._plan_again()
-            async with asyncio.timeout(300):
-                while engine.runtime.core.storage_full:
-                    await asyncio.sleep(0)
+            await until(lambda: not engine.runtime.core.storage_full)
             await engine.run(shop.chain, "chain", 1)
 
     asyncio.run(main())
@@ -266,13 +265,8 @@ def test_an_engine_opened_on_a_full_disk_takes_starts_again_once_there_is_space(
             with pytest.raises(StorageFull):
                 await engine.start(shop.chain, "chain", 1)
             device.free = STORAGE_RESERVE_BYTES
-            while True:
-                try:
-                    await engine.run(shop.chain, "chain", 1)
-                except StorageFull:
-                    await asyncio.sleep(0.05)
-                else:
-                    return
+            run = partial(engine.run, shop.chain, "chain", 1)
+            await until(run, lambda _: True, every_s=0.05, retry_on=StorageFull)
 
     asyncio.run(main())
 

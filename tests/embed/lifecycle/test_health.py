@@ -19,7 +19,7 @@ from fusee.runtime.config import EngineConfig
 from fusee.sdk.registry import Registry
 from fusee.wire.admin_messages import Drain
 from tests.admin.scrapes import Scrape
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import NAMES, free_addresses, replicas
 from tests.support.probes import ask, probe, until_code, until_said
 
@@ -104,13 +104,15 @@ async def test_a_replica_without_a_group_lives_and_is_not_ready(tmp_path, caplog
 async def until_one_leads(health: dict[str, str]) -> str:
     """Ask until one replica says that it leads and all others that they follow; return it."""
     one_leads = [(200, 503)] + [(503, 200)] * (len(health) - 1)
-    while True:
-        codes = {
+
+    async def ask_all() -> dict[str, tuple[int, int]]:
+        return {
             name: ((await ask(address, "/primary"))[0], (await ask(address, "/backup"))[0])
             for name, address in health.items()
         }
-        if sorted(codes.values()) == one_leads:
-            return min(codes, key=codes.__getitem__)
+
+    codes = await until(ask_all, lambda codes: sorted(codes.values()) == one_leads)
+    return min(codes, key=codes.__getitem__)
 
 
 @pytest.mark.real
@@ -227,10 +229,11 @@ async def test_a_replica_that_an_operator_has_drained_gets_no_traffic_unless_it_
 
 async def until_metric(address: str, name: str, value: float, **labels: str) -> Scrape:
     """Scrape until a metric has a value; return that scrape."""
-    while True:
-        found = Scrape(await until_code(address, "/metrics", 200))
-        if found.get(name, **labels) == value:
-            return found
+
+    async def scrape() -> Scrape:
+        return Scrape(await until_code(address, "/metrics", 200))
+
+    return await until(scrape, lambda found: found.get(name, **labels) == value)
 
 
 @pytest.mark.real

@@ -14,7 +14,7 @@ from fusee.io.host.environment import Environment
 from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.tick_scheduler import DELAY_S
 from fusee.sdk.registry import Registry
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.held_writes import SlowDisk
 from tests.support.memory_worlds import ManualClock, opened
 
@@ -36,8 +36,7 @@ IMPATIENT = Environment(park_after_s=0.0)
 
 async def is_left(engine: Engine) -> None:
     """Return once no open run is in memory."""
-    while engine.runtime.core.table.open_runs():
-        await asyncio.sleep(0)
+    await until(lambda: not engine.runtime.core.table.open_runs())
 
 
 @in_loop
@@ -58,8 +57,7 @@ async def test_a_run_leaves_memory_though_a_search_has_fed_the_store() -> None:
         await asyncio.sleep(2 * DELAY_S)  # The scan for that run ends.
         await engine.start(listens, "a")
         assert await engine.count() == 2
-        async with asyncio.timeout(300):
-            await is_left(engine)
+        await is_left(engine)
 
 
 def runs_in_memory() -> list[RunState]:
@@ -72,8 +70,7 @@ async def test_who_waits_for_the_end_of_a_run_does_not_keep_it_in_memory() -> No
     async with Engine(open_memory_backend, Registry([listens]), environment=IMPATIENT) as engine:
         waiting = asyncio.create_task(engine.run(listens, "a"))
         async with asyncio.timeout(300):
-            while not engine.runtime.core.table.open_count:
-                await asyncio.sleep(0)
+            await until(lambda: engine.runtime.core.table.open_count)
             await is_left(engine)
             gc.collect()
             assert [run for run in runs_in_memory() if run not in others] == []

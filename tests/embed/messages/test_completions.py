@@ -33,6 +33,7 @@ from fusee.testing import Faults, Simulator
 from sim.harness.engine_group import Group
 from tests.support.aio import in_loop, until
 from tests.support.server_mode import wrong_key_refused
+from tests.support.waiting import wait_until
 
 STOP = Signal[None]("stop")
 sent: list[Completion[Any]] = []
@@ -206,8 +207,7 @@ async def test_the_first_value_wins_and_only_the_same_value_is_acknowledged_agai
 def test_synchronous_code_completes_an_operation():
     with Engine.open(":memory:", workflows=[approval], public_url="https://a.test/x/") as engine:
         run = engine.sync.start(approval, "a")
-        while not sent:
-            run.describe()
+        wait_until(lambda: sent)
 
         engine.sync.heartbeat(sent[0].token, "reading")
         engine.sync.complete(sent[0].token, {"amount": "3"})

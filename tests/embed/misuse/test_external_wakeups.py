@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from fusee import Context, Query, RunHeld, Workflow, workflow
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
 
 state = Query[None, str]("state")
@@ -90,8 +90,7 @@ def test_a_run_that_a_steps_function_wakes_is_held_until_its_code_is_mended(
         is_broken = True
         async with opened(wrong) as world:
             run = await world.engine.start(wrong, "w")
-            while not (info := await run.describe()).held:
-                await asyncio.sleep(0.001)
+            info = await until(run.describe, lambda info: info.held, every_s=0.001)
             text = str(info.held_text)
             assert info.held == "nondeterminism"
             assert text.startswith("the code was woken by something that its journal does not know")

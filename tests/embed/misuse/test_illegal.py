@@ -14,7 +14,7 @@ import pytest
 
 import fusee
 from fusee import Context, IllegalInWorkflow, workflow
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
 
 
@@ -112,8 +112,7 @@ async def test_calls_from_another_thread_or_loop_are_refused() -> None:
 
         thread = threading.Thread(target=elsewhere)
         thread.start()
-        while thread.is_alive():
-            await asyncio.sleep(0)
+        await until(lambda: not thread.is_alive())
         assert "another event loop" in str(found[0])
         assert world.log == []
 

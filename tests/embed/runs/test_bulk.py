@@ -11,7 +11,7 @@ from fusee.api.requests import ListRunsRequest
 from fusee.client import bulk
 from fusee.record.schedules import SCHEDULE_ID_PREFIX, SCHEDULE_WORKFLOW
 from tests.embed.runs.test_reset import checkout_of
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.payments import Bank
 
 note: Signal[str] = Signal[str]("note")
@@ -76,8 +76,7 @@ async def test_a_repeated_signal_reaches_each_run_once_also_after_it_has_continu
         with pytest.raises(Interrupted):
             await engine.bulk("run > 0", request_id="n", progress=interrupt).signal(note, "x")
         await runs[-1].signal(note, "again")
-        while not await engine.count("run = 2"):
-            pass
+        await until(lambda: engine.count("run = 2"))
 
         result = await engine.bulk("run > 0", request_id="n").signal(note, "x")
         other = await engine.bulk(["r0"], request_id="n").signal(note, "y")
@@ -143,8 +142,7 @@ async def test_a_retry_releases_the_held_runs_that_are_still_held():
 
     async with Engine.open(":memory:", workflows=[buggy]) as engine:
         runs = await started(engine, 3, buggy)
-        while await engine.count("held IS NOT NULL") < 3:
-            pass
+        await until(lambda: engine.count("held IS NOT NULL"), lambda counted: counted >= 3)
         client, template = engine.runtime.client, bulk.retry("n")
         selection = await bulk.select(client, template, "state = 'held'")
         await runs[0].terminate()
@@ -176,8 +174,10 @@ async def test_later_matches_are_left_alone_and_runs_that_cease_to_match_are_ski
         await started(engine, 1, prefix="late")
         for run, text in zip(runs, ("leave", "end", "again"), strict=False):
             await run.signal(note, text)
-        while await engine.count("Team = 'other' OR run = 2 OR status = 'completed'") < 3:
-            pass
+        await until(
+            lambda: engine.count("Team = 'other' OR run = 2 OR status = 'completed'"),
+            lambda counted: counted >= 3,
+        )
 
         result = await bulk.BulkCall(client, template, selection).run()
 
@@ -215,8 +215,7 @@ async def test_runs_are_checked_again_only_if_they_can_cease_to_match(verb, quer
             await run.signal(note, text)
         await ended(runs[:2])
         await engine.options(reuse="allow").start(inbox, "r0")
-        while not await engine.count("id = 'r2' AND run = 2"):
-            pass
+        await until(lambda: engine.count("id = 'r2' AND run = 2"))
         caller = ListCounter(engine.runtime.client)
 
         result = await bulk.BulkCall(caller, template, selection).run()

@@ -25,7 +25,7 @@ from fusee.engine.ops.wait import signals_of
 from fusee.engine.reports.describe import RunStatus
 from fusee.engine.run_state import FinishedRun
 from fusee.record.kinds import Closed, Continues, SignalReceived, Started
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import groups_of, opened, records_in
 from tests.support.prefixes import Ledger, crash_at_every_point
 
@@ -307,8 +307,7 @@ async def test_a_thousand_continuations_cost_what_the_last_one_costs() -> None:
     for runs in (2, 1000):
         async with opened(endless) as world:
             await world.engine.start(endless, "w", 0, 3 * runs)
-            while world.core.table.latest("w").ordinal < runs:
-                await asyncio.sleep(0)
+            await until(lambda runs=runs: world.core.table.latest("w").ordinal >= runs)
             await world.settle()
             run, others = world.run_of("w"), list(world.core.table.all())[1:]
             assert all(isinstance(other, FinishedRun) for other in others), "they have left memory"

@@ -69,8 +69,7 @@ async def test_a_request_still_leads_to_a_chain_whose_first_run_was_deleted() ->
         once = engine.options(request_id="one")
         run = await once.start(relay, "a", 2)
         await run.signal(go, "on")
-        while (await engine.get(relay, "a").describe()).ordinal == 1:
-            await asyncio.sleep(0)
+        await until(lambda: engine.get(relay, "a").describe(), lambda info: info.ordinal != 1)
         assert await engine.delete("a", 1)
 
         again = await once.start(relay, "a", 2)
@@ -202,8 +201,7 @@ async def test_who_waits_for_the_end_of_a_run_hears_it_though_it_is_deleted_at_o
         waiting = asyncio.ensure_future(run.result())
         await asyncio.sleep(0)
         await run.signal(go, "on")
-        while not await _is_deleted(engine, "a"):
-            pass
+        await until(lambda: _is_deleted(engine, "a"))
 
         assert await waiting == "on"
 

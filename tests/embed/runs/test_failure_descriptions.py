@@ -15,7 +15,7 @@ from fusee.engine.reports.describe import LISTED_ATTEMPTS_MAX, LaterRun
 from fusee.engine.reports.unread_signal import signal_warning
 from fusee.record.kinds import Parked
 from tests.support import incident
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import replicas
 from tests.support.memory_worlds import opened
 
@@ -162,9 +162,8 @@ async def test_a_run_names_the_next_and_the_newest_run_of_its_id():
 @in_loop
 async def test_a_condition_is_known_after_a_failover(is_parked, tmp_path):
     async def conditions(engine):
-        while not (found := (await engine.get(incident.approval, "w").describe()).conditions):
-            await asyncio.sleep(0.01)
-        return found
+        run = engine.get(incident.approval, "w")
+        return (await until(run.describe, lambda info: info.conditions, every_s=0.01)).conditions
 
     async with replicas(tmp_path, incident.approval) as group:
         first = await group.primary()

@@ -37,8 +37,7 @@ stage = SearchKey[str]("Stage")
 
 async def reached(run, count):
     """Wait until a run has called some operations."""
-    while len(await run.journal()) < count:
-        await asyncio.sleep(0.001)
+    await until(run.journal, lambda journal: len(journal) >= count, every_s=0.001)
 
 
 @in_loop

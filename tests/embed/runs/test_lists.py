@@ -17,7 +17,7 @@ from fusee.api.requests import JournalPageRequest, ListRunsRequest
 from fusee.base.errors import NotPrimary
 from fusee.client.handlers import HANDLERS
 from fusee.client.local import LocalDispatcher
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -268,8 +268,11 @@ async def test_search_attributes_come_back_as_the_values_that_were_set() -> None
     expected = {key.name: (type(value), value) for key, value in VALUES.items()}
     async with Engine.open(":memory:", workflows=[tagged]) as engine:
         await engine.options(search=[size.set(1)]).start(tagged, "parent", True)
-        while await engine.count("status = 'completed'") == 0:
-            await asyncio.sleep(0.001)
+        await until(
+            lambda: engine.count("status = 'completed'"),
+            lambda counted: counted != 0,
+            every_s=0.001,
+        )
 
         rows = [row async for row in engine.runs()]
         infos = [await engine.get(tagged, row.id).describe() for row in rows]

@@ -21,7 +21,7 @@ from fusee import (
 )
 from fusee.engine.reports.describe import describe
 from fusee.record.kinds import Resumed
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -123,13 +123,15 @@ async def rows_of(engine: Engine, query: str = "") -> dict[str, RunListRow]:
 
 
 async def until_attempt(run: Run[Any], attempt: int) -> None:
-    while not any(one.attempt >= attempt for one in (await run.describe()).pending):
-        await asyncio.sleep(0.005)
+    await until(
+        run.describe,
+        lambda info: any(one.attempt >= attempt for one in info.pending),
+        every_s=0.005,
+    )
 
 
 async def until_listed(engine: Engine, query: str) -> None:
-    while not await engine.count(query):
-        await asyncio.sleep(0.005)
+    await until(lambda: engine.count(query), every_s=0.005)
 
 
 async def fail(engine: Engine, workflow_id: str, kind: str) -> None:
@@ -377,8 +379,7 @@ async def test_a_run_that_waits_for_a_step_before_it_continues_is_active_in_both
         run = await engine.start(relay, "r")
         await began.wait()
         await run.signal("go")
-        while not (info := await run.describe()).finishing and info.status == "running":
-            await asyncio.sleep(0)
+        info = await until(run.describe, lambda info: info.finishing or info.status != "running")
 
         states = [info.state, *[row.state async for row in engine.runs()]]
 

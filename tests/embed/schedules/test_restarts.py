@@ -13,7 +13,7 @@ from fusee.runtime.loader import Loader
 from fusee.sdk.registry import Registry
 from fusee.testing.world.world import World
 from tests.admin.scrapes import scrape
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.clusters import replicas
 
 
@@ -136,8 +136,9 @@ async def test_events_are_counted_and_the_built_in_workflow_is_not():
 
         await engine.schedules.backfill("s", *period, overlap="skip")
 
-        while not (await engine.schedules.describe("s")).last_status:
-            await asyncio.sleep(0.01)
+        await until(
+            lambda: engine.schedules.describe("s"), lambda info: info.last_status, every_s=0.01
+        )
         engine.runtime.services[-1].tick()
         found = scrape(engine._health_monitor().read_vitals())
     assert found.get("fusee_schedule_starts_total", schedule="s") == 1

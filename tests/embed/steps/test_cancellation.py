@@ -13,10 +13,11 @@ import fusee
 from fusee import Context, Retry, Signal, StepCancelled, workflow
 from fusee.record.kinds import Completed
 from tests.support import children
-from tests.support.aio import in_loop, spin
+from tests.support.aio import in_loop, spin, until
 from tests.support.memory_worlds import HeldLog, opened
 from tests.support.prefixes import Ledger, crash_at_every_point
 from tests.support.steps import Held
+from tests.support.waiting import wait_until
 
 held = Held()
 note: Signal[str] = Signal[str]("note")
@@ -202,8 +203,7 @@ noticed = threading.Event()
 
 def watches() -> str:
     step = fusee.current_step()
-    while not step.cancelled:
-        pass
+    wait_until(lambda: step.cancelled)
     return "noticed"
 
 
@@ -244,8 +244,7 @@ def blocks(name: str) -> str:
 async def test_a_sync_step_that_waits_for_a_thread_is_taken_back_at_once() -> None:
     async with opened(cancels_queued_threads, sync_threads=1) as world:
         run = await world.engine.start(cancels_queued_threads, "w")
-        while not blocked:
-            await asyncio.sleep(0)
+        await until(lambda: blocked)
         world.advance(1)
         await world.settle()
         assert len(world.records(Completed)) == 2, "the sleep, and the step that was taken back"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +13,7 @@ from fusee import Context, Engine, current_step
 from fusee.testing import Simulator
 from sim.harness.engine_group import Group
 from tests.support.aio import in_loop, until
+from tests.support.waiting import wait_until
 from tests.worker.deployment import deployed, id_of
 
 LONG = 300.0
@@ -48,8 +48,7 @@ async def in_task(place: str, how: str) -> Any:
 def in_thread(place: str, how: str) -> Any:
     if resumed := begin(place):
         return resumed
-    while not current_step().closing:
-        time.sleep(0.001)
+    wait_until(lambda: current_step().closing)
     return stop(how)
 
 

@@ -219,8 +219,10 @@ def test_a_worker_process_sends_details_and_is_killed_when_it_falls_silent():
         async with Engine.open(":memory:", workflows=[flow]) as engine:
             run = await engine.start(flow, "a")
             runner = engine.runtime.runner
-            while not any(b"silence" in (one.sent_details or b"") for one in runner.running):
-                await asyncio.sleep(0.01)
+            await until(
+                lambda: any(b"silence" in (one.sent_details or b"") for one in runner.running),
+                every_s=0.01,
+            )
             (silent,) = runner.running
 
             await let_checks_pass(lambda: silent.is_lost)

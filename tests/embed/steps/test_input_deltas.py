@@ -17,7 +17,7 @@ from fusee.base.limits import MIB, REBUILT_INPUT_BYTES_MAX
 from fusee.record.group import decode_records, encode_group, encode_records
 from fusee.record.kinds import SCHEDULED_INPUT_DELTA, Scheduled, Started
 from tests.support import children
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import groups_of, opened, records_in
 
 TURNS = 12
@@ -208,8 +208,7 @@ async def test_the_log_warns_three_times_before_a_run_is_held_for_its_size(caplo
         limits = {"journal_operations": 20_000}
         async with Engine.open(":memory:", workflows=[fills_its_journal], **limits) as engine:
             await engine.start(fills_its_journal, "w")
-            while len(caplog.messages) < 4:
-                await asyncio.sleep(0.01)
+            await until(lambda: len(caplog.messages) >= 4, every_s=0.01)
 
     *warnings, held = caplog.messages
     assert [text.partition(" operations")[0] for text in warnings] == [

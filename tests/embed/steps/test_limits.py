@@ -79,10 +79,10 @@ async def start_all(engine: Engine, names: str, limits: str) -> list[fusee.Run[A
     runs = []
     for name in names:
         runs.append(run := await engine.start(one_step, name, limits))
-        while name not in held.calls and not any(
-            op.waits_for_limits for op in (await run.describe()).pending
-        ):
-            await asyncio.sleep(0)
+        await until(
+            run.describe,
+            lambda info: info.id in held.calls or any(op.waits_for_limits for op in info.pending),
+        )
     return runs
 
 
@@ -190,8 +190,7 @@ async def test_a_waiting_step_leaves_the_queue_at_once_and_never_runs(verb):
         assert (await second.describe()).pending[0].waits_for_limits == ["single"]
 
         await getattr(second, verb)()
-        while await use_of(engine, "single") != (1, 1, 1):
-            await asyncio.sleep(0)
+        await until(lambda: use_of(engine, "single"), lambda found: found == (1, 1, 1))
         held.give("a")
         await held.called("c")
         held.give("c")
@@ -211,8 +210,7 @@ async def test_a_step_that_is_cancelled_while_it_waits_for_a_thread_returns_its_
         await engine.start(unlimited, "first")
         await held.called("first")
         run = await engine.start(one_step, "a", "single")
-        while await use_of(engine, "single") != (1, 1, 0):
-            await asyncio.sleep(0)
+        await until(lambda: use_of(engine, "single"), lambda found: found == (1, 1, 0))
 
         await run.terminate()
 
@@ -239,8 +237,7 @@ async def test_a_thread_that_outlives_its_timeout_keeps_its_permit(loop):
         await until(lambda: bool(calls) and engine.runtime.runner.running[0].timer is not None)
 
         let_pass(3601)
-        while await use_of(engine, "single") != (1, 1, 1):
-            await asyncio.sleep(0)
+        await until(lambda: use_of(engine, "single"), lambda found: found == (1, 1, 1))
         await spin()
 
         assert calls == [1]

@@ -15,6 +15,7 @@ from fusee.io.encryption.keys import cipher_of
 from fusee.wire.calls import StepReport
 from tests.server.scripted import with_manual_time
 from tests.support.step_workers import ScriptedWorker, in_time, pass_time
+from tests.support.waiting import until
 
 
 @dataclass
@@ -410,8 +411,7 @@ async def test_a_pause_does_not_lose_a_cancelled_step_that_waits_for_a_new_broke
 
     async with opened(tmp_path) as engine:
         run = engine.get(withdrawing, "a")
-        while not any(op.waits_for_pool for op in (await run.describe()).pending):
-            await asyncio.sleep(0)
+        await until(run.describe, lambda info: any(op.waits_for_pool for op in info.pending))
         await run.signal("stop", None)
         await pass_time(1)
         await run.pause()
@@ -424,8 +424,9 @@ async def test_a_pause_does_not_lose_a_cancelled_step_that_waits_for_a_new_broke
 async def test_a_step_worker_can_start_a_completion_unless_that_has_timed_out():
     async with opened() as engine:
         late, worker = await engine.start(asking, "late", 0.05), ScriptedWorker(engine)
-        while [op.name for op in (await late.describe()).pending] != ["never"]:
-            await asyncio.sleep(0.005)
+        await until(
+            late.describe, lambda info: [op.name for op in info.pending] == ["never"], every_s=0.005
+        )
         run = await engine.start(asking, "a", 3600)
 
         token, call = await in_time(worker.take())

@@ -9,7 +9,6 @@ import signal
 import subprocess
 import sys
 import textwrap
-import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -21,8 +20,9 @@ from fusee import Context, Engine, Retry, Signal, current_step
 from fusee.base.errors import EncodeError, StepCancelled, StepTimeout
 from fusee.testing import Faults, Simulator
 from sim.harness.engine_group import Group
-from tests.support.aio import in_loop, run_on
+from tests.support.aio import in_loop, run_on, until
 from tests.support.children import environment
+from tests.support.waiting import wait_until
 
 STOP = Signal[str]("stop")
 
@@ -66,12 +66,10 @@ def misbehave(how: str, place: str) -> Any:
         case "hang":
             sum(range(10**15))  # Keeps the interpreter lock, so the worker reads no request.
         case "watch":
-            while not step.cancelled:
-                time.sleep(0.001)
+            wait_until(lambda: step.cancelled)
             return "stopped early"
         case "wait":
-            while not Path(place, "go").exists():
-                time.sleep(0.001)
+            wait_until(Path(place, "go").exists)
             return str(os.getpid())
     return sorted(os.readlink(fd) for fd in Path("/proc/self/fd").iterdir() if fd.exists())
 
@@ -98,9 +96,11 @@ def engine_of(path: Any = ":memory:", processes: int = 1) -> Engine:
 
 async def workers_in(place: Path, count: int = 1) -> list[int]:
     """Wait until functions run in so many workers; return their process IDs."""
-    while len(found := [int(file.stem) for file in place.glob("*.pid")]) < count:  # noqa: ASYNC240
-        await asyncio.sleep(0.005)
-    return found
+    return await until(
+        lambda: [int(file.stem) for file in place.glob("*.pid")],
+        lambda found: len(found) >= count,
+        every_s=0.005,
+    )
 
 
 async def cause_of(result: Any) -> BaseException | None:
@@ -161,8 +161,7 @@ async def test_a_worker_that_dies_fails_one_attempt_and_is_replaced(tmp_path):
         retried = await engine.run(misbehaves, "b", "die", str(tmp_path), 2)
         (idle,) = await engine.run(computes, "c", 1)
         os.kill(idle.pid, signal.SIGKILL)
-        while is_running(idle.pid):
-            await asyncio.sleep(0.001)
+        await until(lambda: not is_running(idle.pid), every_s=0.001)
         (after,) = await engine.run(computes, "d", 1)
 
     assert isinstance(died, ChildProcessError)

@@ -12,7 +12,7 @@ import pytest
 
 import fusee
 from fusee import Context, Retry, Workflow, workflow
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import Log, World, opened
 
 
@@ -51,8 +51,7 @@ def shop(total: str, step: Any, *args: Any, **options: Any) -> Workflow[[], str]
 
 async def began(world: World, code: Workflow[[], str]) -> Log:
     await world.engine.start(code, "o-1")
-    while not calls:
-        await asyncio.sleep(0.001)
+    await until(lambda: calls, every_s=0.001)
     await world.settle()
     return list(world.log)
 

@@ -12,7 +12,7 @@ from fusee import Context, Engine, RateLimit
 from fusee.base.limits import RATE_PAGE_BUCKETS_MAX
 from fusee.record.kinds import RatesUsed
 from fusee.testing import Simulator
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
 
 HOURLY = RateLimit("sms", 1, per="1h")
@@ -109,7 +109,11 @@ async def test_a_used_token_stays_used_when_the_directory_is_opened_again(tmp_pa
         await engine.start(notify, "second", ["a"])
         await engine.run(notify, "third", ["other"])
 
-        while [
-            (one.granted, one.waiting) for one in await engine.limits.list() if one.name == "sms"
-        ] != [(1, 1)]:
+        async def second_waits() -> bool:
+            limits = await engine.limits.list()
+            if [(one.granted, one.waiting) for one in limits if one.name == "sms"] == [(1, 1)]:
+                return True
             assert (await engine.get(notify, "second").describe()).status == "running"
+            return False
+
+        await until(second_waits)

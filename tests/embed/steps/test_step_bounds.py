@@ -56,8 +56,7 @@ async def test_at_most_sync_threads_functions_run_at_a_time_first_come_first_ser
     order.clear()
     async with opened(many_blocking, sync_threads=2) as world:
         run = await world.engine.start(many_blocking, "w", 6)
-        while len(order) < 2:
-            await asyncio.sleep(0)
+        await until(lambda: len(order) >= 2)
         await spin(50)
         assert sorted(order) == [0, 1]
         for begun in range(2, 6):

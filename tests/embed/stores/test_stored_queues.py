@@ -15,7 +15,7 @@ from fusee.engine.queues.runs import QueuedRuns
 from fusee.engine.residency.park import RunParker
 from fusee.engine.run_table import QUEUES_ID
 from fusee.runtime.store_sync.eviction import EvictionScanner
-from tests.support.aio import in_loop, spin
+from tests.support.aio import in_loop, spin, until
 from tests.support.locked_store import locked_store
 
 LINE = Queue("line", concurrency=1)
@@ -66,8 +66,7 @@ def policy_of(engine):
 
 async def drain(engine, count):
     await engine.queues.resume(LINE)
-    while len(order) < count:
-        await asyncio.sleep(0.001)
+    await until(lambda: len(order) >= count, every_s=0.001)
 
 
 @in_loop
@@ -77,8 +76,7 @@ async def test_only_the_front_of_a_moving_queue_waits_in_memory_until_a_scan(tmp
     async with Engine.open(tmp_path, workflows=[task, large]) as engine:
         table, parking = engine.runtime.core.table, engine.runtime.scheduler.parking
         first = await engine.start(task, "first", True)
-        while not order:
-            await asyncio.sleep(0.001)
+        await until(lambda: order, every_s=0.001)
         runs = [await engine.start(large, "large", "x" * 5_000)]
         runs += await enqueue(engine, ["a-0", "a-1", "a-2"])
         while len(table.open_runs()) > 2:
@@ -157,8 +155,7 @@ async def test_slots_that_only_the_store_has_are_counted_after_a_restart_and_a_r
     async with Engine.open(tmp_path, workflows=[task]) as engine:
         first = await engine.start(task, "first", True)
         await engine.start(task, "second")
-        while not order:
-            await asyncio.sleep(0.001)
+        await until(lambda: order, every_s=0.001)
         await first.pause()
     with closing(sqlite3.connect(tmp_path / "runs.db")) as connection:
         connection.execute("DROP TABLE derived")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from contextlib import asynccontextmanager
 
 import pytest
@@ -10,6 +9,7 @@ import pytest
 from fusee import Context, Engine, Signal, Stream, StreamItem, workflow
 from fusee.api.requests import ReadItemsRequest
 from tests.embed.group.test_calls import three
+from tests.support.waiting import until
 from tests.worker.deployment import deployed
 
 tokens, url = Stream[str]("tokens"), Stream[str]("url")
@@ -85,8 +85,7 @@ def page_of(engine, *fields, **named):
 
 async def until_waiting(table, count=1):
     """Wait until so many readers wait on the engine or the server that has this table."""
-    while table.tail is None or table.tail.waiter_count != count:
-        await asyncio.sleep(0)
+    await until(lambda: table.tail is not None and table.tail.waiter_count == count)
 
 
 @asynccontextmanager

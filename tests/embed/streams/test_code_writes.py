@@ -12,7 +12,7 @@ from fusee import Context, Engine
 from fusee.testing import Replayer
 from sim.harness.engine_group import Group
 from tests.embed.streams.writing import entries, other, out
-from tests.support.aio import in_loop
+from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
 
 state = fusee.Query[None, int]("state")
@@ -38,9 +38,7 @@ async def after_every_crash(flow: Any, *more: Any) -> list[list[Any]]:
 
 
 async def hold_of(run: Any) -> Any:
-    while (info := await run.describe()).held is None:
-        await asyncio.sleep(0)
-    return info
+    return await until(run.describe, lambda info: info.held is not None)
 
 
 @in_loop

@@ -240,8 +240,7 @@ async def test_a_waiting_reader_follows_a_reset_and_a_fork_has_only_its_own_item
     async with in_memory() as engine:
         run = await spoken(engine, "say a")
         reading = asyncio.ensure_future(collect(run.read(tokens)))
-        while len(await run.journal()) < 3:
-            await spin()
+        await until(run.journal, lambda journal: len(journal) >= 3)
 
         fork = await run.reset(to=to, new_id="fork", repeat_effects=True)
         await run.reset(to=to, repeat_effects=True)

@@ -21,6 +21,7 @@ from tests.embed.streams.writing import AT_ONCE, RESTART, calling, entries, othe
 from tests.support.aio import in_loop, in_loop_ahead, let_pass, spin, until
 from tests.support.memory_worlds import HeldLog, MemoryLog, opened, records_in
 from tests.support.steps import Held
+from tests.support.waiting import wait_until
 
 
 async def count_async(count: int) -> str:
@@ -236,8 +237,7 @@ async def test_a_deposed_primary_passes_on_no_outcome_whose_items_are_lost(ends_
         go_on.wait()
         out.write_sync("second")
         if not (number or ends_first):
-            while len(calls) < 2:
-                time.sleep(0.001)
+            wait_until(lambda: len(calls) >= 2)
         return number
 
     flow, group = calling(step), Group(lambda: commits[0])

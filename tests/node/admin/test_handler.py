@@ -61,9 +61,8 @@ async def look(replicas):
 
 async def after(replicas, view):
     """Who leads once a view is over."""
-    while (leader := outcome_of(await look(replicas), view, 0)) is None:
-        pass
-    return leader
+    later = await until(lambda: look(replicas), lambda now: outcome_of(now, view, 0) is not None)
+    return outcome_of(later, view, 0)
 
 
 def test_what_a_node_can_be_in_has_a_word_on_the_wire():
@@ -75,14 +74,14 @@ async def test_a_group_is_healthy_once_every_member_follows():
     async with group() as replicas:
         leader = await primary(replicas)
         await leader.commit(b"first")
-        while (view := await look(replicas)).state is not State.HEALTHY:
-            pass
+        view = await until(lambda: look(replicas), lambda view: view.state is State.HEALTHY)
         assert view.primary is not None
         assert view.primary.slot == leader.slot
         assert view.primary.since_us > 0
         assert view.commit_op == 1
-        while {one.lag_ops for one in view.replicas} != {None, 0}:
-            view = await look(replicas)
+        await until(
+            lambda: look(replicas), lambda view: {one.lag_ops for one in view.replicas} == {None, 0}
+        )
 
 
 @in_loop
@@ -105,9 +104,11 @@ async def test_two_failovers_at_once_end_in_one_outcome_that_both_can_name():
         history = await said(replicas[outcomes[0].slot], GetViewHistory())
         assert isinstance(history, ViewHistoryReply)
         assert history.views[-1].view == outcomes[0].view
-        while "handover" not in (begun := (await said(old, GetViewHistory())).views[-1]).cause:
-            pass  # It is the last to hear of the next view.
-        assert begun.by == "anna"
+        # The old primary is the last to hear of the next view.
+        history = await until(
+            lambda: said(old, GetViewHistory()), lambda told: "handover" in told.views[-1].cause
+        )
+        assert history.views[-1].by == "anna"
 
 
 @in_loop
@@ -171,8 +172,7 @@ async def test_a_drained_replica_says_so_until_it_may_lead_again():
 async def test_a_quorum_of_backups_leaves_a_view_when_operators_ask_for_it():
     async with group() as replicas:
         old = await primary(replicas)
-        while (await look(replicas)).state is not State.HEALTHY:
-            pass
+        await until(lambda: look(replicas), lambda view: view.state is State.HEALTHY)
         view = old.thread.status().view
         for replica in replicas:
             answer = await said(replica, LeaveView(GROUP, view))
@@ -241,8 +241,7 @@ async def test_a_learner_that_does_not_come_is_waited_for_as_long_as_the_operato
         # Hence nothing is in the way of another change.
         other = replace(members(c=1)[2], address="127.0.0.1:1")
         asking = asyncio.ensure_future(said(leader, Replace(GROUP, 1, other, within_ms=60_000)))
-        while not (standing := await said(leader, GetStatus())).coming:
-            pass
+        standing = await until(lambda: said(leader, GetStatus()), lambda standing: standing.coming)
         assert standing.coming == (other,)
         refused = await said(leader, Replace(GROUP, 1, new))
         assert isinstance(refused, RequestRefusal)
