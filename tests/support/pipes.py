@@ -56,6 +56,10 @@ class Direction:
         """Deliver nothing that is sent from now on, until `resume`."""
         self._held = []
 
+    def held_bytes(self) -> bytes:
+        """Return what has been sent since `hold`."""
+        return b"".join(filter(None, self._held or []))
+
     def mute(self) -> None:
         """Like `hold`, but also lose the bytes in transit. Only the end can still arrive."""
         self.hold()

@@ -12,13 +12,12 @@ from fusee.engine.timers import QUEUES_POSITION
 from tests.embed.runs.test_debounce import SINGLE, index, slow
 from tests.embed.runs.test_queues import SHORT, SLOW, TWO, go, job, stamp, use_of
 from tests.server.scripted import with_manual_time
-from tests.support.aio import spin
+from tests.support.aio import spin, until
 from tests.worker.deployment import deployed, id_of, in_time
 
 
 async def until_use(engine, queue, use):
-    while await use_of(engine, queue) != use:
-        await asyncio.sleep(0.002)
+    await until(lambda: use_of(engine, queue), lambda found: found == use, every_s=0.002)
 
 
 @with_manual_time
@@ -47,7 +46,7 @@ async def test_the_next_owner_records_an_admission_that_a_lost_worker_never_got(
         await run.signal(go, "end")
         site.pipe(two).to_worker.hold()
         await one.queues.resume(TWO)
-        await asyncio.sleep(0.01)
+        await until(site.pipe(two).to_worker.held_bytes, lambda held: b"admit" in held)
 
         site.isolate(two)
 
