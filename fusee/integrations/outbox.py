@@ -32,6 +32,8 @@ CHANNEL = "fusee_outbox"
 BATCH_ROWS_MAX = 100
 BATCH_BYTES = 2 * PAYLOAD_BYTES_MAX
 """A batch takes no further row once it has this size."""
+AHEAD_US_MAX = 60_000_000
+"""A row that is due this much later than a new lease would end was dated by a wrong clock."""
 
 OutboxRequest = StartRequest | SignalRequest
 _decode = msgspec.msgpack.Decoder(OutboxRequest).decode
@@ -43,8 +45,9 @@ _INSERT = """
 _WAITING = "FROM fusee_outbox AS own WHERE outbox = :outbox AND is_refused = false"
 _FIND_DUE = f"""
     SELECT id, workflow_id, action, length(request) {_WAITING} AND id > :after AND :now_us >= (
-        SELECT max(other.due_us) FROM fusee_outbox AS other
-        WHERE other.workflow_id = own.workflow_id AND other.outbox = own.outbox
+        SELECT coalesce(max(other.due_us), 0) FROM fusee_outbox AS other
+        WHERE other.due_us <= :latest_us
+        AND other.workflow_id = own.workflow_id AND other.outbox = own.outbox
     ) ORDER BY id LIMIT {BATCH_ROWS_MAX}"""
 """With NOT EXISTS instead of `max`, PostgreSQL would read the whole backlog for each batch."""
 _FIND_SKIPPED = f"""
@@ -52,13 +55,14 @@ _FIND_SKIPPED = f"""
         SELECT id, action, (
             SELECT substr(other.error, 1, 20) FROM fusee_outbox AS other
             WHERE other.workflow_id = own.workflow_id AND other.outbox = own.outbox
-            AND other.due_us > :now_us ORDER BY other.due_us DESC LIMIT 1
+            AND other.due_us > :now_us AND other.due_us <= :latest_us
+            ORDER BY other.due_us DESC LIMIT 1
         ) AS cause {_WAITING} AND id > :after AND id < :last AND id NOT IN ({{ids}})
     ) AS skipped GROUP BY action, cause"""
 """The rows that `_FIND_DUE` has passed over, with the error for which their IDs wait."""
 _LEASE = """
     UPDATE fusee_outbox SET lease = :lease, due_us = :until_us, attempts = attempts + 1
-    WHERE id IN ({ids}) AND due_us <= :now_us AND is_refused = false"""
+    WHERE id IN ({ids}) AND (due_us <= :now_us OR due_us > :latest_us) AND is_refused = false"""
 _READ_LEASED = """
     SELECT id, workflow_id, action, request, attempts FROM fusee_outbox
     WHERE id IN ({ids}) AND lease = :lease"""
@@ -170,14 +174,15 @@ class Outbox:
         return f"{workflow_id!r} in the outbox {self.name!r}"
 
     async def lease(self, batch: Batch, now_us: int) -> None:
-        """Fill a batch with rows that are due."""
-        due = await self._find_due(now_us)
+        """Fill a batch with rows that are due, or whose due time no correct clock has set."""
+        times = {"now_us": now_us, "latest_us": batch.until_us + AHEAD_US_MAX}
+        due = await self._find_due(times)
         before = accumulate((row.size_bytes for row in due), initial=0)
         batch.ids = [row.id for row, size in zip(due, before, strict=False) if size < BATCH_BYTES]
         if not batch.ids:
             return
         async with self.driver.begin() as connection:
-            lease, times = batch.lease, {"now_us": now_us, "until_us": batch.until_us}
+            lease, times = batch.lease, {**times, "until_us": batch.until_us}
             await connection.execute(_with_ids(_LEASE, batch.ids), lease=lease, **times)
             leased = await connection.execute(_with_ids(_READ_LEASED, batch.ids), lease=lease)
         rows = {row[0]: Row(*row) for row in leased.rows}
@@ -187,11 +192,11 @@ class Outbox:
                 order.hold(one.id, one.action, one.workflow_id)
         batch.rows = [rows[one.id] for one in order.passing(due) if one.id in rows]
 
-    async def _find_due(self, now_us: int) -> list[_Due]:
+    async def _find_due(self, times: dict[str, int]) -> list[_Due]:
         """Return the lowest rows that wait for no earlier row of their IDs or their lanes."""
         order, after = _Order(), 0
         while True:
-            values = {"outbox": self.name, "now_us": now_us, "after": after}
+            values = {"outbox": self.name, "after": after, **times}
             # Its own transaction: SQLite does not wait for a writer's lock after it has read.
             async with self.driver.begin() as connection:
                 page = [_Due(*row) for row in (await connection.execute(_FIND_DUE, **values)).rows]

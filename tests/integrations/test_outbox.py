@@ -7,6 +7,7 @@ import subprocess
 import sys
 import textwrap
 import threading
+import time
 from contextlib import suppress
 
 import pytest
@@ -167,7 +168,8 @@ async def test_rows_that_are_delivered_again_change_nothing_even_if_the_id_has_a
 @in_loop
 async def test_a_leased_row_holds_back_only_its_own_id_until_the_lease_lapses(app):
     await app.transact(lambda sql: sql.start(cart, "a", "a", 1))
-    outbox, dead = app.db._outbox, Batch("a relay that dies", until_us=2**62)
+    in_a_minute_us = time.time_ns() // 1000 + 60_000_000
+    outbox, dead = app.db._outbox, Batch("a relay that dies", until_us=in_a_minute_us)
     await outbox.lease(dead, now_us=1)
     await app.transact(lambda sql: sql.signal("a", item, "tea"))
     await app.transact(lambda sql: sql.start(cart, "b", "b"))
@@ -186,6 +188,23 @@ async def test_a_leased_row_holds_back_only_its_own_id_until_the_lease_lapses(ap
     dead.delivered = dead.ids
     await outbox.settle(dead)
     assert rows_of(app) == [("c", False, "")]
+
+
+@with_each_driver
+@pytest.mark.parametrize("has_failed", [False, True])
+@in_loop
+async def test_a_clock_that_was_ahead_does_not_hold_a_row_back(app, has_failed):
+    await app.transact(lambda sql: sql.start(cart, "a", "a", 1))
+    in_an_hour_us = time.time_ns() // 1000 + 3_600_000_000
+    mark = "error = 'TimeoutError'" if has_failed else "lease = 'a relay that died'"
+    app.query(f"UPDATE fusee_outbox SET due_us = {in_an_hour_us}, attempts = 1, {mark}")
+    await app.transact(lambda sql: sql.signal("a", item, "tea"))
+
+    async with opened() as engine, asyncio.timeout(60):
+        await app.db.relay(engine).drain()
+
+        assert rows_of(app) == []
+        assert await engine.get(cart, "a").result() == ["a", "tea"]
 
 
 @on_sqlite
@@ -462,7 +481,7 @@ async def test_a_lane_that_waits_for_a_leased_row_holds_back_nothing_else(app):
         await sql.start(cart, "no queue", "a")
 
     await app.transact(lambda sql: sql.start(report, "first", "a"))
-    await app.db._outbox.lease(Batch("another relay", until_us=2**62), now_us=1)
+    await app.db._outbox.lease(Batch("another relay", until_us=10_000_000), now_us=1)
     await app.transact(write)
     await app.db._outbox.lease(batch := Batch("lease", until_us=2), now_us=1)
 
