@@ -58,6 +58,10 @@ def test_only_the_dispatcher_assigns_its_fields(variable):
     assert assignments_to(variable) == {}, "pass an argument to LocalDispatcher, or call a method"
 
 
+def test_only_the_step_runner_assigns_its_fields():
+    assert assignments_to("runner") == {}, "pass an argument to StepRunner, or call a method"
+
+
 def test_only_their_owner_assigns_the_encryption_flags():
     found = {
         name
