@@ -2,6 +2,8 @@
 
     python -m tests.compat.record_fixture VERSION COMMIT
 
+If the version has a fixture already, as for a later release, the new one is named after the commit.
+
 A fixture holds a standalone directory that was closed, one that was killed, the directories of a
 group that was killed, an export, and what that commit said of each run. It is never rewritten.
 From format version 4 on, it also holds the runs of `level_4_runs`: in a killed directory, in an
@@ -31,6 +33,7 @@ from fusee import Cluster, Engine
 from fusee.server import Server
 from tests.compat import level_4_runs, level_5_runs
 from tests.compat import workflows as app
+from tests.support.waiting import until
 
 FIXTURES = Path(__file__).with_name("fixtures")
 ADDRESSES = {"a": "127.0.0.1:20901", "b": "127.0.0.1:20902", "c": "127.0.0.1:20903"}
@@ -57,10 +60,19 @@ def fusee_command(*arguments):
     subprocess.run([sys.executable, "-m", "fusee.cli", *map(str, arguments)], check=True)
 
 
+def is_at_rest(info):
+    """Tell whether a run of `checkout` has ended, or has reached the operation that it stays in."""
+    return info.closed_at or any(
+        op.kind in ("wait", "sleep") or op.name == "unfinished" or op.attempt == 2
+        for op in info.pending
+    )
+
+
 async def start_runs(engine, states):
     for name, then in states.items():
         await engine.options(request_id=name).start(app.checkout, name, app.ORDER, then)
-    await asyncio.sleep(0.1)
+    for name in states:
+        await until(engine.get(app.checkout, name).describe, is_at_rest, every_s=0.005)
 
 
 async def record_runs(engine, report):
@@ -134,8 +146,8 @@ async def write(kind, place):
             os.kill(os.getpid(), signal.SIGKILL)
     workflows = [app.wrong_checkout, *WORKFLOW_OF.values()]
     async with Engine.open(place / kind, workflows=workflows, drain=0) as engine:
-        await asyncio.sleep(1)
-        assert (await engine.get("checkout", "in-step").describe()).held
+        await asyncio.sleep(1)  # The other runs are replayed too.
+        await until(engine.get("checkout", "in-step").describe, lambda info: info.held)
 
 
 def without_machine(member):
@@ -150,6 +162,8 @@ def record(version, commit):
     from tests.support.release import unpack_release
 
     target = FIXTURES / f"format-{version}.tar.xz"
+    if target.exists():
+        target = FIXTURES / f"format-{version}-{commit}.tar.xz"
     assert not target.exists(), f"{target} is released and must not change"
     with tempfile.TemporaryDirectory() as folder:
         code, place = unpack_release(Path(folder, "code"), commit), Path(folder, "fixture")

@@ -23,6 +23,7 @@ from tests.compat import level_4_runs, level_5_runs
 from tests.compat import workflows as app
 from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF, fusee_command
 from tests.support.aio import in_loop
+from tests.support.release import TYPESCRIPT_RELEASE
 
 pytestmark = pytest.mark.real
 CHARGED = "9.90 charged then"
@@ -180,7 +181,12 @@ async def test_the_runs_of_level_5_finish(stored, kind):
         await level_5_runs.check_runs_finish(engine, said)
 
 
-@pytest.mark.parametrize("stored", [FIXTURES / "format-5.tar.xz"], indirect=True, ids=["format-5"])
+@pytest.mark.parametrize(
+    "stored",
+    [FIXTURES / "format-5.tar.xz", FIXTURES / f"format-5-{TYPESCRIPT_RELEASE}.tar.xz"],
+    indirect=True,
+    ids=lambda path: path.name.split(".")[0],
+)
 @in_loop
 async def test_the_stored_calls_of_level_5_are_executed(stored):
     async with Server.open(stored / "server-5"):

@@ -18,10 +18,20 @@ from tests.compat.surface import (
     recorded_facts,
     setting_facts,
 )
+from tests.support.release import TYPESCRIPT_RELEASE, unpack_release
 
 
 def test_everything_that_was_released_is_still_offered():
     assert breaks(recorded_facts(), current_facts()) == []
+
+
+@pytest.mark.real
+def test_the_surface_of_the_last_release_is_offered_even_if_its_record_was_edited(tmp_path):
+    snapshot = "tests/compat/surface.txt"
+
+    released = (unpack_release(tmp_path, TYPESCRIPT_RELEASE, snapshot) / snapshot).read_text()
+
+    assert breaks(set(released.splitlines()), current_facts()) == []
 
 
 def test_each_addition_is_recorded_so_that_it_stays():

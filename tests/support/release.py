@@ -13,12 +13,14 @@ RELEASE = "1aa9035"
 """The commit of format version 1."""
 SERVER_RELEASE = "ae4dc75d"
 """The release of format version 4, which is the first with server mode."""
+TYPESCRIPT_RELEASE = "37b37ff3"
+"""The release of format version 5, which is the first with the TypeScript SDK."""
 
 
-def unpack_release(directory: Path, commit: str = RELEASE) -> Path:
-    """Put the `fusee` package of a commit into a directory, and return the directory."""
+def unpack_release(directory: Path, commit: str = RELEASE, *more: str) -> Path:
+    """Put the `fusee` package of a commit, and more of its paths, into a directory; return that."""
     archive = subprocess.run(
-        ["git", "-C", ROOT, "archive", commit, "fusee"], capture_output=True, check=False
+        ["git", "-C", ROOT, "archive", commit, "fusee", *more], capture_output=True, check=False
     )
     assert archive.returncode == 0, (
         f"this test needs commit {commit}; in a shallow clone, run `git fetch --unshallow`:"
