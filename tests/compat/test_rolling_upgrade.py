@@ -13,12 +13,19 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from tests.support.clusters import NAMES
 from tests.support.order_group import HANG_S, OrderGroup, order_group
 from tests.support.order_replica import STEPS
-from tests.support.release import RELEASE, SERVER_RELEASE, release_environment, unpack_release
+from tests.support.release import (
+    RELEASE,
+    SERVER_RELEASE,
+    TYPESCRIPT_RELEASE,
+    release_environment,
+    unpack_release,
+)
 from tests.web.test_overview import command_ui, totals_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 BEFORE_3_14 = pytest.mark.skipif(sys.version_info >= (3, 14), reason="the release refuses 3.14")
 LIVES = count()
+OVERVIEW_LEVEL = 5
 
 
 def put_under_load(group: OrderGroup, name: str) -> None:
@@ -58,7 +65,8 @@ def levels(group: OrderGroup) -> tuple[int, list[int]]:
 
 
 @pytest.mark.parametrize(
-    ("commit", "old"), [pytest.param(RELEASE, 1, marks=BEFORE_3_14), (SERVER_RELEASE, 4)]
+    ("commit", "old"),
+    [pytest.param(RELEASE, 1, marks=BEFORE_3_14), (SERVER_RELEASE, 4), (TYPESCRIPT_RELEASE, 5)],
 )
 def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_path, commit, old):
     release = release_environment(unpack_release(tmp_path / "release", commit))
@@ -80,16 +88,15 @@ def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_pat
         restart(group, "a")
         restart(group, "b")
         lead(group, "c")
-        check_pages_say_what_is_missing(group, old)
-        refused = group.command("upgrade", "--finalize")
-        assert refused.exit_code == 5
-        assert f"c reads only format level {old}: upgrade Fusee on it" in refused.stderr
+        if old < OVERVIEW_LEVEL:
+            check_pages_say_what_is_missing(group, old)
+        else:
+            check_overview_has_the_old_runs(group)
+        check_level_stays(group, old, f"c reads only format level {old}: upgrade Fusee on it")
 
         assert group.stop("c") == 0
         shutil.copytree(tmp_path / "c", tmp_path / "c-at-the-old-level")
-        refused = group.command("upgrade", "--finalize")
-        assert refused.exit_code == 5
-        assert "c does not answer" in refused.stderr
+        check_level_stays(group, old, "c does not answer")
         group.start("c")
         put_under_load(group, "c")
         assert levels(group) == (old, [NEWEST_LEVEL] * 3)
@@ -104,8 +111,25 @@ def test_a_group_is_upgraded_from_a_release_under_load_and_loses_nothing(tmp_pat
         assert levels(group) == (NEWEST_LEVEL, [NEWEST_LEVEL] * 3)
 
         check_overview_has_the_old_runs(group)
-        check_release_is_refused(group, release, old)
+        if old < NEWEST_LEVEL:
+            check_release_is_refused(group, release, old)
+        else:  # Without a new level, the release must still read all that this tree has written.
+            assert group.stop("c") == 0
+            group.start("c", release)
+            group.until_healthy()
+            lead(group, "c")
         check_nothing_is_lost(group)
+
+
+def check_level_stays(group: OrderGroup, old: int, obstacle: str) -> None:
+    """Finalizing is refused, or does nothing if the release has the newest level already."""
+    done = group.command("upgrade", "--finalize")
+    if old < NEWEST_LEVEL:
+        assert done.exit_code == 5
+        assert obstacle in done.stderr
+    else:
+        assert done.exit_code == 0, done.output
+        assert f"is at format level {old}" in done.stdout
 
 
 def check_pages_say_what_is_missing(group: OrderGroup, old: int) -> None:

@@ -13,17 +13,27 @@ from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.main import cli
 from tests.support.clusters import NAMES
 from tests.support.order_group import OrderGroup
-from tests.support.release import SERVER_RELEASE, release_environment, unpack_release
+from tests.support.release import (
+    SERVER_RELEASE,
+    TYPESCRIPT_RELEASE,
+    release_environment,
+    unpack_release,
+)
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
-OLD_LEVEL = 4
+RELEASES = {
+    SERVER_RELEASE: (4, "tests.support.order_worker"),
+    TYPESCRIPT_RELEASE: (5, "tests.compat.level_5_worker"),
+}
+"""The format level of each release, and a program that uses the features of that level."""
 
 
 class Deployment(OrderGroup):
-    """One server or a group of three, and processes of `tests.support.order_worker`."""
+    """One server or a group of three, with workers and clients that run a release's program."""
 
-    def __init__(self, directory, servers):
+    def __init__(self, directory, servers, commit):
         super().__init__(directory)
+        self.old_level, self.program = RELEASES[commit]
         self.servers = servers
         self.ports = dict(zip(servers, free_ports(len(servers)), strict=True))
         self._rounds = count()
@@ -46,7 +56,7 @@ class Deployment(OrderGroup):
         """Start a worker or a client, as the end of its name says."""
         url = "fusee://" + ",".join(f"127.0.0.1:{port}" for port in self.ports.values())
         arguments = [str(self.directory / name), url, name.split("-")[-1]]
-        self.start_python(name, ["-m", "tests.support.order_worker", *arguments], environment)
+        self.start_python(name, ["-m", self.program, *arguments], environment)
 
     def command(self, *arguments):
         if len(self.servers) > 1:
@@ -83,23 +93,31 @@ class Deployment(OrderGroup):
     def refusal_to_finalize(self):
         refused = self.command("upgrade", "--finalize")
         assert refused.exit_code == 5, refused.output
-        assert self.document("upgrade")["format_level"] == OLD_LEVEL
+        assert self.document("upgrade")["format_level"] == self.old_level
         return refused.stderr
 
 
-@pytest.fixture(scope="module")
-def old(tmp_path_factory):
-    return release_environment(unpack_release(tmp_path_factory.mktemp("release"), SERVER_RELEASE))
+@pytest.fixture
+def old(tmp_path_factory, commit):
+    return release_environment(unpack_release(tmp_path_factory.mktemp("release"), commit))
 
 
-@pytest.fixture(params=[NAMES[:1], NAMES], ids=["standalone", "replicated"])
-def site(request, tmp_path):
-    deployment = Deployment(tmp_path, request.param)
+@pytest.fixture
+def site(tmp_path, servers, commit):
+    deployment = Deployment(tmp_path, servers, commit)
     yield deployment
     for name in list(deployment.processes):
         deployment.kill(name)
 
 
+@pytest.mark.parametrize(
+    ("commit", "servers"),
+    [
+        pytest.param(SERVER_RELEASE, NAMES[:1], id=f"{SERVER_RELEASE}-standalone"),
+        pytest.param(SERVER_RELEASE, NAMES, id=f"{SERVER_RELEASE}-replicated"),
+        pytest.param(TYPESCRIPT_RELEASE, NAMES[:1], id=f"{TYPESCRIPT_RELEASE}-standalone"),
+    ],
+)
 def test_both_releases_work_together_until_the_operator_finalizes(site, old):
     for name in site.servers:
         site.serve(name, old)
@@ -112,7 +130,8 @@ def test_both_releases_work_together_until_the_operator_finalizes(site, old):
     site.until_connected(workers=2, clients=2)
     site.exchange_runs("old-client", "new-client")
     site.do("old-client", "begin", "early")
-    assert "upgrade Fusee on" in site.refusal_to_finalize()
+    if site.old_level < NEWEST_LEVEL:
+        assert "upgrade Fusee on" in site.refusal_to_finalize()
 
     for name in site.servers:
         site.serve(name)
@@ -126,10 +145,27 @@ def test_both_releases_work_together_until_the_operator_finalizes(site, old):
         site.until_connected(workers=2, clients=2)
 
     assert not site.document("upgrade")["can_finalize"]
-    assert "worker old-worker reads only format level 4" in site.refusal_to_finalize()
+    if site.old_level < NEWEST_LEVEL:
+        check_finalizing_excludes_the_release(site, old)
+    else:
+        check_finalizing_changes_nothing(site)
+    assert len({key for key, _ in site.calls()}) == len({tuple(call) for call in site.calls()})
+
+
+def check_finalizing_changes_nothing(site):
+    """A release at the newest level goes on working, also as the only worker."""
+    assert site.command("upgrade", "--finalize").exit_code == 0
+    assert site.stop("new-worker") == 0, site.log("new-worker")
+    site.until_connected(workers=1, clients=2)
+    site.do("new-client", "finish", "early")
+
+
+def check_finalizing_excludes_the_release(site, old):
+    is_older = f"reads only format level {site.old_level}"
+    assert f"worker old-worker {is_older}" in site.refusal_to_finalize()
     assert site.stop("old-worker") == 0, site.log("old-worker")
     site.until_connected(workers=1, clients=2)
-    assert "client old-client reads only format level 4" in site.refusal_to_finalize()
+    assert f"client old-client {is_older}" in site.refusal_to_finalize()
     assert site.stop("old-client") == 0
     site.until_connected(workers=1, clients=1)
     site.until(lambda: site.command("upgrade", "--finalize").exit_code == 0)
@@ -141,4 +177,3 @@ def test_both_releases_work_together_until_the_operator_finalizes(site, old):
         site.join(f"old-{kind}", old)
         assert site.stop(f"old-{kind}") != 0
         assert f"format level {NEWEST_LEVEL}, and this {kind}'s release" in site.log(f"old-{kind}")
-    assert len({key for key, _ in site.calls()}) == len({tuple(call) for call in site.calls()})

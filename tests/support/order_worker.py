@@ -77,13 +77,14 @@ async def finish(engine: Engine, prefix: str) -> None:
     assert {row.status for row in rows} == {"completed"}
 
 
-async def main(directory: str, url: str, kind: str) -> None:
-    workflows = [order, basket] if kind == "worker" else []
+async def main(directory: str, url: str, kind: str, more=(), commands=(begin, finish)) -> None:
+    by_name = {command.__name__: command for command in commands}
+    workflows = [order, basket, *more] if kind == "worker" else []
     worker = WorkerConfig(name=Path(directory).name)
     async with Engine.open(url, workflows=workflows, worker=worker, wait="ready") as engine:
         while line := await asyncio.to_thread(sys.stdin.readline):
             command, prefix = line.split()
-            await {"begin": begin, "finish": finish}[command](engine, prefix)
+            await by_name[command](engine, prefix)
             print("done", command, prefix, flush=True)
 
 
