@@ -1,0 +1,120 @@
+"""The TypeScript SDK of a release works with this host, and this SDK with that release's host.
+
+The programs are the release's own tests in both cases, because they use only what both sides have.
+Only `make test-typescript` runs this file, because it needs Node and `typescript/node_modules`.
+"""
+
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+
+from fusee.io.disk.directory import find_holder
+from tests.support import children
+from tests.support.release import ROOT, TYPESCRIPT_RELEASE, release_environment, unpack_release
+from tests.support.waiting import HANG_S, wait_until
+
+pytestmark = pytest.mark.real
+SDK = ROOT / "typescript"
+PROGRAMS = {"shop.ts", "support.ts", "types.ts", "workflows.test.ts"}
+
+
+class Installation(NamedTuple):
+    """A compiled SDK, and the environment in which it finds a host."""
+
+    package: Path
+    environment: dict[str, str]
+
+    def command(self, program, *arguments):
+        return [
+            "node",
+            "--test-reporter=tap",
+            self.package / "build" / "test" / program,
+            *arguments,
+        ]
+
+    def run(self, program, *arguments):
+        return output_of(self.command(program, *arguments), self.environment)
+
+
+def output_of(command, environment=None):
+    done = subprocess.run(
+        command, env=environment, capture_output=True, text=True, timeout=HANG_S, check=False
+    )
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+def install(folder, sdk, programs, environment):
+    """Compile a copy of an SDK, and then the programs against its declared types."""
+    modules = SDK / "node_modules"
+    assert modules.is_dir(), "run `make test-typescript`, which installs the compiler"
+    (folder / "node_modules").symlink_to(modules)
+    shutil.copytree(sdk / "src", folder / "src")
+    shutil.copytree(programs, folder / "test", ignore=lambda _, names: set(names) - PROGRAMS)
+    shutil.copy(sdk / "package.json", folder)
+    for project in ("tsconfig.build.json", "tsconfig.json"):
+        output_of([modules / ".bin" / "tsc", "-p", shutil.copy(sdk / project, folder)])
+    host = folder / "fusee-command"
+    host.write_text(f'#!/bin/sh\nexec {shlex.quote(sys.executable)} -m fusee.cli "$@"\n')
+    host.chmod(0o755)
+    return Installation(folder, {**environment, "FUSEE_COMMAND": str(host)})
+
+
+@pytest.fixture(scope="module")
+def source(tmp_path_factory):
+    return unpack_release(tmp_path_factory.mktemp("release"), TYPESCRIPT_RELEASE, "typescript")
+
+
+@pytest.fixture(scope="module")
+def released(source, tmp_path_factory):
+    sdk = source / "typescript"
+    return install(tmp_path_factory.mktemp("old"), sdk, sdk / "test", release_environment(source))
+
+
+@pytest.fixture(scope="module")
+def current(source, tmp_path_factory):
+    programs = source / "typescript" / "test"
+    return install(tmp_path_factory.mktemp("new"), SDK, programs, children.environment())
+
+
+@pytest.fixture(params=["new-host", "new-sdk"])
+def half_upgraded(request, released, current):
+    sdk, host = (released, current) if request.param == "new-host" else (current, released)
+    return Installation(sdk.package, host.environment)
+
+
+def test_the_workflows_of_the_release_behave_as_they_did(half_upgraded):
+    code = (half_upgraded.package / "test" / "workflows.test.ts").read_text()
+    count = len(re.findall(r"^test\(", code, re.MULTILINE))
+
+    report = half_upgraded.run("workflows.test.js")
+
+    assert f"# pass {count}\n# fail 0\n" in report
+
+
+def test_a_run_that_the_release_began_resumes_with_its_key_and_values(
+    released, half_upgraded, tmp_path
+):
+    data, log = tmp_path / "data", tmp_path / "killed.log"
+    start = released.command("shop.js", data, "start")
+    with (
+        log.open("w") as output,
+        subprocess.Popen(start, env=released.environment, stdout=output) as shop,
+    ):
+        try:
+            before = wait_until(log.read_text, re.compile("charging .*\n").search, process=shop)
+        finally:
+            shop.kill()
+    wait_until(lambda: find_holder(data) is None)
+
+    after = half_upgraded.run("shop.js", data, "resume")
+
+    # Each of the finished steps would print "ran" if it ran again.
+    seen, charging = re.findall(r"^(?:seen|charging) .*", before, re.MULTILINE)
+    assert re.findall(r"^(?:seen|charging|ran) .*", after, re.MULTILINE) == [seen, charging]
