@@ -41,6 +41,7 @@ EVICTED_CALLS_AGAIN = 10
 """The limit for each later callback. It keeps the eviction of such code down to milliseconds."""
 CALLBACKS_MIN = 10_000
 CALLBACKS_PER_TASK = 20
+_LINKS = ("__traceback__", "__context__", "__cause__")
 
 
 class Evicted(BaseException):
@@ -166,9 +167,10 @@ def _free_frames(error: BaseException) -> None:
     todo, seen = [error], {id(error), id(sys.exception())}
     while todo:
         current = todo.pop()
-        clear_frames(current.__traceback__)
+        # Its class may have replaced these attributes by properties that raise (UC-1).
+        trace, *related = (vars(BaseException)[name].__get__(current) for name in _LINKS)
+        clear_frames(trace)
         BaseException.with_traceback(current, None)  # Its class may be frozen (UC-2).
-        related: list[BaseException | None] = [current.__context__, current.__cause__]
         if isinstance(current, BaseExceptionGroup):
             related.extend(cast("BaseExceptionGroup[BaseException]", current).exceptions)
         for other in related:

@@ -20,6 +20,7 @@ from fusee import (
     workflow,
 )
 from fusee.base.exits import NO_TEXT, on_error
+from fusee.engine.lifecycle import reload
 from fusee.journal.texts import CodeAction, RunFacts, mismatch_at_cancel
 from fusee.record.kinds import OpKind, Scheduled
 from tests.support.aio import in_loop, until
@@ -194,6 +195,7 @@ async def test_an_error_that_cannot_be_described_ends_or_holds_only_its_run(plac
             if place is in_an_update:
                 with pytest.raises(UpdateFailed):
                     await run.update("change")
+                reload(engine.runtime.core, engine.runtime.core.table.remembered(name))
             with suppress(WorkflowFinished):
                 await run.signal("go", {})
                 await run.signal("end")

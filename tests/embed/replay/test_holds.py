@@ -222,6 +222,7 @@ FAULTS = {
     is_woken_by_a_step: ("nondeterminism", "but the code called step"),
 }
 """The reason if the code does that in a new turn, and the message if it does in a recorded one."""
+MARKS = {is_woken_by_a_step: pytest.mark.stays("a step can wake only code that is in memory")}
 
 
 def skip_unless_possible(fault, mode):
@@ -231,7 +232,7 @@ def skip_unless_possible(fault, mode):
 
 @in_each_mode
 @pytest.mark.parametrize("moment", ["live", "replay", "eviction"])
-@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("fault", [pytest.param(one, marks=MARKS.get(one, ())) for one in FAULTS])
 @in_loop
 async def test_a_fault_in_a_new_turn_holds_only_its_run(tmp_path, fault, moment, mode, keys):
     skip_unless_possible(fault, mode)
