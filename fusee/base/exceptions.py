@@ -6,6 +6,12 @@ Python itself bypasses the class in the same way to set the cause, context and t
 from __future__ import annotations
 
 from contextlib import suppress
+from typing import Any
+
+
+def link_of(error: BaseException, name: str) -> Any:
+    """Read the traceback, cause or context, bypassing a property that may raise (UC-1)."""
+    return vars(BaseException)[name].__get__(error)
 
 
 def assign(error: BaseException, name: str, value: object) -> None:

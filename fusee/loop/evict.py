@@ -24,6 +24,7 @@ import sys
 from traceback import clear_frames
 from typing import TYPE_CHECKING, Any, cast
 
+from fusee.base.exceptions import link_of
 from fusee.base.exits import came_by_signal
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.tasks import WorkflowFuture, WorkflowTask, set_exception
@@ -41,7 +42,6 @@ EVICTED_CALLS_AGAIN = 10
 """The limit for each later callback. It keeps the eviction of such code down to milliseconds."""
 CALLBACKS_MIN = 10_000
 CALLBACKS_PER_TASK = 20
-_LINKS = ("__traceback__", "__context__", "__cause__")
 
 
 class Evicted(BaseException):
@@ -167,10 +167,9 @@ def _free_frames(error: BaseException) -> None:
     todo, seen = [error], {id(error), id(sys.exception())}
     while todo:
         current = todo.pop()
-        # Its class may have replaced these attributes by properties that raise (UC-1).
-        trace, *related = (vars(BaseException)[name].__get__(current) for name in _LINKS)
-        clear_frames(trace)
+        clear_frames(link_of(current, "__traceback__"))
         BaseException.with_traceback(current, None)  # Its class may be frozen (UC-2).
+        related = [link_of(current, "__context__"), link_of(current, "__cause__")]
         if isinstance(current, BaseExceptionGroup):
             related.extend(cast("BaseExceptionGroup[BaseException]", current).exceptions)
         for other in related:

@@ -16,6 +16,7 @@ from traceback import format_tb
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
 from fusee.api.run_options import decode_headers, read_only_headers
+from fusee.base.exceptions import link_of
 from fusee.base.exits import pass_on_exit
 from fusee.base.logging import logger
 from fusee.loop.current_loop import RunningLoop
@@ -135,7 +136,8 @@ class _Block(Generic[T]):
 
     def end(self, error: BaseException | None) -> None:
         """Leave all blocks. Each sees `error`, whatever the others do with it (IC-2)."""
-        kind, trace = (None, None) if error is None else (type(error), error.__traceback__)
+        kind = None if error is None else type(error)
+        trace = None if error is None else link_of(error, "__traceback__")
         while self._entered:
             interceptor, manager = self._entered.pop()
             try:
@@ -154,7 +156,7 @@ class _Block(Generic[T]):
             self._method,
             type(error).__qualname__,
             about.key if self._method == "step" else about.id,
-            "".join(format_tb(error.__traceback__)).rstrip(),
+            "".join(format_tb(link_of(error, "__traceback__"))).rstrip(),
         )
 
 

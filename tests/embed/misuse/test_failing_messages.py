@@ -1,7 +1,7 @@
 """A message about one run that cannot be built stops neither that run nor any other (UC-3)."""
 
 import asyncio
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from dataclasses import dataclass
 from itertools import count
 
@@ -12,6 +12,7 @@ from fusee import (
     DecodeError,
     EncodeError,
     Engine,
+    Interceptor,
     Retry,
     Signal,
     Stream,
@@ -176,10 +177,24 @@ async def sound(ctx: Context) -> int:
     return 7
 
 
-@pytest.mark.parametrize("key", [None, bytes(range(32))], ids=["plain", "encrypted"])
+class Surrounds(Interceptor):
+    def run(self, _):
+        return nullcontext()
+
+    step = run
+
+
+SETTINGS = {
+    "plain": {},
+    "encrypted": {"key": bytes(range(32))},
+    "intercepted": {"interceptors": [Surrounds()]},
+}
+
+
+@pytest.mark.parametrize("settings", SETTINGS)
 @pytest.mark.parametrize("place", PLACES)
 @in_loop
-async def test_an_error_that_cannot_be_described_ends_or_holds_only_its_run(place, key):
+async def test_an_error_that_cannot_be_described_ends_or_holds_only_its_run(place, settings):
     @workflow
     async def flow(ctx: Context, name: str) -> None:
         def fail() -> None:
@@ -188,7 +203,7 @@ async def test_an_error_that_cannot_be_described_ends_or_holds_only_its_run(plac
         await ctx.wait_for("begin")
         await place(ctx, fail)
 
-    async with Engine.open(":memory:", workflows=[flow, sound], key=key) as engine:
+    async with Engine.open(":memory:", workflows=[flow, sound], **SETTINGS[settings]) as engine:
         for name in ERRORS:
             run = await engine.start(flow, name, name)
             await run.signal("begin")
