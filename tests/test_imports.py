@@ -83,6 +83,7 @@ def test_every_package_keeps_to_its_layer() -> None:
     assert contracts_broken_in(ROOT) == ""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("module", "line", "complaint"),
     [

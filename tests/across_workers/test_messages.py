@@ -169,6 +169,7 @@ def test_a_reset_child_gets_its_close_policy_if_a_worker_is_lost(
     asyncio.run(main())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stage", STAGES)
 @pytest.mark.parametrize("kind", [StartChild, SendSignal, StopRun, ChildResult, ClosePolicyDue])
 def test_each_message_takes_effect_once_if_a_worker_is_lost(

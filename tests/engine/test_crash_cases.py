@@ -118,6 +118,7 @@ def test_collecting_garbage_at_every_event_destroys_nothing_that_runs():
         gc.unfreeze()
 
 
+@pytest.mark.slow
 def test_tasks_that_the_code_drops_are_kept_until_they_end():
     @workflow
     async def drops(ctx: Context) -> list[int]:

@@ -47,6 +47,7 @@ def test_a_second_crash_during_recovery_breaks_no_promise(fate, seed):
             world.finish()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fate", "seed"), [("lost", 0), ("torn", 5)])
 def test_a_crash_at_any_call_of_a_log_of_tiny_segments_breaks_no_promise(fate, seed):
     """Segments are made, on a thread, all the time: their making is cut off too."""

@@ -52,6 +52,7 @@ signals = st.tuples(st.sampled_from(IDS), st.integers(0, 5))
 continuations = st.tuples(st.sampled_from(IDS))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("surviving", "seed", "comes_back"),
     [(0, 1, True), (1, 2, True), (3, 3, False), (5, 4, True), (1000, 5, False)],

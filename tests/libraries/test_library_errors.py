@@ -280,6 +280,7 @@ def test_except_star_sorts_the_errors_of_several_libraries(client, address):
 # ---------------------------------------------------------------- botocore and Django
 
 
+@pytest.mark.slow
 def test_a_living_botocore_client_still_matches_after_many_short_sessions():
     service = SimpleNamespace(
         service_name="shop", metadata={}, error_shapes=[SimpleNamespace(name="Gone", error_code="")]

@@ -189,6 +189,7 @@ async def test_held_runs_include_parked_runs_without_code(tmp_path):
     assert found.nonzero("fusee_runs_finished_total") == {("terminated", "_other"): 1}
 
 
+@pytest.mark.slow
 @in_loop
 async def test_retrying_runs_are_counted_by_attempt_even_if_they_are_parked(tmp_path, monkeypatch):
     monkeypatch.setattr(metrics_service, "RETRYING_PAUSE_S_MIN", 0.0)

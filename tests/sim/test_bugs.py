@@ -59,6 +59,7 @@ def test_every_bug_of_a_checker_says_how_it_is_noticed(name):
     assert noticed == "violation" or noticed.removeprefix("canary:") in BUGS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", sim.levels.names())
 def test_a_level_runs_the_code_that_its_bugs_are_in(level):
     code = f"import sys, sim.levels; sim.levels.load({level!r}); print(*sys.modules)"

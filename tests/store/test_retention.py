@@ -126,6 +126,7 @@ def test_a_run_stays_until_the_next_one_has_what_it_left(log: RunLog) -> None:
     assert [run.workflow_id for _, run in index.page(0, 9) if run.ordinal == 1] == ["waits"]
 
 
+@pytest.mark.slow
 def test_runs_with_many_attributes_are_woken_and_deleted_a_few_at_a_time(log: RunLog) -> None:
     place = MemoryLocation()
     database = open_database(place, GROUP_ID, base_op=0)

@@ -180,6 +180,7 @@ def test_the_counts_of_the_list_are_those_of_queries(shop, query):
     assert sum(counts.held.values()) == counts.states.get("held", 0)
 
 
+@pytest.mark.slow
 def test_the_overview_depends_neither_on_transactions_nor_on_a_copy(shop):
     log, database, held = shop
 
@@ -253,6 +254,7 @@ def steps_of_pages(runs):
         return steps["."], database.connection.execute("SELECT count(*) FROM activity").fetchone()
 
 
+@pytest.mark.slow
 def test_the_pages_take_no_more_steps_with_more_runs():
     (few, few_rows), (many, many_rows) = steps_of_pages(1_200), steps_of_pages(6_000)
 

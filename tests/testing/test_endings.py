@@ -96,6 +96,7 @@ def test_a_scenario_that_waits_for_what_never_ends_is_told_so() -> None:
     assert "simulated with seed=5" in text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [Faults(), Faults(evict=1.0), Faults(crash=0.01)])
 def test_what_a_poll_costs_does_not_grow_with_those_before_it(faults: Faults) -> None:
     async def scenario(sim: Simulator) -> None:

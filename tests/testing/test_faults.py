@@ -90,6 +90,7 @@ async def hundred(ctx: Context) -> None:
         await ctx.step(count, number)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("crash", [0.2, 1.0])
 def test_deaths_are_left_for_the_last_steps_of_a_long_workflow(crash: float) -> None:
     async def scenario(sim: Simulator) -> None:

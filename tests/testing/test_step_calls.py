@@ -60,6 +60,7 @@ def test_a_call_whose_process_died_after_it_is_in_the_log_with_its_answer() -> N
     assert len(lives) > 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cold", [False, True])
 def test_a_key_that_comes_with_two_inputs_is_found_in_steps_without_a_stub(cold: bool) -> None:
     parcels.replays[0] = 0

@@ -13,6 +13,7 @@ from fusee.testing import Faults, Replayer, Simulator, across_seeds
 from tests.embed.messages.test_updates import account, add, bonus, end, peek, release, slow_add
 
 
+@pytest.mark.slow
 @across_seeds(25)
 def test_every_update_takes_effect_once(seed: int) -> None:
     sim = Simulator([account], seed=seed, faults=Faults(crash=0.2, flush_fail=0.02, evict=0.3))

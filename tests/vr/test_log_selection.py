@@ -231,6 +231,7 @@ def _readable(reports: dict[int, DoViewChange]) -> set[int]:
     return readable
 
 
+@pytest.mark.slow
 @settings(max_examples=400)
 @given(histories(), st.data())
 def test_no_quorum_of_reports_drops_or_changes_what_was_decided(
@@ -256,6 +257,7 @@ def test_no_quorum_of_reports_drops_or_changes_what_was_decided(
                 assert link.hash == hash_of(link.op)
 
 
+@pytest.mark.slow
 @settings(max_examples=400)
 @given(histories())
 def test_with_all_reports_only_what_nobody_can_read_stays_open(history: History):

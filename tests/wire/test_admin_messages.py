@@ -72,6 +72,7 @@ answers = st.one_of(
 )
 
 
+@pytest.mark.slow
 @given(questions, answers)
 def test_what_is_asked_and_answered_arrives(question, answer):
     assert decode_question(encode(question)) == question

@@ -13,6 +13,7 @@ from tests.support.aio import in_loop
 from tests.worker.deployment import deployed, id_of
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", [(), (KEY,)], ids=["clear", "encrypted"])
 @in_loop
 async def test_a_long_journal_is_forked_from_another_worker_and_outlives_its_source(tmp_path, keys):

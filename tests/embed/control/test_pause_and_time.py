@@ -326,6 +326,7 @@ async def worker(ctx: Context, rounds: int) -> None:
     return ctx.continue_as_new(rounds + 1)
 
 
+@pytest.mark.slow
 @across_seeds(25)
 def test_every_request_takes_effect_once_under_crashes_and_evictions(seed: int) -> None:
     how = ("cancel", "terminate", "time out")[seed % 3]

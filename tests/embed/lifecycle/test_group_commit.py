@@ -54,6 +54,7 @@ async def _load(starts_a_tick: float) -> tuple[float, float]:
     return median(waits) / disk.flush_ticks, acknowledged / flushes
 
 
+@pytest.mark.slow
 def test_a_flush_carries_more_as_load_grows_and_nobody_waits_for_more_than_two():
     rates = (0.2, 1, 5, 20)
     found = [asyncio.run(_load(rate)) for rate in rates]

@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import gc
 
+import pytest
+
 from fusee import Context, Signal, workflow
 from fusee.embed.engine import Engine
 from fusee.engine.lifecycle import is_loading
@@ -102,6 +104,7 @@ async def sleeps_long(ctx: Context) -> None:
     await ctx.sleep("30d")
 
 
+@pytest.mark.slow
 @in_loop
 async def test_however_many_runs_are_due_at_once_few_are_replayed_at_a_time() -> None:
     count = 3 * LOADING_MAX

@@ -91,6 +91,7 @@ async def test_a_long_outage_is_logged_every_hour_and_the_next_one_at_once(caplo
     assert attempts_in(caplog) == [3, 5, 9, 13, 17, 3, 5]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("has_own_names", "lines"), [(False, 9), (True, COUNTED_STEPS_MAX + 8)])
 @in_loop
 async def test_the_lines_grow_with_the_logarithm_of_the_runs(has_own_names, lines, caplog):

@@ -160,6 +160,7 @@ def test_a_timeout_does_not_count_the_wait_for_a_permit():
     Simulator([three]).run(scenario)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(8))
 def test_crashes_and_evictions_neither_exceed_a_limit_nor_leak_a_permit(seed):
     mixes = ["pair", "pair tenant:x", "tenant:x rate", "single pair", "rate:k tenant:y"]

@@ -53,6 +53,7 @@ requests = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(requests, st.sets(st.integers(0, 5 * MIB // BLOCK_SIZE), max_size=3))
 def test_what_is_read_is_what_the_device_says(asked, bad_blocks):
     for_ever = dict.fromkeys(bad_blocks, 10**9)

@@ -94,6 +94,7 @@ def check(log: MemberLog, damage: dict[int, int]) -> None:
             assert batch.op in readable or batch in opened.opened.tail.candidates, damage
 
 
+@pytest.mark.slow
 @given(st.lists(events, min_size=1, max_size=6), st.randoms(use_true_random=True))
 def test_damage_makes_no_other_log_and_costs_no_batch_that_is_whole(history, random):
     log = lived([("write", 0, 2), *history, ("write", 0, 1)])
@@ -111,6 +112,7 @@ def test_a_bracket_on_top_of_a_bracket_is_read_with_any_two_frames_lost(dropped,
         check(log, dict.fromkeys(pair, ENVELOPE))
 
 
+@pytest.mark.slow
 @given(st.lists(events, min_size=1, max_size=6), st.randoms(use_true_random=True))
 def test_what_damage_at_the_end_takes_is_in_doubt_and_stays_so(history, random):
     log = lived([("write", 0, 2), *history])
