@@ -263,7 +263,7 @@ class EngineCalls(StartView, CompletionCalls):
         run = await self.options(request_id=request_id)._start(
             workflow, workflow_id, args, kwargs, is_acknowledged=True, message=message
         )
-        result: A = await run._send_update(typed, payload, request_id, None)
+        result: A = await run._send_update(typed, payload, request_id, None)  # pyright: ignore[reportPrivateUsage]
         return run, result
 
     def get(self, workflow: Workflow[P, R] | str, workflow_id: str) -> Run[R]:

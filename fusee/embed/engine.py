@@ -564,7 +564,7 @@ class Engine(OpenableEngine):
             _NO_TRACE_CONTEXT,
             options.sent_options
             if definition.queue is None
-            else definition.queue._as_default(options.run_options),
+            else definition.queue._as_default(options.run_options),  # pyright: ignore[reportPrivateUsage]
         )
         if message is not None:
             request = with_message(request, message)

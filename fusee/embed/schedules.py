@@ -51,7 +51,7 @@ class Schedules:
         self._options = options
 
     def _client(self) -> ScheduleClient:
-        return ScheduleClient(self._engine._client(), self._engine._new_id)
+        return ScheduleClient(self._engine._client(), self._engine._new_id)  # pyright: ignore[reportPrivateUsage]
 
     def options(
         self,
@@ -164,7 +164,8 @@ class Schedules:
         options = self._options.definition
         if options.queue is not None and workflow.queue is not None:
             options = replace(
-                options, queue=workflow.queue._as_default(RunOptions(queue=options.queue)).queue
+                options,
+                queue=workflow.queue._as_default(RunOptions(queue=options.queue)).queue,  # pyright: ignore[reportPrivateUsage]
             )
         definition = replace(
             options,

@@ -599,4 +599,4 @@ def _copy(stored: StoredRun, table: RunTable) -> RunState | FinishedRun:
     """Return a copy of a stored run that belongs to no table, for reading only."""
     scratch = RunTable(table.shard_count)
     scratch.codec = table.codec
-    return scratch._recall(stored)
+    return scratch._recall(stored)  # pyright: ignore[reportPrivateUsage]

@@ -7,7 +7,7 @@ of the application's loop appends them, and their commit makes room in the buffe
 from __future__ import annotations
 
 import threading
-from asyncio import _get_running_loop
+from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from collections import deque
 from functools import partial
 from typing import TYPE_CHECKING

@@ -14,7 +14,7 @@ Fusee does not import anyio. The patches are applied when the application does.
 from __future__ import annotations
 
 import sys
-from asyncio import _get_running_loop
+from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from functools import wraps
 from importlib.machinery import PathFinder
 from typing import TYPE_CHECKING, Any

@@ -75,7 +75,7 @@ def answer_in(form: Form, rule: Callable[[Boxed, FrameType], T]) -> T:
     answers: list[T] = []
 
     def first_iterated(*box: Any) -> None:
-        answers.append(rule(box, sys._getframe(1)))
+        answers.append(rule(box, sys._getframe(1)))  # pyright: ignore[reportPrivateUsage]
 
     before = sys.get_asyncgen_hooks()
     sys.set_asyncgen_hooks(firstiter=first_iterated, finalizer=None)

@@ -23,7 +23,7 @@ collected only after they have finished, and Python calls no finalizer for those
 from __future__ import annotations
 
 import sys
-from asyncio import _get_running_loop, current_task
+from asyncio import _get_running_loop, current_task  # pyright: ignore[reportPrivateUsage]
 from collections.abc import AsyncIterator, Awaitable, Iterator
 from contextvars import ContextVar, copy_context
 from functools import cache
@@ -193,7 +193,7 @@ class AsyncgenHooks:
     def __init__(self) -> None:
         check_anonymous()
         check_loose()
-        self._previous: sys._asyncgen_hooks | None = None
+        self._previous: sys._asyncgen_hooks | None = None  # pyright: ignore[reportPrivateUsage]
         self._ours = self._first_iterated
 
     def ensure(self) -> None:
@@ -220,7 +220,7 @@ class AsyncgenHooks:
         loop: Any = _get_running_loop()
         gens = getattr(loop, "run_asyncgens", None)
         if gens is not None:
-            is_unnamed = (is_loose if gens.is_legacy else is_anonymous)(box, sys._getframe(1))
+            is_unnamed = (is_loose if gens.is_legacy else is_anonymous)(box, sys._getframe(1))  # pyright: ignore[reportPrivateUsage]
             task = current_task()
             # The run tracks only its own tasks, so it cannot close what other tasks abandon.
             gens.add(box[0], task if is_unnamed and type(task) is WorkflowTask else None)

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import asyncio.tasks
-from asyncio import _get_running_loop
+from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from functools import wraps
 from types import FunctionType
 from typing import TYPE_CHECKING, Any

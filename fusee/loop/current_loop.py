@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio.tasks
 import sys
-from asyncio import AbstractEventLoop, _get_running_loop, _set_running_loop
+from asyncio import AbstractEventLoop, _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from typing import Any
 
 TASK_IS_PER_THREAD = sys.version_info >= (3, 14)

@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 import asyncio.events
 import sys
-from _asyncio import _get_running_loop, _set_running_loop
+from _asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from types import FunctionType
 from typing import Any
 

@@ -33,7 +33,7 @@ _DURABLE_AGENTS = {
 
 def _callers() -> Iterator[FrameType]:
     """Yield the frames of the running task, innermost first, without those of Fusee."""
-    frame: FrameType | None = sys._getframe(1)
+    frame: FrameType | None = sys._getframe(1)  # pyright: ignore[reportPrivateUsage]
     while frame is not None:
         if not frame.f_code.co_filename.startswith(_FUSEE):
             yield frame

@@ -19,7 +19,7 @@ import asyncio.taskgroups
 import asyncio.tasks
 import builtins
 import functools
-from asyncio import _get_running_loop
+from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from typing import TYPE_CHECKING, Any
 
 from fusee.loop.ordered_set import OrderedSet

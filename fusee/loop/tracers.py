@@ -51,7 +51,7 @@ def is_traced() -> bool:
         return True
     # `continue` without breakpoints ends the tracing, but pdb keeps the variables of its last stop.
     # It leaves its trace function on the outermost frame, unless it is that frame's caller.
-    frame: FrameType | None = sys._getframe() if "bdb" in sys.modules else None
+    frame: FrameType | None = sys._getframe() if "bdb" in sys.modules else None  # pyright: ignore[reportPrivateUsage]
     while frame is not None:
         if frame.f_trace is not None or frame.f_globals.get("__name__") == "bdb":
             return True

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import math
 from _thread import get_ident
-from asyncio import _get_running_loop, _set_running_loop
+from asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from collections import Counter, deque
 from contextvars import copy_context
 from functools import cached_property

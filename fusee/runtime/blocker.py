@@ -42,7 +42,7 @@ def find_blocker(
     watch: TurnMonitor, runner: StepRunner, loop: asyncio.AbstractEventLoop, thread_id: int
 ) -> Blocker:
     """Return what the thread of an engine's loop is executing."""
-    frame = sys._current_frames().get(thread_id)
+    frame = sys._current_frames().get(thread_id)  # pyright: ignore[reportPrivateUsage]
     where, stack = callback_site(frame)
     if not where:
         where, stack = innermost_site(frame), turn_stack(frame)

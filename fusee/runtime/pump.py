@@ -11,7 +11,7 @@ only when there is something to do: `wake` schedules it once.
 from __future__ import annotations
 
 import asyncio
-from asyncio import _set_running_loop
+from asyncio import _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from typing import TYPE_CHECKING, TypeVarTuple
 
 from fusee.engine.ops.step import start_attempt

@@ -102,7 +102,7 @@ class Watchdog:
         if seen[1] < self._blocked_after_ns or watch.number == self._warned:
             return
         run, took_ns = seen
-        frame = sys._current_frames().get(self._owner)
+        frame = sys._current_frames().get(self._owner)  # pyright: ignore[reportPrivateUsage]
         stack, where = turn_stack(frame), innermost_site(frame)
         del frame  # The frame would keep the code's objects alive until the next sample.
         if not watch.is_same_turn():
@@ -119,7 +119,7 @@ class Watchdog:
         self._silent_samples = self._silent_samples + 1 if silent_ms else 0
         if self._silent_samples < SAMPLES or silent_ms * 1e6 < self._blocked_after_ns:
             return
-        where, stack = callback_site(sys._current_frames().get(self._owner))
+        where, stack = callback_site(sys._current_frames().get(self._owner))  # pyright: ignore[reportPrivateUsage]
         if (
             not where
             or where in self._reported_sites
@@ -147,7 +147,7 @@ def is_debugged(thread_id: int) -> bool:
             return True
     if "bdb" not in sys.modules:
         return False
-    frame = sys._current_frames().get(thread_id)
+    frame = sys._current_frames().get(thread_id)  # pyright: ignore[reportPrivateUsage]
     while frame is not None and (caller := frame.f_back) is not None:
         # `bdb` calls `user_line` and its like to stop. A post-mortem session begins in `pdb`.
         stop = _STOPS.get(caller.f_globals.get("__name__", ""))

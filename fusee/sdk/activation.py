@@ -8,7 +8,7 @@ then waits in `pending` for the engine to start it. This module starts nothing b
 from __future__ import annotations
 
 from _thread import get_ident
-from asyncio import _get_running_loop, _set_running_loop
+from asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from contextvars import Context as VarContext
 from functools import cached_property
 from itertools import chain

@@ -55,12 +55,12 @@ def definition_site(fn: Any) -> str:
 
 def call_site() -> str:
     """Return the innermost place in user code on the current stack, or "" if there is none."""
-    return innermost_site(sys._getframe(1))
+    return innermost_site(sys._getframe(1))  # pyright: ignore[reportPrivateUsage]
 
 
 def call_place() -> tuple[CodeType, int] | None:
     """Like `call_site`, but cheaper, because it leaves the formatting to `place_text`."""
-    frame: FrameType | None = sys._getframe(1)
+    frame: FrameType | None = sys._getframe(1)  # pyright: ignore[reportPrivateUsage]
     while frame is not None:
         if is_users_code(frame.f_code):
             return frame.f_code, frame.f_lineno
@@ -71,7 +71,7 @@ def call_place() -> tuple[CodeType, int] | None:
 def call_places() -> tuple[tuple[CodeType, int], ...]:
     """Like `call_place`, followed by the places in user code that have called that one."""
     places: list[tuple[CodeType, int]] = []
-    frame: FrameType | None = sys._getframe(1)
+    frame: FrameType | None = sys._getframe(1)  # pyright: ignore[reportPrivateUsage]
     while frame is not None:
         if is_users_code(frame.f_code):
             places.append((frame.f_code, frame.f_lineno))

@@ -7,7 +7,7 @@ wait could therefore cause a deadlock that real threads do not have, so each wai
 
 from __future__ import annotations
 
-from asyncio import _get_running_loop
+from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from contextvars import Context
 from typing import TYPE_CHECKING, TypeVar
 

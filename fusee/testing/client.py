@@ -10,7 +10,7 @@ the step makes a new call when it runs again.
 
 from __future__ import annotations
 
-from asyncio import _get_running_loop
+from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 from msgspec.structs import replace
@@ -115,7 +115,7 @@ class SimEngine(EngineCalls):
                 given = registry.call(workflow, options.version, given)
             engine = engine._with_options(replace(options, request_id=request_id))
             if message is not None:
-                return engine._start(
+                return engine._start(  # pyright: ignore[reportPrivateUsage]
                     workflow, workflow_id, given[0], given[1], is_acknowledged=True, message=message
                 )
             return engine.start(workflow, workflow_id, *given[0], **given[1])

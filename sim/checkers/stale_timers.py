@@ -27,7 +27,7 @@ def leftover_timers(core: Core) -> Iterator[str]:
     for key in sorted(core.timers.live):
         if key.position == QUEUES_POSITION:
             admitter = admitter_of(core)
-            if admitter is None or key != admitter._timer:
+            if admitter is None or key != admitter._timer:  # pyright: ignore[reportPrivateUsage]
                 yield "a timer of the queues is not the one that their admitter has set"
             continue
         if key.position in (PREFETCH_POSITION, TRIAL_POSITION):

@@ -329,7 +329,7 @@ def record_child(
         run = (
             options.run
             if code is None or code.queue is None
-            else code.queue._as_default(options.run)
+            else code.queue._as_default(options.run)  # pyright: ignore[reportPrivateUsage]
         )
         times = run.record(plain.at_us)
         retention_s = RETENTION_S if code is None else code.retention_s

@@ -126,7 +126,7 @@ class Conditions:
 
 def _place_of(predicate: Callable[[], object]) -> tuple[CodeType, int] | None:
     """Return the line that awaits `ctx.condition`, or for a task of its own, the predicate's."""
-    awaiter = sys._getframe(3)
+    awaiter = sys._getframe(3)  # pyright: ignore[reportPrivateUsage]
     if is_users_code(awaiter.f_code):
         return awaiter.f_code, awaiter.f_lineno
     code = getattr(predicate, "__code__", None)

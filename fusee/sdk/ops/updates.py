@@ -159,10 +159,10 @@ class Updates:
     def _validate(self, name: str, payload: bytes) -> Exception | None:
         handler, queries = self.handlers[name], self._activation.queries
         try:
-            value = handler._update.codecs[0].decode(payload)
+            value = handler._update.codecs[0].decode(payload)  # pyright: ignore[reportPrivateUsage]
         except DecodeError as error:
             return error
-        check = handler._validator
+        check = handler._validator  # pyright: ignore[reportPrivateUsage]
         if check is None:
             return None
         try:
@@ -217,14 +217,14 @@ class Updates:
 
     async def _call(self, handler: UpdateHandler[Any, Any], value: Any) -> bytes:
         """Call a handler, and encode its result before other code can change it."""
-        result = handler._function(*_arguments(handler._function, value))
+        result = handler._function(*_arguments(handler._function, value))  # pyright: ignore[reportPrivateUsage]
         if inspect.isawaitable(result):
             result = await result
         self._activation.withdraw_continuation(result)
-        return handler._update.codecs[1].encode(result)
+        return handler._update.codecs[1].encode(result)  # pyright: ignore[reportPrivateUsage]
 
     def _decode_accepted(self, handler: UpdateHandler[Any, Any], payload: bytes) -> Any:
-        codec = handler._update.codecs[0]
+        codec = handler._update.codecs[0]  # pyright: ignore[reportPrivateUsage]
         token = replayed_module.set(self._module)
         try:
             return codec.decode(payload)

@@ -154,7 +154,7 @@ def rules_of(calendars: Calendar | Iterable[Calendar]) -> tuple[Rule, ...]:
     for each in given:
         if not isinstance(each, Calendar):
             raise TypeError(f"{each!r} is no calendar; pass Cron(...), Every(...) or At(...)")
-    return tuple(each._rule for each in given if isinstance(each, Calendar))
+    return tuple(each._rule for each in given if isinstance(each, Calendar))  # pyright: ignore[reportPrivateUsage]
 
 
 def check_rule(rule: Rule) -> Rule:

@@ -123,7 +123,7 @@ class _Scheduler:
     def __init__(self, ctx: Context, state: State) -> None:
         self.state = state
         self._ctx = ctx
-        self._activation = activation = ctx._activation
+        self._activation = activation = ctx._activation  # pyright: ignore[reportPrivateUsage]
         self._name = ctx.info.id.removeprefix(SCHEDULE_ID_PREFIX)
         self._next_timer = _Timer(activation, "next time")
         self._retry_timer = _Timer(activation, "retry")

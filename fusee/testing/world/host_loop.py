@@ -10,7 +10,7 @@ little virtual time, so that time advances even if code polls in a busy loop.
 from __future__ import annotations
 
 import asyncio
-from asyncio import _get_running_loop, _set_running_loop
+from asyncio import _get_running_loop, _set_running_loop  # pyright: ignore[reportPrivateUsage]
 from collections import deque
 from contextlib import suppress
 from types import FunctionType
