@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
-	tools ansible-tools
+	tools ansible-tools unit-pure unit-io test-real test-compat test-sim test-sim-slow test-bugs sim-all sim-long
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -41,14 +41,22 @@ PYTEST := $(BIN)/python -m pytest $(PYTEST_OPTIONS)
 OPTIMIZED := $(wildcard .venv/optimized/bin/python)
 FAST_PYTHON := $(or $(OPTIMIZED),$(BIN)/python)
 FAST_PYTEST := $(FAST_PYTHON) -m pytest $(PYTEST_OPTIONS)
-FAST_TESTS := $(addprefix tests/,across_workers admin api base cli client embed encryption engine \
-	executor journal lint log loop offline record runtime sdk search sim store testing vr wire worker \
-	test_docs.py test_tidy.py)
+
+# These tests compute and never wait for a real clock, so they may share the cores with other work.
+PURE_TESTS := $(addprefix tests/,base journal lint log record search testing vr wire test_docs.py test_tidy.py)
+# The simulator's tests and the compatibility tests have targets of their own.
+SEPARATE_TESTS := tests/sim tests/compat
+FAST_TESTS := $(addprefix tests/,across_workers admin agents api cli client embed encryption engine \
+	executor loop offline runtime sdk store worker)
+
+# $(call run_pure,MARKS) and $(call run_io,MARKS) together cover every folder but SEPARATE_TESTS.
+run_pure = $(FAST_PYTEST) -m '$(1)' $(PURE_TESTS)
+IGNORE_OTHERS := $(addprefix --ignore ,$(PURE_TESTS) $(SEPARATE_TESTS))
 ifdef OPTIMIZED
-run_marked = $(FAST_PYTEST) -m '$(1)' $(FAST_TESTS); code=$$?; \
-	$(PYTEST) -m '$(1)' $(FAST_TESTS:%=--ignore %) && exit $$code
+run_io = $(FAST_PYTEST) -m '$(1)' $(FAST_TESTS); code=$$?; \
+	$(PYTEST) -m '$(1)' $(IGNORE_OTHERS) $(FAST_TESTS:%=--ignore %) && exit $$code
 else
-run_marked = $(PYTEST) -m '$(1)'
+run_io = $(PYTEST) -m '$(1)' $(IGNORE_OTHERS)
 endif
 
 help: ## list the targets
@@ -75,9 +83,11 @@ soak: $(PROJECT) ## check for 25 minutes that a group's memory and disk level of
 demo-ansible: $(ANSIBLE) ## deploy, upgrade and repair a group on three throw-away systemd hosts; needs root
 	@.venv-ansible/bin/python -m cluster.lab $(ARGS)
 
-test: lint types unit ## run lint, type checks, and every test that is not marked slow
+test: lint ## run lint, type checks, and the quick tests
+	@$(MAKE) --no-print-directory -j 2 types unit-pure
+	@$(MAKE) --no-print-directory unit-io
 
-test-all: test test-slow test-evict test-server test-levels test-pythons test-floors test-loops test-traced test-s3 test-postgresql ## also run the slow tests, and test other Pythons, the oldest dependencies and uvloop
+test-all: test test-real test-slow test-compat test-sim test-sim-slow test-bugs test-evict test-server test-levels test-pythons test-floors test-loops test-traced test-s3 test-postgresql ## run every Python test, also on other Pythons, the oldest dependencies and uvloop
 
 lint: $(DEV) ## run ruff, and check the import layers and the purity of the cores
 	@$(BIN)/ruff check .
@@ -85,15 +95,36 @@ lint: $(DEV) ## run ruff, and check the import layers and the purity of the core
 	@PYTHONPATH=. $(BIN)/lint-imports --no-logo --no-cache
 
 types: $(DEV) ## run pyright and mypy in strict mode, on the package and on sample user code
-	@$(BIN)/pyright & $(BIN)/mypy --no-error-summary; mypy=$$?; wait $$! && exit $$mypy
+	@$(BIN)/pyright --warnings & $(BIN)/mypy --no-error-summary; mypy=$$?; wait $$! && exit $$mypy
 
 tools: $(DEV) # Only install the development tools.
 
-unit: $(DEV)
-	@$(call run_marked,not slow)
+unit: unit-pure unit-io
+
+unit-pure: $(DEV)
+	@$(call run_pure,not slow and not real)
+
+unit-io: $(DEV)
+	@$(call run_io,not slow and not real)
+
+test-real: $(DEV) ## run the tests that start processes and are not slow
+	@$(call run_io,real and not slow)
 
 test-slow: $(DEV) ## run the tests that are marked slow
-	@$(call run_marked,slow)
+	@$(call run_io,slow)
+
+test-compat: $(DEV) ## test what each release stored and offered, and the upgrades from it
+	@$(PYTEST) tests/compat
+
+test-sim: $(DEV) ## run the simulator's scenarios, and the quick tests of its levels and checkers
+	@$(FAST_PYTEST) -m 'not slow' tests/sim
+
+test-sim-slow: $(DEV) ## run the remaining tests of the simulator and of the pure cores
+	@$(call run_pure,slow or real)
+	@$(FAST_PYTEST) -m slow tests/sim --ignore tests/sim/test_bugs.py
+
+test-bugs: $(DEV) ## check that each deliberate bug is caught
+	@$(FAST_PYTEST) -m slow tests/sim/test_bugs.py
 
 # A subset of `make evict` that covers most workflow features.
 EVICTED := hooks/test_headers $(addprefix runs/test_,continue_as_new ends search_attributes starts) \
@@ -129,7 +160,7 @@ test-levels: $(DEV) ## run a part of the tests of the public API on runs of earl
 	@$(call at_level,4)
 
 test-pythons: $(DEV) ## run the interpreter-dependent tests on each other supported Python
-	@.ci/other-pythons $(BIN)/python $(VERSIONS)
+	@VERSIONS="$(VERSIONS)" .ci/other-pythons $(BIN)/python $(PYTEST_OPTIONS)
 
 test-floors: $(DEV) ## test with the lowest supported version of each dependency and agent framework, and with SQLite 3.34
 	@.ci/floors $(BIN)/python $(PYTEST_OPTIONS)
@@ -213,6 +244,10 @@ sim-fixed: $(DEV)
 	@$(SWARM) --level streams_cluster --seeds 0:3
 	@$(SWARM) --level streams_server --seeds 0:4
 
+MINUTES ?= 60
+sim-all: $(DEV) ## simulate every level with new seeds, for MINUTES=60 in all
+	@$(SWARM) --level all --seeds fresh --minutes $(MINUTES)
+
 # CI does not run this: about one new seed in a few thousand finds a bug unrelated to the change under test.
 sim-groups: $(DEV) ## simulate groups and servers with new seeds for thirty minutes
 	@$(BIN)/python -m sim.swarm --level protocol --seeds fresh --minutes 5
@@ -261,7 +296,7 @@ ansible-tools: $(ANSIBLE) # Only install Ansible.
 test-typescript: $(DEV) $(SHOP)/dist/main.js ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
 	@cd $(SHOP) && ../../typescript/node_modules/.bin/biome check .
-	@$(BIN)/python -m pytest -q tests/cluster/typescript_demo_checks.py
+	@$(BIN)/python -m pytest -q tests/cluster/typescript_demo_checks.py tests/compat/typescript_checks.py
 
 docs: $(DOCS) ## build the manual as a site in build/site; a broken link or anchor fails
 	@NO_MKDOCS_2_WARNING=1 .venv-docs/bin/python -m mkdocs build
@@ -303,7 +338,7 @@ $(PROJECT): pyproject.toml
 
 $(DEV): $(PROJECT)
 	@echo "environment: development tools"
-	@$(BIN)/python -m pip install -qq --group dev
+	@$(BIN)/python -m pip install -qq --no-compile --group dev
 	@rm -f .venv/.dev-* && touch $@
 
 $(CLUSTER): $(PROJECT)
