@@ -1,0 +1,104 @@
+"""The stages of CI. Each one needs only `SETUP` before it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+
+class Stage(NamedTuple):
+    """One check, which has the machine to itself while it runs."""
+
+    name: str
+    minutes: float
+    """Its usual time in a clean clone on two cores. The summary of a run shows both times."""
+    command: str
+    paths: str = ""
+    """The files and folders whose changes it is most likely to find a fault in."""
+
+    def covers(self, changed: Sequence[str]) -> bool:
+        """Return whether one of the changed paths is, or is below, one of `paths`."""
+        prefixes = tuple(f"{path}/" for path in self.paths.split())
+        return any(f"{path}/".startswith(prefixes) for path in changed)
+
+
+SHARE_MINUTES = 7.0
+"""The time that one run gives to the rotating stages. No such stage may take longer."""
+
+SETUP = Stage("setup", 1.5, ".ci/setup")
+
+ALWAYS = (
+    Stage("test", 6.0, "make test"),
+    Stage("compat", 2.5, "make test-compat"),
+    Stage("fixed-seeds", 3.0, "make sim-fixed"),
+    Stage("typescript", 2.5, "make test-typescript"),
+    Stage("demo", 0.3, "make demo"),
+)
+
+_REPLAY = "fusee/engine fusee/journal fusee/loop fusee/sdk tests/embed"
+_INTERPRETER = "fusee/loop fusee/record tests/loop tests/record .ci/other-pythons"
+_DURABILITY = "fusee/io fusee/log fusee/node fusee/store fusee/vr"
+_SIMULATED = f"sim tests/sim fusee/engine fusee/server fusee/testing fusee/worker {_DURABILITY}"
+
+ROTATING = (
+    Stage(
+        "processes",
+        3.5,
+        "make test-real",
+        "fusee/cli fusee/embed fusee/executor fusee/host fusee/runtime fusee/step_worker fusee/web"
+        " conformance docs examples tests/cli tests/examples tests/host tests/support .ci/ci",
+    ),
+    Stage("scenarios", 2.0, "make test-sim", _SIMULATED),
+    Stage("manual", 1.0, "make docs", "docs mkdocs.yml"),
+    Stage(
+        "slow",
+        6.0,
+        "make test-slow",
+        f"{_DURABILITY} fusee/engine fusee/web bench tests/cluster tests/real tests/support",
+    ),
+    Stage("eviction", 1.0, "make test-evict", _REPLAY),
+    Stage("server", 1.0, "make test-server", "fusee/client fusee/server fusee/worker tests/embed"),
+    Stage("levels", 1.0, "make test-levels", f"{_REPLAY} fusee/base/format_levels.py"),
+    Stage("bugs", 4.0, "make test-bugs", _SIMULATED),
+    Stage(
+        "postgresql",
+        1.5,
+        "make test-postgresql",
+        "fusee/integrations tests/integrations .ci/postgresql",
+    ),
+    Stage("s3", 1.0, "make test-s3", "fusee/archive tests/archive .ci/s3"),
+    Stage(
+        "alerts",
+        1.0,
+        ".ci/alerts",
+        "fusee/admin cluster/grafana cluster/prometheus tests/metrics .ci/alerts",
+    ),
+    Stage(
+        "demos",
+        2.0,
+        "make demo-cluster demo-server demo-agent demo-typescript",
+        "cluster/local examples typescript fusee/host fusee/node fusee/server fusee/worker",
+    ),
+    Stage("simulator", 3.0, "make test-sim-slow", _SIMULATED),
+    Stage("python-3.11", 0.5, "make test-pythons test-traced VERSIONS=3.11", _INTERPRETER),
+    Stage("python-3.12", 3.0, "make test-pythons VERSIONS=3.12", _INTERPRETER),
+    Stage("fresh-seeds", 2.6, "make sim-fresh", _SIMULATED),
+    Stage("python-3.13", 3.0, "make test-pythons VERSIONS=3.13", _INTERPRETER),
+    Stage("ansible", 3.0, "make test-ansible", "ansible"),
+    Stage(
+        "python-3.14",
+        6.0,
+        "make test-pythons test-loops VERSIONS=3.14",
+        f"{_INTERPRETER} fusee/io fusee/runtime",
+    ),
+    Stage("floors", 3.0, "make test-floors", "pyproject.toml .ci/floors .ci/agent-floors"),
+    Stage("python-3.15", 4.0, "make test-pythons VERSIONS=3.15", _INTERPRETER),
+    Stage(
+        "tla",
+        3.0,
+        "if command -v java; then make tla; else echo 'not checked: there is no Java'; fi",
+        "tla fusee/log fusee/vr",
+    ),
+)
