@@ -237,11 +237,13 @@ class RunTable:
         return None if run and self.may_go_on(workflow_id, run.ordinal, run.closed_status) else run
 
     def may_go_on(self, workflow_id: str, ordinal: int, status: int | None) -> bool:
-        """Whether a run has continued as new, or a deleted run may have repaired it (CN-4)."""
-        if not status or status in (Status.COMPLETED, Status.CONTINUED):
+        """Whether a run has continued as new, or a reset ended it and that run is gone (CN-4)."""
+        if status != Status.TERMINATED or ordinal >= self.peek_last_ordinal(workflow_id):
             return status == Status.CONTINUED
-        is_followed = ordinal < self.peek_last_ordinal(workflow_id)
-        return is_followed and self.committed_status(workflow_id, ordinal + 1) is None
+        if self.committed_status(workflow_id, ordinal + 1) is not None:
+            return False
+        run = self.peek(workflow_id, ordinal)
+        return run is not None and run.closed().reason in reset_reasons(ordinal)
 
     def newest_of_chain(self, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
         """Return the newest kept run among a run and those that continue it."""
@@ -593,6 +595,11 @@ class RunTable:
 
 def _ignore_run(run: RunState) -> None:
     """Do nothing: the default for `on_recalled` and `on_released`."""
+
+
+def reset_reasons(ordinal: int) -> tuple[str, str]:
+    """Return the reasons with which a reset and a retry end an open run. Journals store them."""
+    return f"reset as run {ordinal + 1}", f"retried as run {ordinal + 1}"
 
 
 def _copy(stored: StoredRun, table: RunTable) -> RunState | FinishedRun:

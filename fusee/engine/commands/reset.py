@@ -36,6 +36,7 @@ from fusee.engine.outbox.links import links_of
 from fusee.engine.outbox.reopening import notify_parent
 from fusee.engine.reset_types import RepeatedOperation, ResetResult
 from fusee.engine.run_state import RunState, records_of
+from fusee.engine.run_table import reset_reasons
 from fusee.journal.control import read_control
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.prefix import Prefix, cut_at, cut_of_retry, next_position
@@ -398,8 +399,8 @@ def _start_successor(
         except UnreadableTurn as error:
             unreadable = unreadable_error(source, error.unreadable)
             raise CommandRefusal(unreadable, ticket_of(core, source)) from None
-        verb = "retried" if position is None else "reset"
-        parts.append(begin_termination(core, open_source, f"{verb} as run {source.ordinal + 1}"))
+        reset, retried = reset_reasons(source.ordinal)
+        parts.append(begin_termination(core, open_source, retried if position is None else reset))
     records = all_records(source)  # With the outcomes that were waiting for a turn.
     cut = cut_of_retry(records) if position is None else cut_at(records, position)
     plan = plan_of(core, source, records, request_id, cut, reapply, is_retry=position is None)

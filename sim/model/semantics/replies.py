@@ -92,11 +92,11 @@ class ReplyChecker:
         )
 
     def _may_have_lost_successor(self, request: Request) -> bool:
-        """A completed run answers for itself again once the run of its reset is deleted."""
+        """A run that had ended before its reset answers for itself once the new run is deleted."""
         runs = self._system.by_id[request.workflow_id]
         named = runs[request.ordinal - 1 : request.ordinal] if request.ordinal else []
-        chain = [run for one in named for run in chain_of(one) if run.next and run.closed]
-        successors = {run.ordinal + 1 for run in chain if run.closed.status == "completed"}
+        chain = [run for one in named for run in chain_of(one) if run.next and run.next.reset]
+        successors = {run.ordinal + 1 for run in chain if run.closed.reason != "reset"}
         return any(
             one.kind == "delete"
             and one.workflow_id == request.workflow_id

@@ -1,4 +1,4 @@
-"""Once the run after a reset or a retry is gone, nobody gets its source's failure (CN-4)."""
+"""Once the run after a reset is gone, no caller gets the termination of its source (CN-4)."""
 
 from __future__ import annotations
 
@@ -17,6 +17,7 @@ from fusee import (
     Signal,
     Stream,
     WorkflowFailed,
+    WorkflowTerminated,
     workflow,
 )
 from fusee.testing import Simulator
@@ -83,13 +84,10 @@ async def items_of(run: Run[str]) -> list[object]:
 
 
 @in_every_mode
-@pytest.mark.parametrize("status", ["terminated", "failed"])
 @in_loop
-async def test_a_handle_says_that_the_successor_is_gone(tmp_path, mode, status):
+async def test_a_handle_says_that_the_successor_is_gone(tmp_path, mode):
     async with engine_in(mode, tmp_path) as (engine, _, payment_id):
         run = await engine.start(payment, payment_id)
-        if status == "failed":
-            await end_with(run, "declined")
         await pay_after_reset(run)
 
         await engine.delete(payment_id)
@@ -98,21 +96,18 @@ async def test_a_handle_says_that_the_successor_is_gone(tmp_path, mode, status):
         for error in await asyncio.gather(*calls, return_exceptions=True):
             assert isinstance(error, RunNotFound)
             assert f"run {payment_id}/2 is gone" in str(error)
-        assert (await run.describe()).status == status
+        assert (await run.describe()).status == "terminated"
 
 
 @in_every_mode
-@pytest.mark.parametrize("status", ["terminated", "failed"])
 @in_loop
-async def test_a_parent_that_waits_again_is_told_that_its_child_is_gone(tmp_path, mode, status):
+async def test_a_parent_that_waits_again_is_told_that_its_child_is_gone(tmp_path, mode):
     async with engine_in(mode, tmp_path) as (engine, order_id, payment_id):
         started = await engine.start(payment, "started")
         parent = await engine.start(order, order_id, payment_id)
         await started.result()
         await parent.terminate()
         child = engine.get(payment, payment_id)
-        if status == "failed":
-            await end_with(child, "declined")
         await pay_after_reset(child)
         await engine.delete(payment_id)
 
@@ -173,3 +168,18 @@ async def test_a_later_start_hides_no_value_and_while_it_is_kept_no_failure():
         assert await runs[1].result() == "paid"
         with pytest.raises(WorkflowFailed):
             await runs[0].result()
+
+
+@in_every_mode
+@pytest.mark.parametrize("end", [WorkflowFailed, WorkflowTerminated])
+@in_loop
+async def test_a_run_keeps_its_own_end_when_an_unrelated_later_run_is_deleted(tmp_path, mode, end):
+    async with engine_in(mode, tmp_path) as (engine, _, payment_id):
+        run = await engine.start(payment, payment_id)
+        await (end_with(run, "declined") if end is WorkflowFailed else run.terminate())
+        await end_with(await engine.options(reuse="allow").start(payment, payment_id), "paid")
+
+        await engine.delete(payment_id)
+
+        with pytest.raises(end):
+            await run.result()
