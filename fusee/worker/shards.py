@@ -22,6 +22,7 @@ from fusee.engine.inbox import record_inbox
 from fusee.engine.journal_copy import finish_copy
 from fusee.engine.lifecycle import detach, unwind_some
 from fusee.engine.outcome_transfer import accept, transferable, withdraw_uncommitted
+from fusee.engine.program import DetailedReason
 from fusee.engine.residency.crash_loop import CrashLoopGuard
 from fusee.engine.residency.takeover import TakeoverReplay
 from fusee.engine.roles import UNWOUND_MAX
@@ -51,7 +52,7 @@ if TYPE_CHECKING:
 STRAGGLE_S = 0.1
 """How long a release waits for running functions before they become stragglers."""
 _ALL_SHARDS = frozenset(range(SHARD_COUNT))
-_MOVED = Hold("moved", "this worker no longer owns the run's shard", is_expected=True)
+_MOVED = Hold(DetailedReason("moved"), "the run's shard has left this worker", is_expected=True)
 """Keeps a run from being loaded again by work that still refers to it. No caller sees it."""
 
 
