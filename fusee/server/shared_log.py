@@ -19,14 +19,7 @@ from fusee.base.errors import RunStoreDamaged
 from fusee.base.format_levels import FormatLevel, level_needed
 from fusee.base.limits import BATCH_CLOSE_BYTES, ID_BYTES_MAX, KIB
 from fusee.engine.run_state import RunState
-from fusee.engine.run_table import (
-    AUDIT_IDS,
-    LEASES_ID,
-    QUEUES_ID,
-    RATES_ID,
-    REFUSED_CALLS_ID,
-    WAITING_CALLS_ID,
-)
+from fusee.engine.run_table import HIDDEN_IDS
 from fusee.log.batch import BATCH_BYTES_MAX
 from fusee.record.group import (
     CLOSES,
@@ -56,7 +49,6 @@ if TYPE_CHECKING:
 TICKET_BYTES_MAX = BATCH_BYTES_MAX - 4 * KIB
 """The groups of one ticket must fit in one batch, with its header and its table of sections."""
 UNUSED_IDS_MAX = 10_000
-_SERVER_IDS = (LEASES_ID, QUEUES_ID, RATES_ID, WAITING_CALLS_ID, REFUSED_CALLS_ID, *AUDIT_IDS)
 _FINAL_STATUSES = frozenset(Status) - {Status.RUNNING}
 
 Head = tuple[int, int, bool]
@@ -210,7 +202,7 @@ class SharedLog:
             if group.marks == ITEMS and self._core.log.format_level < FormatLevel.STREAMS:
                 raise BadGroup(level_needed("a group of items", FormatLevel.STREAMS))
             if group.marks or head != (shard, group.ordinal, True) or not records:
-                if head[0] != shard or (workflow_id in _SERVER_IDS and not is_own):
+                if head[0] != shard or (workflow_id in HIDDEN_IDS and not is_own):
                     raise BadGroup(f"the ID {workflow_id[:100]!r} is not in shard {shard}")
                 after = _head_after(head, group, records)
                 if after != head:

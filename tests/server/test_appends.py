@@ -6,7 +6,7 @@ import pytest
 
 from fusee.base.checksum import shard_of
 from fusee.base.limits import BATCH_CLOSE_BYTES
-from fusee.engine.run_table import LEASES_ID
+from fusee.engine.run_table import LEASES_ID, LIMITS_ID, NAMESPACE_ID
 from fusee.record.group import (
     CLOSES,
     DELETES,
@@ -58,6 +58,8 @@ BAD_GROUPS = {
     "a count that overflows": group("open", 1, ITEMS, ItemsWritten("s", 1, 1, 1, b"", 2**64 - 1)),
     "a negative number of items": group("open", 1, ITEMS, ItemsWritten("s", 1, 1, -1)),
     "the server's own ID": start(LEASES_ID, 2),
+    "the ID of the limits": start(LIMITS_ID),
+    "the ID of the namespace": start(NAMESPACE_ID),
     "more than a batch holds": start("new", payload=bytes(8 << 20)),
 }
 
