@@ -76,7 +76,7 @@ class WorkerProcess(NetworkedProcess):
     def watch(self, permits: SharedPermitChecker) -> None:
         """Watch the flushes, for the point "append", and the starts of steps."""
         runtime = self.engine.runtime
-        flush, start = self.backend.node.flush, runtime.runner.start
+        flush, start = self.backend.node.flush, runtime.core.steps.start
 
         def watched_flush() -> bool:
             has_sent = flush()
@@ -96,7 +96,7 @@ class WorkerProcess(NetworkedProcess):
 
         runtime.runner.observe_attempts(on_begin)
         self.backend.node.flush = watched_flush  # type: ignore[method-assign]
-        runtime.runner.start = watched_start  # type: ignore[method-assign]
+        runtime.core.steps.start = watched_start  # type: ignore[method-assign]
 
     def suspend_before_step(self, time_us: int) -> None:
         """Suspend the machine when a step has been handed to the executor, or else soon.
