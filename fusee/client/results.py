@@ -52,7 +52,7 @@ async def within(waiting: Coroutine[Any, Any, T], timeout: Duration | None, work
 def outcome_of(key: str, closed: Closed, codec: Codec) -> Any:
     """Return the result of a run that has ended, or raise the error that says how it ended."""
     if closed.status == _COMPLETED:
-        return codec.decode(closed.payload)
+        return codec.decode_stored(closed.payload)
     why = f": {closed.reason}" if closed.reason else ""
     match Status(closed.status):
         case Status.FAILED:

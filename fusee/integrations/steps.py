@@ -193,7 +193,7 @@ class TransactionalCall:
                 " happens after a restore, if a run takes another path or its ID is started again."
                 " The step was not called. Reconcile the earlier call, and then reset the run"
             )
-        return self._attempt.spec.result.decode(data[len(self._digest) :])
+        return self._attempt.spec.result.decode_stored(data[len(self._digest) :])
 
 
 def _current_attempt(name: str) -> Attempt:

@@ -142,7 +142,7 @@ class Query(Generic[I, O]):
 
     def decode(self, payload: bytes, /) -> O:
         """Return the answer of a payload. Raises `DecodeError`."""
-        answer: O = self.codecs[1].decode(payload)
+        answer: O = self.codecs[1].decode_stored(payload)
         return answer
 
     def __repr__(self) -> str:
@@ -176,7 +176,7 @@ class Update(Generic[I, O]):
 
     def decode_result(self, payload: bytes, /) -> O:
         """Return the result of a payload. Raises `DecodeError`."""
-        result: O = self.codecs[1].decode(payload)
+        result: O = self.codecs[1].decode_stored(payload)
         return result
 
     def __repr__(self) -> str:

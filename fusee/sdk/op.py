@@ -201,7 +201,7 @@ class Op(OperationFuture[T]):
             return False, self.codec.decode(arrival.payload)
         except DecodeError:
             if arrival.outcome is not Outcome.SIGNAL:
-                raise
+                return False, self.codec.decode_stored(arrival.payload)
             # Plain JSON from an operator may have met a constraint that depends on the clock.
             return False, self.codec.decode_from(JsonSource.DELIVERED_SIGNAL, arrival.payload)
 

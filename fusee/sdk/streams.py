@@ -91,7 +91,7 @@ class Stream(Generic[T]):
 
     def decode(self, payload: bytes, /) -> T:
         """Return the value of a payload. Raises `DecodeError`."""
-        value: T = self.codec.decode(payload)
+        value: T = self.codec.decode_stored(payload)
         return value
 
     def __repr__(self) -> str:

@@ -378,7 +378,7 @@ class StepWorker:
                 raise LookupError(f"the step worker has no step '{call.step}' in '{call.pool}'")
             arguments = _arguments_of(spec, call)
             spec.signature.check_names(arguments)  # The workflow's code may be newer than this.
-            args, kwargs = spec.signature.decode_step_call(arguments, {})
+            args, kwargs = spec.signature.decode_step_call(arguments, {}, is_input=True)
             function = spec.fn
             if self._interceptors is not None:
                 function = self._interceptors.around_step(function, is_async=spec.is_async)

@@ -168,7 +168,7 @@ class _StepCall:
             return answer
         if self.step.task.call.finish is not None and not isinstance(answer, Answer):
             return None  # Any other result of a start function is ignored.
-        return self._theirs.result.decode(self._ours.result.encode(answer))
+        return self._theirs.result.decode_stored(self._ours.result.encode(answer))
 
     def _raised(self, error: BaseException) -> None:
         """Record an exception as the test's class, and raise it as the process's if they differ."""
@@ -195,7 +195,7 @@ class _StepCall:
         if not self._is_foreign:
             return answer
         try:
-            return self._ours.result.decode(self._theirs.result.encode(answer))
+            return self._ours.result.decode_stored(self._theirs.result.encode(answer))
         except PayloadError:
             return answer  # The engine will report this error.
 

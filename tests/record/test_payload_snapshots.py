@@ -17,13 +17,14 @@ from typing import Annotated, Any, Literal, NamedTuple, NotRequired, Optional, T
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
+import attrs
 import msgspec
 import pydantic
 import pytest
 
 from fusee.base.errors import DecodeError, EncodeError
 from fusee.base.format_levels import call_at_level
-from fusee.record.codec import model_snapshots, snapshots, source
+from fusee.record.codec import model_snapshots, scalars, snapshots, source
 from fusee.record.codec.payload import clear_codec_cache, codec_for
 from fusee.record.codec.signature import step_signature
 
@@ -105,6 +106,8 @@ MODEL_LEAVES = {
     pydantic.StrictInt: [1],
     pydantic.JsonValue: JSON,
 }
+CHOICES = ["a", "1", "2", "", "true", "null", "2026-06-02", "YWI=", 0, 1, 2, -1, 2**63, 10**40]
+LITERALS = [*CHOICES, True, False, None, State.NEW, Size.SMALL, Colour.BLUE]
 CYCLE = []
 CYCLE.append(CYCLE)
 DEEP = []
@@ -130,6 +133,11 @@ CONFIGS = [
 FIELD_OPTIONS = [*[{}] * 30, {"alias": "b"}, {"serialization_alias": "s"}, {"exclude": True}]
 
 
+def refuse_false(instance, field, item):
+    if not item:
+        raise ValueError(f"{field.name} is empty")
+
+
 class Types:
     """Makes random annotations, each with a function that makes its values."""
 
@@ -140,7 +148,7 @@ class Types:
         return lambda: self.random.choice(SPOILED) if self.random.random() < 0.03 else make()
 
     def any(self, depth, in_model):
-        kinds = [self.leaf] * 5
+        kinds = [self.leaf] * 5 + [self.literal, self.enumeration]
         if depth:
             kinds += [self.sequence, self.mapping, self.optional, self.union, self.record]
             kinds += [self.model] * in_model
@@ -152,6 +160,24 @@ class Types:
         annotation = self.random.choice(list(leaves))
         return annotation, lambda: self.random.choice(leaves[annotation])
 
+    def literal(self, depth=0, in_model=False):
+        values = self.random.sample(LITERALS, self.random.randrange(1, 4))
+        return Literal[tuple(values)], lambda: self.random.choice(values)
+
+    def enumeration(self, depth=0, in_model=False):
+        base = self.random.choice([str, int])
+        values = self.random.sample([value for value in CHOICES if type(value) is base], 2)
+
+        class Detached(base, enum.Enum):
+            def __new__(cls, value):
+                member = base.__new__(cls, values.index(value))
+                member._value_ = value
+                return member
+
+        parent = self.random.choice([enum.Enum, Detached, enum.Enum("Mixed", {}, type=base)])
+        cls = parent("Generated", dict(zip("AB", values, strict=True)))
+        return cls, lambda: self.random.choice(list(cls))
+
     def sequence(self, depth, in_model):
         cls = self.random.choice([list, list, tuple, set, "pair"])
         item, make = self.key() if cls is set else self.any(depth, in_model)
@@ -161,7 +187,9 @@ class Types:
         return annotation, lambda: cls(make() for _ in range(self.random.randrange(4)))
 
     def key(self):
-        key = self.random.choice([str, str, str, int, UUID, date, State, Size, Literal["a", "1"]])
+        if self.random.random() < 0.3:
+            return self.random.choice([self.literal, self.enumeration])()
+        key = self.random.choice([*[str] * 8, *(leaf for leaf in LEAVES if leaf is not Any)])
         return key, lambda: self.random.choice(LEAVES[key])
 
     def mapping(self, depth, in_model):
@@ -175,9 +203,11 @@ class Types:
         return Optional[item], lambda: self.random.choice([None, make()])  # noqa: UP045
 
     def union(self, depth, in_model):
-        shape = self.random.choice(["any", "scalars", "classes", "tagged"])
+        shape = self.random.choice(["any", "literals", "scalars", "classes", "tagged"])
         if shape == "any":
             members = [self.any(depth, in_model) for _ in range(2)]
+        elif shape == "literals":
+            members = self.random.sample([self.literal(), self.any(0, in_model)], 2)
         elif shape == "scalars":
             classes = self.random.sample([str, int, bool, float], 2)
             members = [(c, lambda c=c: self.random.choice(LEAVES[c])) for c in classes]
@@ -200,11 +230,13 @@ class Types:
     def record(self, depth, in_model, tag=None):
         fields = self.fields(depth, in_model, tag)
         pairs = [(name, annotation) for name, (annotation, _) in fields.items()]
-        kind = "dataclass" if in_model else self.random.choice(["dataclass", *"dsnt"])
+        kind = "dataclass" if in_model else self.random.choice(["dataclass", *"adsnt"])
         if kind == "t":
             cls = TypedDict("Record", dict(pairs) | {"z": NotRequired[int]})
         elif kind == "n":
             cls = NamedTuple("Record", pairs)
+        elif kind == "a":
+            cls = self.attrs_class(pairs)
         elif kind == "s":
             cls = msgspec.defstruct("Record", pairs, rename=self.random.choice([None, "upper"]))
         else:
@@ -212,12 +244,24 @@ class Types:
 
         def make():
             names = self.random.sample(list(fields), len(fields))
-            value = cls(**{name: fields[name][1]() for name in names})
+            with attrs.validators.disabled():
+                value = cls(**{name: fields[name][1]() for name in names})
+            if kind not in "nt" and self.random.random() < 0.3:
+                assign = setattr if kind == "s" else object.__setattr__
+                assign(value, names[0], fields[names[0]][1]())
             state = value if kind == "t" else getattr(value, "__dict__", {})
             self.spoil_state(state)
             return value
 
         return cls, make
+
+    def attrs_class(self, pairs):
+        options = [{}, {"validator": refuse_false}, {"converter": lambda item: item or None}]
+        fields = {
+            name: attrs.field(type=hint, **self.random.choice(options)) for name, hint in pairs
+        }
+        slots, frozen = (self.random.random() < 0.5 for _ in range(2))
+        return attrs.make_class("Record", fields, slots=slots, frozen=frozen, cache_hash=frozen)
 
     def spoil_state(self, state):
         chance = self.random.random()
@@ -283,6 +327,7 @@ def mutable_parts(value):
     while todo:
         part = todo.pop()
         is_record = dataclasses.is_dataclass(part) or isinstance(part, RECORDS)
+        is_record |= attrs.has(type(part))
         if id(part) not in parts and not isinstance(part, type):
             if is_record or isinstance(part, (list, dict, set)):
                 parts[id(part)] = part
@@ -353,8 +398,9 @@ def keep_the_zone(self, moment):
         (True, model_snapshots, "_steps", lambda part, key: [f"item, _ = {part.pair}"]),
         (False, snapshots, "IS_FLOAT", "type(item) is float"),
         (False, source, "copy_json", lambda value, depth: value),
+        (False, scalars, "is_detached", lambda value: False),
     ],
-    ids=["zone", "nested patch", "NaN", "shared list"],
+    ids=["zone", "nested patch", "NaN", "shared list", "enum member"],
 )
 def test_the_comparison_finds_a_deliberate_bug(monkeypatch, in_model, target, name, bug):
     monkeypatch.setattr(target, name, bug)

@@ -17,6 +17,8 @@ from fusee.record.codec.exact import KEY, split_details, with_details, writes_ex
 from fusee.record.codec.plan import Plan, PlanError, TypeMismatch, describe
 from fusee.record.codec.scalars import (
     NUMBER,
+    Choice,
+    EnumScalar,
     as_array,
     as_builtin,
     as_object,
@@ -209,6 +211,9 @@ class DictPlan(Plan):
         self.key_type = key_type
         """The type that msgspec converts keys to; None if they are strings."""
         self.value = value
+        if isinstance(key, Choice) and "int" in key.kinds:  # msgspec reads the key "2" as a number.
+            texts = (text for text in key.values if type(text) is str)
+            self.native = not any(text.lstrip("-")[:1].isdigit() for text in texts)
 
     def children(self) -> tuple[Plan, ...]:
         return (self.key, self.value)
@@ -246,6 +251,8 @@ class DictPlan(Plan):
                 f"the key {key!r:.80} would lose its time zone or its class; convert the keys to "
                 "UTC or to plain values, or use a list of pairs"
             )
+        if not self.native and self._lift_choice(str(key)) != key:
+            raise PlanError(f"the key {key!r:.80} would come back as an int; use a list of pairs")
         return lowered
 
     def _lower_values(self, value: dict[Any, Any]) -> list[Any]:
@@ -271,6 +278,8 @@ class DictPlan(Plan):
     def _lift_keys(self, members: dict[str, Any]) -> Iterable[Any]:
         if self.key_type is None:
             return members
+        if isinstance(self.key, (Choice, EnumScalar)):
+            return map(self._lift_choice, members)
         wanted = dict[self.key_type, None]  # type: ignore[name-defined]
         keys: Iterable[Any]
         try:
@@ -278,6 +287,12 @@ class DictPlan(Plan):
         except msgspec.ValidationError as exc:
             raise PlanError(f"a key does not fit {self.label}: {exc}") from None
         return keys
+
+    def _lift_choice(self, text: str) -> Any:
+        with suppress(ValueError, PlanError):
+            if str(int(text)) == text:
+                return self.key.lift(int(text))
+        return self.key.lift(text)
 
 
 class UnionPlan(Plan):

@@ -25,7 +25,7 @@ import msgspec
 
 from fusee.record.codec.model_patches import Patch, replacement
 from fusee.record.codec.plan import class_of
-from fusee.record.codec.scalars import write
+from fusee.record.codec.scalars import is_detached, write
 from fusee.record.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, require, unless
 from fusee.record.codec.tags import ANY
 from fusee.record.codec.validators import CONSTRAINTS, FUNCTIONS, MODEL_STATE, is_validator
@@ -188,6 +188,7 @@ class _Builder:
         require({*map(type, values)} in ({str}, {int}, {bool}) and not issubclass(cls, Flag))
         validate = import_module("pydantic_core").SchemaValidator(node).validate_json
         copies = [validate(write(choice)) for choice in choices]
+        require(not any(map(is_detached, choices)))
         require(copies == choices and {*map(type, copies)} == {cls})
         name = self.source.name
         is_listed = "True" if node["type"] == "enum" else f"item in {name({*choices})}"
@@ -256,6 +257,9 @@ class _Builder:
         choices = [item[0] if class_of(item) is tuple else item for item in node["choices"]]
         members = [self.part(choice, config) for choice in choices]
         require(all(m.tags is not None or m.cls in _JSON_CLASSES for m in members))
+        for choice, member in zip(choices, members, strict=True):
+            # `Literal[1]` also reads 1.0 and true, which another member may have written.
+            require(member.cls is str or self._unwrap(choice)["type"] != "literal")
         for one, other in combinations(members, 2):
             # Older versions of pydantic write False as 0.0 in `float | bool`.
             require(one.cls is not other.cls and {one.cls, other.cls} != {float, bool})

@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 _SEEN_MAX = 64
 _UNSET: Any = msgspec.NODEFAULT
 _HOOKS = ("__post_init__", "__attrs_post_init__")
+_HASH_SLOT = "_attrs_cached_hash"
+"""With `cache_hash`, only the constructor fills this slot, and `hash()` raises if it is empty."""
 
 
 class ObjectPlan(Plan):
@@ -52,7 +54,7 @@ class ObjectPlan(Plan):
     def __init__(self, label: str, cls: Any) -> None:
         super().__init__(label, OBJECT)
         self.cls = cls
-        self.hooked = any(hasattr(cls, hook) for hook in _HOOKS)
+        self.hooked = any(hasattr(cls, hook) for hook in (*_HOOKS, _HASH_SLOT))
         self.fields: tuple[ClassField, ...] = ()
         self.plans: tuple[Plan, ...] = ()
         self.names: tuple[str, ...] = ()
@@ -79,6 +81,11 @@ class ObjectPlan(Plan):
 
     def children(self) -> tuple[Plan, ...]:
         return self.plans
+
+    @property
+    def has_validators(self) -> bool:
+        """Whether this is an attrs class with validators. msgspec runs them; `lift` does not."""
+        return any(field.validator for field in getattr(self.cls, "__attrs_attrs__", ()))
 
     @property
     def required(self) -> frozenset[str]:
@@ -225,6 +232,8 @@ class ObjectPlan(Plan):
             else:
                 item = copy.copy(field.default)
             object.__setattr__(instance, field.name, item)
+        if hasattr(self.cls, _HASH_SLOT):
+            object.__setattr__(instance, _HASH_SLOT, None)
         for hook in _HOOKS:
             if hasattr(instance, hook):
                 getattr(instance, hook)()

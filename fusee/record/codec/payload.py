@@ -23,6 +23,7 @@ from fusee.record.codec import schema
 from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
+from fusee.record.codec.objects import ObjectPlan
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.snapshots import Snapshotter
@@ -48,12 +49,16 @@ class Codec:
     `decode(data)` returns the value, and raises `DecodeError`. `roundtrip(value)` returns the
     payload and its decoded value, and raises the errors of `encode`. `snapshot(value)` returns
     the JSON and the copy of a simple value, and None for any other.
+
+    `decode_stored(data)` is `decode` for a payload that Fusee has written from an instance. The
+    validators of attrs do not refuse it, because they check only input.
     """
 
     __slots__ = (
         "_is_legacy",
         "annotation",
         "decode",
+        "decode_stored",
         "encode",
         "label",
         "plan",
@@ -72,6 +77,10 @@ class Codec:
         self.encode = _encoder(plan, self.snapshot, where, limit)
         read, read_tagged = _readers(annotation, plan)
         self.decode = _decoder(read, read_tagged, plan, self.label, where)
+        self.decode_stored = self.decode
+        if _has_only_validators(plan):
+            read, read_tagged = _or_else(read, self._lift), _or_else(read_tagged, self._lift)
+            self.decode_stored = _decoder(read, read_tagged, plan, self.label, where)
         self.roundtrip = _roundtripper(read, read_tagged, plan, self.snapshot, where, limit)
 
     def check_legacy(self) -> None:
@@ -246,6 +255,25 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
         return lift(data)
 
     return read, read_tagged
+
+
+def _has_only_validators(plan: Plan) -> bool:
+    """Return whether msgspec checks more than `lift` does, and only by validators of attrs."""
+    nodes = reachable(plan)
+    has_validators = any(isinstance(node, ObjectPlan) and node.has_validators for node in nodes)
+    return has_validators and not any(node.constrained for node in nodes)
+
+
+def _or_else(read: _Read, lift: _Read) -> _Read:
+    def read_or_lift(data: bytes | memoryview) -> Any:
+        try:
+            return read(data)
+        except Exception:
+            if not writes_exactly():  # An older run may have caught the refusal.
+                raise
+            return lift(data)
+
+    return read_or_lift
 
 
 def _decoder(read: _Read, read_tagged: _Read, plan: Plan, label: str, where: str) -> _Read:

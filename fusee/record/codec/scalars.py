@@ -308,6 +308,14 @@ def read_text_form(base: Any, raw: Any) -> Any:
         raise PlanError(f"{raw[:80]!r} is not a {base.__name__}: {exc}") from None
 
 
+def is_detached(value: Any) -> bool:
+    """Return whether this is an enum member that msgspec would not write as its value.
+
+    msgspec writes the `str` or `int` that a member is, which its own `__new__` may leave empty.
+    """
+    return isinstance(value, Enum) and write(value) != write(value._value_)
+
+
 class Choice(Plan):
     """A `Literal`. `written` holds each choice as JSON, which for an enum member is its value."""
 
@@ -329,7 +337,7 @@ class Choice(Plan):
 
     def lower(self, value: Any) -> Any:
         if self.accepts(value):
-            return value
+            return value._value_ if is_detached(value) else value
         if type(value) in (str, int, bool):
             raise PlanError(f"expected {self.label}, got {value!r:.80}")
         raise self.mismatch(value)
@@ -348,7 +356,8 @@ class EnumScalar(Plan):
 
     def __init__(self, base: type[Enum]) -> None:
         kind = "str" if all(type(m.value) is str for m in base) else "int"
-        super().__init__(base.__qualname__, frozenset((kind,)), frozenset((base,)))
+        plain = NOTHING if any(map(is_detached, base)) else frozenset((base,))
+        super().__init__(base.__qualname__, frozenset((kind,)), plain)
         self.base = base
 
     def accepts(self, value: Any) -> bool:
@@ -357,7 +366,7 @@ class EnumScalar(Plan):
     def lower(self, value: Any) -> Any:
         if not isinstance(value, self.base):
             raise self.mismatch(value)
-        return value
+        return value._value_ if is_detached(value) else value
 
     def lift(self, raw: Any) -> Any:
         if kind_of(raw) not in self.kinds:

@@ -135,7 +135,7 @@ def decoder_of(annotation: Any, plan: Plan) -> msgspec.json.Decoder[Any] | None:
         annotation = plan.cls
     try:
         return msgspec.json.Decoder(Any if plan is ANY else annotation, dec_hook=_read_custom)
-    except TypeError:
+    except (TypeError, NotImplementedError):  # The latter for a choice beyond 64 bits.
         return None
 
 

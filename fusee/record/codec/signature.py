@@ -264,7 +264,7 @@ class CallSignature:
                 raise TypeError(f"there is no parameter {name!r}; {self.where} is {self.text}")
 
     def decode_step_call(
-        self, data: bytes | memoryview, layout: Layout
+        self, data: bytes | memoryview, layout: Layout, *, is_input: bool = False
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Return the arguments of a step's recorded call. Raises `DecodeError`.
 
@@ -292,7 +292,8 @@ class CallSignature:
                 else:
                     has_gap = has_gap or layout.get(param.key, False)
                 continue
-            value = param.codec.decode(bytes(raw))
+            # A step worker's input may come from another language, so its validators apply.
+            value = (param.codec.decode if is_input else param.codec.decode_stored)(bytes(raw))
             if param.kind is Parameter.VAR_POSITIONAL:
                 args.extend(value)
             elif param.kind is Parameter.VAR_KEYWORD:
@@ -441,7 +442,7 @@ class CallSignature:
                 pass_on_exit(raised)
                 return param.codec.decode(write(lowered))
         try:
-            return param.codec.decode(write(lowered))
+            return param.codec.decode_stored(write(lowered))
         except DecodeError as exc:
             raise self._mismatch(str(exc)) from exc
 

@@ -11,10 +11,11 @@ which names the fault if there is one, and then the reader.
 from __future__ import annotations
 
 from collections.abc import Collection
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from inspect import getattr_static, isdatadescriptor, ismemberdescriptor
 from itertools import combinations
 from typing import TYPE_CHECKING, Any
+from uuid import UUID
 
 import msgspec
 
@@ -23,7 +24,15 @@ from fusee.record.codec.exact import KEY, may_have_tag, writes_exactly
 from fusee.record.codec.objects import ObjectPlan, StructPlan, TypedDictPlan
 from fusee.record.codec.plan import class_of, reachable
 from fusee.record.codec.pydantic_models import ModelPlan
-from fusee.record.codec.scalars import Choice, EnumScalar, FloatScalar, Scalar, TextForm, write
+from fusee.record.codec.scalars import (
+    Choice,
+    EnumScalar,
+    FloatScalar,
+    Scalar,
+    TextForm,
+    is_detached,
+    write,
+)
 from fusee.record.codec.source import IS_FLOAT, IS_INT, NotSimple, Source, give_up, require, unless
 from fusee.record.codec.tags import AnyPlan
 
@@ -168,6 +177,7 @@ class _Builder:
         if isinstance(plan, FloatScalar):
             return IS_FLOAT
         if isinstance(plan, Choice):
+            require(not any(map(is_detached, plan.values)))
             classes = self.source.name(set(map(class_of, plan.values)))
             choices = self.source.name({(class_of(choice), choice) for choice in plan.values})
             return f"type(item) in {classes} and (type(item), item) in {choices}"
@@ -190,7 +200,8 @@ class _Builder:
             items = f"[{self.copy(plan.item)} for item in value]"
             return plan.base, [f"return {items}" if plan.base is list else f"return tuple({items})"]
         if isinstance(plan, DictPlan):
-            require(plan.key.plain or isinstance(plan.key, Choice))
+            is_choice = isinstance(plan.key, (Choice, EnumScalar)) and len(plan.key.kinds) == 1
+            require(is_choice or plan.key.plain & {str, int, UUID, date})
             keys = f"[{self.copy(plan.key)} for item in value]"
             values = f"[{self.copy(plan.value)} for item in value.values()]"
             return dict, [f"return dict(zip({keys}, {values}))"]
@@ -218,7 +229,7 @@ class _Builder:
         """Return statements that make the copy as the reader does, without the constructor."""
         cls, name = plan.cls, self.source.name
         require(not (issubclass(cls, Collection) or hasattr(cls, "__attrs_pre_init__")))
-        require(not any(field.startswith("_") for field in plan.names))
+        require(not (plan.has_validators or any(field.startswith("_") for field in plan.names)))
         declared = [getattr_static(plan.cls, field, None) for field in plan.names]
         read, store = "value.{0}", f"{name(object.__setattr__)}(copy, {{0!r}}, {{1}})"
         if isinstance(plan, StructPlan):

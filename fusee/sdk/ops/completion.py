@@ -175,7 +175,7 @@ class _StartResult:
         """See `Codec`."""
         return self.roundtrip(result)[0]
 
-    def decode(self, data: bytes) -> Answer[Any] | None:
+    def decode_stored(self, data: bytes) -> Answer[Any] | None:
         """See `Codec`."""
         payload = answer_in(data)
-        return None if payload is None else Answer(self._codec.decode(payload))
+        return None if payload is None else Answer(self._codec.decode_stored(payload))

@@ -91,7 +91,7 @@ class ScheduledStart:
             raise PayloadTooLarge(text, size, LAST_RESULT_BYTES_MAX)
         if not memo.last_result:
             return None
-        return codec_for(result_type, where=where).decode(memo.last_result)
+        return codec_for(result_type, where=where).decode_stored(memo.last_result)
 
 
 def scheduled_start_of(run: RunState) -> ScheduledStart | None:
