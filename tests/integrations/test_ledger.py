@@ -75,14 +75,15 @@ def test_a_kill_at_any_point_breaks_nothing(ledger, tmp_path):
 @on_sqlite
 @with_one_driver
 @pytest.mark.parametrize(
-    ("bug", "finding"),
+    ("bug", "points", "finding"),
     [
-        ("stored_result_overwritten", "is booked 2 times"),
-        ("row_deleted_before_delivery", "has committed, but has no run"),
+        ("stored_result_overwritten", "committed", "is booked 2 times"),
+        # A kill in a step could lose only the signal, and the sweep would wait for its run.
+        ("row_deleted_before_delivery", "committed DELETE", "has committed, but has no run"),
     ],
 )
-def test_the_kills_show_a_planted_bug(ledger, tmp_path, bug, finding):
-    _, violations = swept(ledger, tmp_path / "data", "-c", WITH_BUG, bug, prefix="committed")
+def test_the_kills_show_a_planted_bug(ledger, tmp_path, bug, points, finding):
+    _, violations = swept(ledger, tmp_path / "data", "-c", WITH_BUG, bug, prefix=points)
 
     assert any(finding in violation for violation in violations)
 
