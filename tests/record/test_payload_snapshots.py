@@ -455,6 +455,14 @@ def test_common_values_have_a_snapshot_that_equals_their_decoding(annotation, va
     assert shown(copied) == shown(codec.decode(data))
 
 
+def test_attrs_fields_in_another_order_take_the_general_path():
+    cls = attrs.make_class("Pair", {name: attrs.field(type=int) for name in "ab"})
+    codec, value = codec_for(cls, where="value"), cls(1, 2)
+    assert codec.snapshot(value) == (b'{"a":1,"b":2}', value)
+    value.a = vars(value).pop("a")
+    assert codec.snapshot(value) is None
+
+
 def test_a_part_that_occurs_twice_without_annotation_stays_one_object():
     part = []
     _, (copied,), _ = step_signature(lambda value: None).snapshot_call(([part, part],), {})
