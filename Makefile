@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
-	tools ansible-tools unit-pure unit-io test-real test-compat test-sim test-sim-slow test-bugs sim-all sim-long
+	tools ansible-tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-long
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -46,18 +46,14 @@ FAST_PYTEST := $(FAST_PYTHON) -m pytest $(PYTEST_OPTIONS)
 PURE_TESTS := $(addprefix tests/,base journal lint log record search testing vr wire test_docs.py test_tidy.py)
 # The simulator's tests and the compatibility tests have targets of their own.
 SEPARATE_TESTS := tests/sim tests/compat
-FAST_TESTS := $(addprefix tests/,across_workers admin agents api cli client embed encryption engine \
+ENGINE_TESTS := $(addprefix tests/,across_workers admin agents api cli client embed encryption engine \
 	executor loop offline runtime sdk store worker)
 
-# $(call run_pure,MARKS) and $(call run_io,MARKS) together cover every folder but SEPARATE_TESTS.
+# Each takes an expression of marks. Together they cover every folder but SEPARATE_TESTS.
 run_pure = $(FAST_PYTEST) -m '$(1)' $(PURE_TESTS)
-IGNORE_OTHERS := $(addprefix --ignore ,$(PURE_TESTS) $(SEPARATE_TESTS))
-ifdef OPTIMIZED
-run_io = $(FAST_PYTEST) -m '$(1)' $(FAST_TESTS); code=$$?; \
-	$(PYTEST) -m '$(1)' $(IGNORE_OTHERS) $(FAST_TESTS:%=--ignore %) && exit $$code
-else
-run_io = $(PYTEST) -m '$(1)' $(IGNORE_OTHERS)
-endif
+run_engine = $(FAST_PYTEST) -m '$(1)' $(ENGINE_TESTS)
+run_system = $(PYTEST) -m '$(1)' $(addprefix --ignore ,$(PURE_TESTS) $(ENGINE_TESTS) $(SEPARATE_TESTS))
+run_io = $(run_engine); code=$$?; $(run_system) && exit $$code
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## /{printf "  make %-14s %s\n", $$1, $$2}' Makefile
@@ -110,8 +106,13 @@ unit-io: $(DEV)
 test-real: $(DEV) ## run the tests that start processes and are not slow
 	@$(call run_io,real and not slow)
 
-test-slow: $(DEV) ## run the tests that are marked slow
-	@$(call run_io,slow)
+test-slow: test-slow-engine test-slow-system ## run the tests that are marked slow
+
+test-slow-engine: $(DEV)
+	@$(call run_engine,slow)
+
+test-slow-system: $(DEV)
+	@$(call run_system,slow)
 
 test-compat: $(DEV) ## test what each release stored and offered, and the upgrades from it
 	@$(PYTEST) tests/compat
