@@ -243,7 +243,7 @@ class _Builder:
             read, store = "state[{0!r}]", "fields[{0!r}] = {1}"
             body = [f"copy = new({name(cls)})", "state, fields = value.__dict__, copy.__dict__"]
             body.append(unless(f"len(state) == {len(plan.names)}"))
-            if hasattr(cls, "__attrs_attrs__"):  # msgspec writes these in the order of `__dict__`.
+            if hasattr(plan.cls, "__attrs_attrs__"):  # msgspec follows the order of `__dict__`.
                 body.append(unless(f"(*state,) == {plan.names!r}"))
         for field, inner in zip(plan.names, plan.plans, strict=True):
             body += [f"item = {read.format(field)}", store.format(field, self.copy(inner))]
