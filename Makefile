@@ -5,7 +5,7 @@
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
 	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
-	tools ansible-tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-long
+	tools ansible-tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -214,7 +214,8 @@ sim: sim-fresh sim-fixed ## simulate new seeds of one node, fixed seeds of group
 	@$(BIN)/python -m sim.scenarios
 	@$(BIN)/python -m sim.bugs --canary payload_hash_not_checked
 
-SEED_SECONDS ?= 60
+# This limit only ends a hang, so a slow machine must not reach it.
+SEED_SECONDS ?= 600
 SWARM := $(FAST_PYTHON) -m sim.swarm --seed-seconds $(SEED_SECONDS)
 
 # CI runs only these two parts of `make sim`, because the tests include the scenarios and the canary.
@@ -223,14 +224,21 @@ sim-fresh: $(DEV)
 	@$(SWARM) --level full --seeds fresh --minutes 1
 	@$(SWARM) --level store --seeds fresh --minutes 0.5
 
+sim-quick: $(DEV) ## simulate four fixed seeds at every level
+	@$(SWARM) --level all --seeds 1000:1004
+
+sim-fixed: sim-fixed-groups sim-fixed-features
+
 # A range that does not start at 0 continues the seeds that the level's tests in tests/sim run.
-sim-fixed: $(DEV)
+sim-fixed-groups: $(DEV)
 	@$(SWARM) --level protocol --seeds 120:800
 	@$(SWARM) --level node --seeds 40:700
 	@$(SWARM) --level group --seeds 60:300
 	@$(SWARM) --level cluster --seeds 8:70
 	@$(SWARM) --level server --seeds 4:20
 	@$(SWARM) --level model_server --seeds 4:16
+
+sim-fixed-features: $(DEV)
 	@$(SWARM) --level schedules --seeds 0:30
 	@$(SWARM) --level schedules_cluster --seeds 0:8
 	@$(SWARM) --level queues --seeds 0:12

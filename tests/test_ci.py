@@ -83,7 +83,7 @@ def test_all_runs_every_stage_once_and_alone(checkout):
     assert started(done) == ALWAYS + ROTATING
     assert "FAILED" not in done.stdout
     assert "at once" not in done.stdout
-    for target in ("test", "docs", "tla", "sim-fixed", "sim-fresh", "test-ansible", "test-s3"):
+    for target in ("test", "docs", "tla", "sim-quick", "sim-fresh", "test-ansible", "test-s3"):
         assert done.stdout.count(f"\n{target}: line 100\n") == 1
 
 
@@ -91,7 +91,7 @@ def test_a_plain_run_has_the_checks_of_every_change_and_the_share_that_it_lists(
     done = checkout.run()
 
     assert started(done) == ALWAYS + checkout.share()
-    for target in ("test", "test-compat", "sim-fixed", "test-typescript", "demo"):
+    for target in ("test", "test-compat", "sim-quick", "test-typescript", "demo"):
         assert f"make {target}" in [STAGES[name].command for name in ALWAYS]
 
 

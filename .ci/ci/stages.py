@@ -32,7 +32,7 @@ SETUP = Stage("setup", 1.5, ".ci/setup")
 ALWAYS = (
     Stage("test", 6.0, "make test"),
     Stage("compat", 2.5, "make test-compat"),
-    Stage("fixed-seeds", 3.0, "make sim-fixed"),
+    Stage("fixed-seeds", 3.0, "make sim-quick"),
     Stage("typescript", 2.5, "make test-typescript"),
     Stage("demo", 0.3, "make demo"),
 )
@@ -45,7 +45,7 @@ _SIMULATED = f"sim tests/sim fusee/engine fusee/server fusee/testing fusee/worke
 ROTATING = (
     Stage(
         "processes",
-        3.5,
+        4.3,
         "make test-real",
         "fusee/cli fusee/embed fusee/executor fusee/host fusee/runtime fusee/step_worker fusee/web"
         " conformance docs examples tests/cli tests/examples tests/host tests/support .ci/ci",
@@ -87,6 +87,7 @@ ROTATING = (
     Stage("python-3.12", 3.0, "make test-pythons VERSIONS=3.12", _INTERPRETER),
     Stage("fresh-seeds", 2.6, "make sim-fresh", _SIMULATED),
     Stage("python-3.13", 3.0, "make test-pythons VERSIONS=3.13", _INTERPRETER),
+    Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
     Stage("ansible", 3.0, "make test-ansible", "ansible"),
     Stage(
         "python-3.14",
@@ -95,6 +96,7 @@ ROTATING = (
         f"{_INTERPRETER} fusee/io fusee/runtime",
     ),
     Stage("floors", 3.0, "make test-floors", "pyproject.toml .ci/floors .ci/agent-floors"),
+    Stage("feature-seeds", 4.7, "make sim-fixed-features", f"{_REPLAY} fusee/integrations sim"),
     Stage("python-3.15", 4.0, "make test-pythons VERSIONS=3.15", _INTERPRETER),
     Stage(
         "tla",
