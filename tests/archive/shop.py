@@ -17,6 +17,7 @@ import time
 from contextlib import suppress
 
 from fusee import Context, Engine, EngineError, Query, Signal, current_step, step, workflow
+from tests.support.children import print_line
 
 calls: list[str] = []
 """The keys of the steps that this process has called."""
@@ -28,7 +29,7 @@ amount_due = Query[None, int]("amount_due")
 async def charge(amount: int) -> int:
     calls.append(current_step().key)
     if __name__ == "__main__":
-        print("called", current_step().key, flush=True)
+        print_line("called", current_step().key)
     return amount
 
 
@@ -73,7 +74,7 @@ async def start_orders(engine: Engine) -> None:
         name = f"{os.getpid()}-{number}"
         with suppress(EngineError):
             await engine.start(order, name, number)
-            print("acked", name, time.time_ns() // 1000, flush=True)
+            print_line("acked", name, time.time_ns() // 1000)
         await asyncio.sleep(0.01)
 
 

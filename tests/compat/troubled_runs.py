@@ -16,6 +16,7 @@ from contextlib import suppress
 
 import fusee
 from fusee import Cluster, Context, Engine, Retry
+from tests.support.children import print_line
 from tests.support.waiting import until
 
 STATES = {
@@ -75,7 +76,7 @@ async def obey(engine: Engine, command: str, run_id: str) -> None:
         )
     else:
         await getattr(engine.get(troubled, run_id), command)()
-    print("done", f"{command}-{run_id}", flush=True)
+    print_line("done", f"{command}-{run_id}")
 
 
 async def serve(directory: str, name: str, group: str) -> None:

@@ -43,3 +43,11 @@ def begin(module: str, *arguments: str, **variables: str) -> subprocess.Popen[st
         stderr=subprocess.PIPE,
         text=True,
     )
+
+
+def print_line(*words: object) -> None:
+    """In a child, print a line with one write, so that neither a thread nor a kill can split it.
+
+    With PYTHONUNBUFFERED, `print` writes each word by itself.
+    """
+    print(" ".join(map(str, words)) + "\n", end="", flush=True)

@@ -22,6 +22,7 @@ from pathlib import Path
 
 import fusee
 from fusee import Cluster, Context, Engine
+from tests.support.children import print_line
 
 STEPS = 3
 
@@ -61,17 +62,17 @@ async def load(engine: Engine, prefix: str) -> None:
     for number in count():
         run_id = f"{prefix}-{number}"
         run = await engine.start(order, run_id, run_id)
-        print("acked", run_id, flush=True)
-        print("result", run_id, await run.result(), flush=True)
+        print_line("acked", run_id)
+        print_line("result", run_id, await run.result())
 
 
 async def obey(engine: Engine, command: str, name: str, seconds: str = "0") -> None:
     if command == "load":
         await load(engine, name)
     elif command == "freeze":
-        print("result", name, await engine.run(freeze, name, int(seconds)), flush=True)
+        print_line("result", name, await engine.run(freeze, name, int(seconds)))
     else:
-        print("result", name, await engine.get(order, name).result(), flush=True)
+        print_line("result", name, await engine.get(order, name).result())
 
 
 async def main(directory: str, name: str, group: str) -> None:

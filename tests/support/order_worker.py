@@ -21,6 +21,7 @@ from pathlib import Path
 
 import fusee
 from fusee import At, Context, Engine, Limit, RateLimit, Signal, Update, WorkerConfig
+from tests.support.children import print_line
 from tests.support.order_replica import STEPS, order
 
 RUNS = 6
@@ -85,7 +86,7 @@ async def main(directory: str, url: str, kind: str, more=(), commands=(begin, fi
         while line := await asyncio.to_thread(sys.stdin.readline):
             command, prefix = line.split()
             await by_name[command](engine, prefix)
-            print("done", command, prefix, flush=True)
+            print_line("done", command, prefix)
 
 
 if __name__ == "__main__":
