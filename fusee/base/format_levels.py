@@ -119,6 +119,8 @@ class FormatLevel(IntEnum):
     """A start has headers, which go to the run's steps and children."""
     STREAMS = 5
     """A run can write items to streams, and the primary answers their readers."""
+    MOVED_INPUTS = 6
+    """A run is held when its replay shows that calls of one name have changed places."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value
