@@ -6,8 +6,10 @@ This module is private, and imports no framework.
 
 from __future__ import annotations
 
+import inspect
+import logging
 import re
-from importlib import metadata
+from importlib import import_module, metadata
 
 import fusee
 
@@ -15,36 +17,85 @@ SUPPORTED = {
     "pydantic-ai": ("pydantic-ai-slim", (2, 82), (2, 84)),
     "openai-agents": ("openai-agents", (0, 28), (0, 30)),
 }
-"""By extra: the distribution, and its lowest and newest minor release, as in pyproject.toml."""
+"""By extra: the distribution, its lowest supported minor release, and the newest tested one."""
 
 MODEL_RETRY = fusee.Retry(6, initial="1s", max="1m")
 """The default policy of a model request."""
 
 RETRY_AFTER_SECONDS_MAX = 3600.0
 
+_log = logging.getLogger("fusee")
+
 
 def check_version(extra: str) -> None:
-    """Raise `ImportError` unless a supported release of an extra's framework is installed."""
-    distribution, lowest, newest = SUPPORTED[extra]
+    """Raise `ImportError` unless a supported release of an extra's framework is installed.
+
+    A release that is newer than the tested one gets a warning. That is a log line, because an
+    application that turns Python's warnings into errors must still be able to use the release.
+    """
+    distribution, lowest, tested = SUPPORTED[extra]
     try:
         installed = metadata.version(distribution)
     except metadata.PackageNotFoundError:
         found = "it is not installed"
     else:
-        if lowest <= tuple(map(int, re.findall(r"\d+", installed)[:2])) <= newest:
+        release = tuple(map(int, re.findall(r"\d+", installed)[:2]))
+        if lowest <= release < (tested[0] + 1,):
+            if release > tested:
+                _log.warning(
+                    "%s %s is installed, but Fusee is tested up to %d.%d; check your open runs "
+                    "with `fusee replay` before you deploy it",
+                    distribution,
+                    installed,
+                    *tested,
+                )
             return
         found = f"{installed} is installed"
     raise ImportError(
-        f"Fusee supports {distribution} {lowest[0]}.{lowest[1]} to {newest[0]}.{newest[1]}, but "
-        f"{found}; install Fusee with the extra '{extra}', or run: "
+        f"Fusee supports {distribution} from {lowest[0]}.{lowest[1]} and below {tested[0] + 1}.0, "
+        f"but {found}; install Fusee with the extra '{extra}', or run: "
         f"pip install '{requirement(extra)}'"
     )
 
 
+def check_private_names(extra: str, *names: str) -> None:
+    """Raise `ImportError` unless an extra's framework has the private names that Fusee uses.
+
+    A name is `module`, `module:name` or `module:Class.member`. A member can also be an attribute
+    of instances, if the class annotates it or its `__init__` refers to it.
+    """
+    if missing := [name.replace(":", ".") for name in names if not _exists(name)]:
+        distribution, _, (major, minor) = SUPPORTED[extra]
+        raise ImportError(
+            f"Fusee needs {', '.join(missing)}, which it cannot find with {distribution} "
+            f"{metadata.version(distribution)}. Fusee is tested with {major}.{minor}; upgrade "
+            f"Fusee, or run: pip install '{distribution}=={major}.{minor}.*'"
+        )
+
+
+def _exists(name: str) -> bool:
+    module, _, path = name.partition(":")
+    *parents, member = path.split(".")
+    try:
+        owner: object = import_module(module)
+        for parent in parents:
+            owner = getattr(owner, parent)
+    except (ImportError, AttributeError):
+        return False
+    if not member or hasattr(owner, member):
+        return True
+    return any(_has_instance_attribute(cls, member) for cls in getattr(owner, "__mro__", ()))
+
+
+def _has_instance_attribute(cls: type, name: str) -> bool:
+    code = getattr(inspect.unwrap(vars(cls).get("__init__", object)), "__code__", None)
+    return (code is not None and name in code.co_names) or name in inspect.get_annotations(cls)
+
+
 def requirement(extra: str) -> str:
     """Return the requirement that selects the supported releases of an extra's framework."""
-    distribution, lowest, newest = SUPPORTED[extra]
-    return f"{distribution}>={lowest[0]}.{lowest[1]},<{newest[0]}.{newest[1] + 1}"
+    distribution, lowest, tested = SUPPORTED[extra]
+    return f"{distribution}>={lowest[0]}.{lowest[1]},<{tested[0] + 1}"
 
 
 def is_transient_status(status: int) -> bool:

@@ -2,6 +2,7 @@
 
 import ast
 import asyncio
+import re
 import sys
 import tomllib
 from pathlib import Path
@@ -94,6 +95,15 @@ def test_each_extra_installs_the_supported_versions(extra):
     assert project["optional-dependencies"][extra] == [frameworks.requirement(extra)]
 
 
+@pytest.mark.parametrize("extra", frameworks.SUPPORTED)
+def test_the_tested_version_is_the_one_that_the_tests_install(extra):
+    distribution, _, (major, minor) = frameworks.SUPPORTED[extra]
+
+    pins = re.findall(rf'"{distribution}\S*==(\d+\.\d+)', (ROOT / "pyproject.toml").read_text())
+
+    assert set(pins) == {f"{major}.{minor}"}
+
+
 def install(version, tmp_path, monkeypatch):
     folder = tmp_path / f"openai_agents-{version}.dist-info"
     folder.mkdir()
@@ -101,12 +111,50 @@ def install(version, tmp_path, monkeypatch):
     monkeypatch.syspath_prepend(tmp_path)
 
 
-@pytest.mark.parametrize("version", ["0.3.0", "0.27.9", "0.31.0rc1", "1.29.0"])
+@pytest.mark.parametrize("version", ["0.3.0", "0.27.9", "1.0.0rc1", "1.29.0"])
 def test_another_version_is_refused_with_the_command_that_helps(version, tmp_path, monkeypatch):
     install(version, tmp_path, monkeypatch)
 
-    with pytest.raises(ImportError, match=f"0.28 to 0.30, but {version} is installed.*pip install"):
+    with pytest.raises(ImportError, match=f"0.28 and below 1.0, but {version} is .*pip install"):
         frameworks.check_version("openai-agents")
+
+
+@pytest.mark.parametrize(
+    ("version", "warnings"), [("0.28.0", 0), ("0.30.9", 0), ("0.31.0rc1", 1), ("0.100.0", 1)]
+)
+def test_only_a_version_above_the_tested_one_gets_a_warning(
+    version, warnings, tmp_path, monkeypatch, caplog
+):
+    install(version, tmp_path, monkeypatch)
+
+    frameworks.check_version("openai-agents")
+
+    assert caplog.text.count(f"{version} is installed, but Fusee is tested up to 0.30") == warnings
+
+
+class Base:
+    _annotated: int
+
+    def __init__(self):
+        self._assigned = 1
+
+
+class Derived(Base):
+    def _method(self): ...
+
+
+@pytest.mark.parametrize(
+    "name", ["", ":Base", ":Derived._method", ":Derived._annotated", ":Derived._assigned"]
+)
+def test_only_missing_private_names_are_reported_with_the_tested_version(
+    name, tmp_path, monkeypatch
+):
+    install("0.31.0", tmp_path, monkeypatch)
+    present = __name__ + name
+
+    frameworks.check_private_names("openai-agents", present)
+    with pytest.raises(ImportError, match=r"needs \S+_gone, which .* 0.31.0.*agents==0.30.\*"):
+        frameworks.check_private_names("openai-agents", present, f"{present}_gone")
 
 
 def test_a_missing_framework_is_named(monkeypatch):
