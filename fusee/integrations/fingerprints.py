@@ -1,6 +1,10 @@
 """Notices that an agent's tool has changed a value that the journal does not record.
 
-A replay does not call the tool, so workflow code would see another value after a restart.
+A replay does not call the tool, so workflow code would see another value after a restart. There are
+two checks. `fingerprints` covers plain data and public attributes, whose change is always an error.
+`deep_fingerprints` also covers private state. It cannot tell that from a cache, so such a change
+gets `warn_unrecorded`, unless the application has set `strict_context`.
+
 This module is private, and imports no framework.
 """
 
@@ -10,17 +14,49 @@ This module is private, and imports no framework.
 
 from __future__ import annotations
 
+import array
 import dataclasses
 import functools
 import inspect
+import io
+import logging
+import random
+import sys
+import zlib
 from collections import deque
+from collections.abc import Iterable
 from contextlib import suppress
-from types import FunctionType, ModuleType
+from datetime import date, time, timedelta
+from decimal import Decimal
+from enum import Enum
+from fractions import Fraction
+from itertools import chain, count, islice
+from pathlib import PurePath
+from types import FunctionType, MemberDescriptorType, ModuleType
 from typing import Any
+from uuid import UUID
 
 from pydantic import BaseModel
 
 _DEPTH_MAX = 8
+_VALUES_MAX = 100_000
+"""How many values a deep fingerprint covers, the nearest first."""
+_WARNINGS_MAX = 1024
+_BY_REPR = (float, complex, Decimal, Fraction, date, time, timedelta, UUID, PurePath, Enum, count)
+_OPAQUE_PACKAGES = (sys.stdlib_module_names | {"fusee", "agents", "pydantic_ai", "pydantic"}) - {
+    "__main__",
+    "argparse",
+    "collections",
+    "queue",
+    "types",
+}
+"""The objects of these packages, such as loggers and agents, keep no data of the application."""
+_CLIENT_METHODS = (
+    *("__enter__", "__aenter__", "aclose", "disconnect", "dispose"),
+    *("getconn", "get_paginator"),  # The pools of psycopg2 and the clients of boto have only these.
+)
+
+_log = logging.getLogger("fusee")
 
 
 def captured(function: Any) -> dict[str, Any]:
@@ -52,6 +88,102 @@ def fingerprints(values: dict[str, Any]) -> dict[str, Any]:
 def first_change(before: dict[str, Any], after: dict[str, Any]) -> str | None:
     """Return the first name whose fingerprints differ, if any."""
     return next((name for name in before if before[name] != after.get(name)), None)
+
+
+def deep_fingerprints(values: dict[str, Any]) -> dict[str, Any]:
+    """Like `fingerprints`, but look into everything except clients and pools.
+
+    That includes private attributes, slots, arrays, data frames, and what a callable holds.
+    """
+    return {name: _deep_fingerprint(value) for name, value in values.items()}
+
+
+@functools.lru_cache(maxsize=_WARNINGS_MAX)
+def warn_unrecorded(source: str, changed: str) -> None:
+    """Log once that `source`, such as "tool 'add'", has changed a deep fingerprint."""
+    with suppress(Exception):  # A log handler that raises must not fail a tool after its effect.
+        _log.warning(
+            "%s changed %s, which the journal does not record, so the change is lost after a "
+            "restart. That is harmless for a cache; return other state from the tool. "
+            "strict_context=True turns this warning into an error",
+            source,
+            changed,
+        )
+
+
+def _deep_fingerprint(root: Any) -> list[Any]:
+    marks: list[Any] = []
+    values = [root]  # This keeps them alive, so their IDs stay distinct.
+    seen: dict[int, int] = {}
+    for value in values:
+        if value is None or type(value) in (str, bytes, int, bool):
+            marks.append(value)
+        elif issubclass(type(value), _BY_REPR):
+            marks.append(repr(value))
+        elif _is_client(type(value)):
+            marks.append(None)  # It equals an attribute that has no connection yet.
+        elif id(value) in seen:
+            marks.append((seen[id(value)],))
+        else:
+            seen[id(value)] = len(marks)
+            with suppress(Exception):  # A proxy may refuse, or another thread may change a dict.
+                values.extend(islice(_parts(value), _VALUES_MAX - len(values)))
+            marks.append((type(value), len(values)))
+    return marks
+
+
+def _is_client(cls: Any) -> bool:
+    """Return whether a class manages connections, whose state belongs to the outside world."""
+    if issubclass(cls, io.StringIO | io.BytesIO):
+        return False
+    return any(not vars(base).keys().isdisjoint(_CLIENT_METHODS) for base in cls.__mro__[:-1])
+
+
+def _parts(value: Any) -> Iterable[Any]:
+    """Return the values of which a value consists."""
+    cls = type(value)
+    if inspect.isbuiltin(value):
+        return [value.__self__]
+    if inspect.isroutine(value) or isinstance(value, functools.partial):
+        return captured(value).values()
+    if isinstance(value, type | ModuleType):
+        return [id(value)]
+    if hasattr(cls, "to_numpy"):  # A data frame, a column or an index. Its attributes are caches.
+        labels = [getattr(value, name, None) for name in ("columns", "index")]
+        if labels[0] is not None and hasattr(cls, "items"):
+            return [*labels, *(column.to_numpy() for _, column in value.items())]
+        return [*labels, value.to_numpy()]
+    if hasattr(cls, "__array_interface__") and hasattr(cls, "dtype"):
+        data = repr(value.tolist()).encode() if value.dtype.hasobject else value.tobytes()
+        return [repr(value.shape), zlib.crc32(data)]
+    is_opaque = cls.__module__.partition(".")[0] in _OPAQUE_PACKAGES
+    return chain(() if is_opaque else _attributes(value), _contents(value))
+
+
+def _contents(value: Any) -> Iterable[Any]:
+    """Return what a built-in class keeps outside its attributes."""
+    if isinstance(value, dict):
+        return chain([len(value)], chain.from_iterable(value.items()))
+    if isinstance(value, list | tuple | set | frozenset | deque):
+        return chain([len(value)], value)
+    if isinstance(value, bytearray | array.array):
+        return [zlib.crc32(value)]
+    if isinstance(value, io.StringIO | io.BytesIO):
+        return [value.getvalue()]
+    if isinstance(value, random.Random):
+        return [hash(value.getstate())]
+    return [repr(value)] if isinstance(value, str | bytes | int) else []
+
+
+def _attributes(value: Any) -> Iterable[Any]:
+    cls = type(value)
+    for name, item in tuple(getattr(value, "__dict__", {}).items()):
+        if not isinstance(getattr(cls, name, None), functools.cached_property):
+            yield from (name, item)
+    for base in cls.__mro__:
+        for name, slot in vars(base).items() if "__slots__" in vars(base) else ():
+            if isinstance(slot, MemberDescriptorType):
+                yield getattr(value, name, None)
 
 
 def _fingerprint(value: Any, depth: int, *, in_object: bool = False) -> Any:
