@@ -25,6 +25,7 @@ collect_ignore_glob = [
     for module, pattern in (("pydantic_ai", "*pydantic_ai*"), ("agents", "*openai_agents*"))
     if find_spec(module) is None
 ]
+collect_ignore = ["journals"] if collect_ignore_glob else []
 
 
 @pytest.fixture
