@@ -10,7 +10,7 @@ from pydantic_ai import DeferredToolRequests, DeferredToolResults
 from pydantic_ai.durable_exec import ExternalEventError, ExternalEventWaiter
 
 import fusee
-from fusee.integrations.pydantic_ai.state import Classes, check_unchanged, describe
+from fusee.integrations.pydantic_ai.deps import Classes, check_unchanged, describe
 from fusee.integrations.pydantic_ai.steps import workflow_context
 from fusee.integrations.pydantic_ai.values import CODEC
 

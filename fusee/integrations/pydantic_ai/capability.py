@@ -17,9 +17,9 @@ from pydantic_ai.models import infer_model
 import fusee
 from fusee.integrations.frameworks import MODEL_RETRY
 from fusee.integrations.pydantic_ai.approvals import Waiter
+from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED
 from fusee.integrations.pydantic_ai.history import History
 from fusee.integrations.pydantic_ai.inputs import FIELD_TYPES
-from fusee.integrations.pydantic_ai.state import ALWAYS_SHARED
 from fusee.integrations.pydantic_ai.steps import HISTORIES, SPEC, Backend, workflow_context
 from fusee.integrations.pydantic_ai.values import CODEC, register_types
 

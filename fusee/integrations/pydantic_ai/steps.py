@@ -24,9 +24,10 @@ import fusee
 from fusee.integrations.fingerprints import captured, fingerprints, first_change
 from fusee.integrations.frameworks import own_error
 from fusee.integrations.pydantic_ai import model_errors
+from fusee.integrations.pydantic_ai.deps import Classes, Unrecordable, describe
 from fusee.integrations.pydantic_ai.history import History, Watched
 from fusee.integrations.pydantic_ai.inputs import Input
-from fusee.integrations.pydantic_ai.state import Classes, ContextCopy, Unrecordable, describe
+from fusee.integrations.pydantic_ai.state import ContextCopy
 from fusee.integrations.pydantic_ai.values import CODEC
 
 if TYPE_CHECKING:
@@ -227,7 +228,7 @@ class _Call:
 
     async def run(self) -> Any:
         backend, live = self._backend, self._context
-        context = {"deps": describe(live.deps, "deps", backend.shared, {})}
+        context = {"deps": describe(live.deps, "deps", backend.shared, {}, for_journal=True)}
         if live.tool_call_id is not None:
             context["tool_call_id"] = live.tool_call_id
         token = _CALL.set(self)
