@@ -7,7 +7,15 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from fusee.lint.finding import Finding, Rule
-from fusee.lint.rules import awaits, calls, loop_variables, patches, replay_branches, set_order
+from fusee.lint.rules import (
+    awaits,
+    calls,
+    loop_variables,
+    patches,
+    replay_branches,
+    set_order,
+    shared_objects,
+)
 from fusee.lint.sources import Module, Project, python_files
 from fusee.lint.workflow_code import workflow_functions
 
@@ -22,6 +30,7 @@ _CHECKS = (
     loop_variables.check,
     patches.check,
     replay_branches.check,
+    shared_objects.check,
 )
 
 

@@ -26,6 +26,7 @@ class Rule(StrEnum):
     LOOP_VARIABLE = "loop-variable"
     REPEATED_PATCH = "repeated-patch"
     REPLAY_BRANCH = "replay-branch"
+    SHARED_OBJECT = "shared-object"
     UNREADABLE = "unreadable"
 
 

@@ -20,12 +20,22 @@ from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from time import monotonic as clock
-import fusee, httpx, requests
+import anyio, collections, fusee, httpx, requests
 from fusee import Context, workflow
 from shop.models import Customer
 
 client = httpx.AsyncClient()
 COLOURS = {"red", "green"}
+slots = asyncio.Semaphore(3)
+limiter = anyio.CapacityLimiter(1)
+ready = asyncio.Event()
+jobs: asyncio.Queue[str] = asyncio.Queue()
+locks = collections.defaultdict(asyncio.Lock)
+warm_up: asyncio.Task | None = None
+
+class Account:
+    of_all = asyncio.Lock()
+    of_each: asyncio.Lock = field(default_factory=asyncio.Lock)
 
 @dataclass
 class Order:
@@ -59,6 +69,25 @@ BODIES = {
         ctx.patch_retired(patch_id="fee")  # ! repeated-patch
         await capture()  # ! repeated-patch
         has_tax()  # ! repeated-patch
+    """,
+    "shared objects": """
+        async with slots: pass  # ! shared-object
+        async with limiter: pass  # ! shared-object
+        async with locks[names[0]]: pass  # ! shared-object
+        await slots.acquire()  # ! shared-object
+        await jobs.get()  # ! shared-object
+        await asyncio.wait_for(ready.wait(), 1)  # ! shared-object
+        await warm_up  # ! shared-object
+        await asyncio.wait([warm_up])  # ! shared-object
+        account = Account()
+        own = asyncio.Semaphore(3)
+        async with account.of_all: pass  # ! shared-object
+        async with own, account.of_each: pass
+        async def limited():
+            async with slots: pass
+        await ctx.step(limited)
+        await ctx.step(ready.wait)
+        locks.get("a")
     """,
     "writes to streams": """
         tokens = fusee.Stream[str]("tokens")
