@@ -13,6 +13,7 @@ from fusee.engine.control import keep_deadline
 from fusee.engine.core import WARNING
 from fusee.engine.encryption import hold_text_without_data
 from fusee.engine.inbox import clear_inbox, record_inbox
+from fusee.engine.program import SHARED_OBJECT_HINT
 from fusee.engine.run_state import NO_ENTRIES, Hold
 from fusee.journal.history import DamagedJournal
 from fusee.journal.texts import woken_from_outside
@@ -103,7 +104,8 @@ def hold(core: Core, run: RunState, held: Hold) -> None:
 def hold_woken(core: Core, run: RunState, program: Program) -> None:
     """Hold a run whose code was woken by something outside its journal (J-7)."""
     machine, source = program.machine, program.rest().source
-    hold_for(core, run, woken_from_outside(machine.facts, machine.position, source))
+    error = woken_from_outside(machine.facts, machine.position, source)
+    hold(core, run, Hold("nondeterminism", f"{error}\n  hint: {SHARED_OBJECT_HINT}"))
 
 
 def hold_for(core: Core, run: RunState, error: FuseeError | DamagedJournal) -> None:

@@ -53,6 +53,11 @@ def detailed(kind: HoldKind, detail: object) -> DetailedReason:
     return DetailedReason(f"{kind}:{detail}")
 
 
+SHARED_OBJECT_HINT: Final = (
+    "runs cannot share a semaphore, lock, event, queue, future or task, such as a module's; create"
+    " it in the workflow or use it only in steps, or use a fusee.Limit or a signal"
+)
+
 RELOAD: Final = "reload"
 """As `RunOutcome.hold`: the turn is discarded as for a hold, but the run is replayed at once."""
 
@@ -232,6 +237,10 @@ class Program(Protocol):
 
     def rest(self) -> CodeAction:
         """Return the code's current state: what it waits for, or that it returned or raised."""
+        ...
+
+    def waits_for_shared_object(self) -> bool:
+        """Return whether a task waits for a lock, an event or a future that is not the run's."""
         ...
 
     def condition_sites(self) -> tuple[str, ...]:

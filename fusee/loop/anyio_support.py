@@ -1,12 +1,14 @@
 """Make anyio's cancel scopes safe for replay. Code outside of runs sees no change.
 
-anyio runs on a run's loop as on any other, with three exceptions:
+anyio runs on a run's loop as on any other, with four exceptions:
 
 - A scope keeps its child scopes in a set that iterates by address, so each process would cancel
   their tasks in another order. In a run, the set keeps the order of insertion.
 - A cancelled scope polls with `call_soon` until its tasks have left it. If a task cannot leave
   before a step ends, the turn would never end. In a run, the polling pauses until the next turn.
 - `to_thread.run_sync` starts its own thread, whose answer can never reach the run. It is refused.
+- A lock or a semaphore forgets a waiter only if it was cancelled. After the eviction of a waiter,
+  `release` would raise in whoever has the lock, so it first forgets such waiters too.
 
 Fusee does not import anyio. The patches are applied when the application does.
 """
@@ -17,13 +19,15 @@ import sys
 from asyncio import _get_running_loop  # pyright: ignore[reportPrivateUsage]
 from functools import wraps
 from importlib.machinery import PathFinder
+from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
+from fusee.loop.evict import Evicted
 from fusee.loop.ordered_set import OrderedSet
 from fusee.loop.workflow_loop import WorkflowLoop
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Callable, Sequence
     from importlib.machinery import ModuleSpec
 
 _BACKEND = "anyio._backends._asyncio"
@@ -63,6 +67,9 @@ def _patch(backend: Any) -> None:
     _order_child_scopes(backend.CancelScope)
     _limit_polling(backend.CancelScope)
     _refuse_threads(backend.AsyncIOBackend)
+    if hasattr(backend, "Lock"):  # Early versions build both on events, and forget every waiter.
+        _forget_evicted(backend.Lock, lambda waiter: waiter[1])
+        _forget_evicted(backend.Semaphore, lambda waiter: waiter)
 
 
 def _run_loop() -> WorkflowLoop | None:
@@ -108,3 +115,16 @@ def _refuse_threads(backend_class: Any) -> None:
         return await run_in_thread(cls, *args, **kwargs)
 
     backend_class.run_sync_in_worker_thread = classmethod(run_unless_in_run)
+
+
+def _forget_evicted(lock_class: Any, future_of: Callable[[Any], Any]) -> None:
+    release = lock_class.release
+
+    @wraps(release)
+    def release_to_live_waiter(lock: Any) -> None:
+        for waiter in list(takewhile(lambda one: future_of(one).done(), lock._waiters)):
+            if isinstance(future_of(waiter)._exception, Evicted):
+                lock._waiters.remove(waiter)
+        release(lock)
+
+    lock_class.release = release_to_live_waiter

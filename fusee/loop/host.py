@@ -34,6 +34,10 @@ class LoopHost(Protocol):
         """Remove a timer that has not fired."""
         ...
 
+    def note_wakeup(self) -> None:
+        """Note that a callback was queued between two turns. Any thread may call this."""
+        ...
+
 
 class DetachedHost:
     """The host of an evicted run's loop. Code that refused to unwind may still call it."""
@@ -47,6 +51,9 @@ class DetachedHost:
         raise Evicted
 
     def cancel_timer(self, position: int) -> None:
+        """Do nothing."""
+
+    def note_wakeup(self) -> None:
         """Do nothing."""
 
 

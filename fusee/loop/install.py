@@ -15,6 +15,7 @@ from fusee.loop.backports import replace_function, replace_method
 from fusee.loop.gather import install_gather
 from fusee.loop.locks import acquire_semaphore, wait_for_condition
 from fusee.loop.ordered import install_ordered_set
+from fusee.loop.shared_objects import install_ownership
 from fusee.loop.shield import install_shield
 from fusee.loop.task_group import enter_group, exit_group
 from fusee.loop.wait_for import install_wait_for
@@ -32,6 +33,7 @@ def install_run_semantics() -> None:
     replace_method(asyncio.TaskGroup, "__aexit__", exit_group)
     replace_method(asyncio.Semaphore, "acquire", acquire_semaphore)
     replace_method(asyncio.Condition, "wait", wait_for_condition)
+    install_ownership()
     install_anyio_support()
 
 

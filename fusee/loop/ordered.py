@@ -78,6 +78,9 @@ class _NoTimers:
     def start_timer(self, due_us: int, fire: Callable[[], None], name: str) -> int:
         return 0
 
+    def note_wakeup(self) -> None:
+        pass
+
     def cancel_timer(self, position: int) -> None:
         pass
 

@@ -32,7 +32,7 @@ def _entry(arg: Any) -> Any:
 def _shield(awaitable: Any) -> Any:
     inner: asyncio.Future[Any] = asyncio.ensure_future(awaitable)
     outer = _plain_shield(inner)
-    if outer is not inner:
+    if outer is not inner and outer.get_loop() is asyncio.get_running_loop():
         # This callback wakes nothing, so the order of all others is that of plain asyncio.
         outer.add_done_callback(partial(_note_if_cancelled, inner))
     return outer

@@ -21,6 +21,7 @@ from collections import Counter, deque
 from contextvars import copy_context
 from functools import cached_property
 from typing import TYPE_CHECKING, Any, TypeVar, cast
+from weakref import WeakValueDictionary
 
 from fusee.base.exits import came_by_signal
 from fusee.loop.asyncgens import CLOSING, AsyncGens
@@ -100,6 +101,13 @@ class WorkflowLoop(IllegalCalls):
         """Called when no callback is ready. It returns whether it has made one ready."""
         self._polls: Counter[object] | None = None
         """How often each poller has polled in this turn."""
+        self.is_resting = False
+        """Whether a turn has ended, and nothing has been delivered or queued since."""
+
+    @cached_property
+    def own_objects(self) -> WeakValueDictionary[int, object]:
+        """The locks, events and queues that the run has created, by their `id`."""
+        return WeakValueDictionary()
 
     @cached_property
     def run_asyncgens(self) -> AsyncGens:
@@ -126,7 +134,7 @@ class WorkflowLoop(IllegalCalls):
         Use it for a batch of turns, and restore the host's loop once at the end. Setting the
         running loop costs about 0.2 µs on Python 3.11, where it calls `getpid`.
         """
-        ready = self.ready
+        ready, self.is_resting = self.ready, False
         if self._polls is not None:
             ready.extend(self._paused_polls)
             self._polls, self._paused_polls = None, ()
@@ -157,7 +165,7 @@ class WorkflowLoop(IllegalCalls):
                         raise
                     self._callback_failed(callback, error)
         finally:
-            self.turn_thread_id = 0
+            self.turn_thread_id, self.is_resting = 0, True
             if host_task is not None:
                 swap_current_task(self, host_task)
 
@@ -176,6 +184,10 @@ class WorkflowLoop(IllegalCalls):
         handle.args = args
         handle.context = copy_context() if context is None else context
         self.ready.append(handle)
+        if self.is_resting:
+            self.is_resting = False
+            if not self.evicting:
+                self.host.note_wakeup()
         return handle
 
     def call_soon_threadsafe(  # type: ignore[override]

@@ -171,6 +171,7 @@ class Runtime:
                 environment.python,
                 self.config.public_url,
                 self.remote_versions,
+                loop,
             ).load,
             say=emit,
             random=environment.random,

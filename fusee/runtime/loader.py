@@ -3,6 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
+from contextvars import Context
+from functools import partial
+from threading import get_ident
 from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import PayloadMismatch, UnknownWorkflow
@@ -17,6 +21,8 @@ from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.activation import Activation, LegacyActivation
 
 if TYPE_CHECKING:
+    from asyncio import AbstractEventLoop
+
     from fusee.engine.core import Core
     from fusee.engine.program import PendingItems, Program
     from fusee.engine.run_state import RunState
@@ -26,6 +32,10 @@ if TYPE_CHECKING:
     from fusee.sdk.ops.search import RunAttributes
     from fusee.sdk.registry import Registry
     from fusee.sdk.workflow import Workflow
+
+_THREAD_WAKEUP_S = 0.1
+"""How long a thread that has woken a run gets to leave `Event.set`. That call would fail if the
+hold removed the waiter meanwhile."""
 
 
 def _no_code(registry: Registry, run: RunState, facts: RunFacts) -> Hold:
@@ -49,8 +59,13 @@ class Loader:
         python: str,
         public_url: str | None = None,
         remote_versions: RemoteVersions | None = None,
+        loop: AbstractEventLoop | None = None,
     ) -> None:
-        """`core_of` returns the engine's core, which is created after its loader."""
+        """`core_of` returns the engine's core, which is created after its loader.
+
+        `loop` is the engine's event loop. A replay outside an engine has none.
+        """
+        self._loop, self._thread_id = loop, get_ident()
         self._registry = registry
         self._core_of = core_of
         self.entropy = entropy
@@ -104,6 +119,22 @@ class Loader:
         from fusee.engine.streams.turn_items import TurnItems  # A late import (LI-1).
 
         return TurnItems(self._core_of(), run, recorded)
+
+    def note_wakeup(self, run: RunState) -> None:
+        """Have a run held soon, unless the engine itself has woken it. Any thread may call this."""
+        loop, is_own_thread = self._loop, get_ident() == self._thread_id
+        if loop is None or (is_own_thread and self._core_of().watch.run is run):
+            return
+        with suppress(RuntimeError):  # The loop has closed.
+            if is_own_thread:
+                loop.call_soon(self._queue_if_woken, run, context=Context())
+            else:
+                later = partial(loop.call_later, _THREAD_WAKEUP_S, self._queue_if_woken, run)
+                loop.call_soon_threadsafe(later, context=Context())
+
+    def _queue_if_woken(self, run: RunState) -> None:
+        if run.program is not None and run.program.woken:
+            self._core_of().queue(run)  # The scheduler holds it.
 
     def begin_next(
         self,

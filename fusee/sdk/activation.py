@@ -32,6 +32,7 @@ from fusee.journal.texts import CodeAction, operation_text
 from fusee.loop.evict import Evicted
 from fusee.loop.host import DETACHED_HOST
 from fusee.loop.semantics import semantics_of
+from fusee.loop.shared_objects import task_in_shared_wait
 from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure.encode import encode_failure
@@ -62,6 +63,7 @@ from fusee.sdk.ops.updates import Updates, replay_update
 from fusee.sdk.ops.values import ValueSource
 from fusee.sdk.queries import Queries
 from fusee.sdk.run_log import RunLog
+from fusee.sdk.shared_waits import refused_wait, shared_wait_site
 from fusee.sdk.source import call_site, definition_site, wait_or_raise_site
 from fusee.sdk.step import NO_OPTIONS
 from fusee.sdk.unawaited import track_op
@@ -133,6 +135,10 @@ class RunServices(Protocol):
 
     def begin_items(self, run: RunState, recorded: TurnWritten | None) -> PendingItems:
         """Return the collector of the items that the present turn writes."""
+        ...
+
+    def note_wakeup(self, run: RunState) -> None:
+        """Have a run held soon, unless the engine itself has woken it. Any thread may call this."""
         ...
 
     def begin_next(
@@ -302,6 +308,8 @@ class Activation:
 
     def deliver(self, arrival: OpResult) -> None:
         """Deliver one outcome, and run the code until it waits again."""
+        loop = self.loop
+        loop.is_resting = False
         op = self.pending.pop(arrival.position, None)
         if op is None:
             if arrival.position == CANCEL_POSITION:
@@ -320,7 +328,6 @@ class Activation:
             set_result(op, value)
         elif not self._arrive(op, arrival):
             return
-        loop = self.loop
         loop.turn()
         if self._main.done() or loop.errors or self.continued_at is not None:
             self._after_turn()
@@ -398,6 +405,9 @@ class Activation:
             isinstance(error, Evicted) or self._workflow.hold_reason(error)
         )
         if not resumes:
+            if error is not None and (refused_at := refused_wait(error, self.machine)):
+                self.machine.mismatch = self.machine.mismatch or refused_at
+                return
             if self.cleanup is None and (error is not None or loop.is_run_cancelled):
                 self._watch_shields()
                 self.cleanup = self._keep(Cleanup(loop, self.format_level, self.run_log.warning))
@@ -459,7 +469,15 @@ class Activation:
             signals = () if self.signal_handlers is None else self.signal_handlers.running
             running: Iterator[WorkflowTask[Any]] = chain(updates, signals)
             task = next(running, None)
-        return _describe_state(self.ending, self.pending, task or self._main, self._workflow.fn)
+        state = _describe_state(self.ending, self.pending, task or self._main, self._workflow.fn)
+        if self.ending is None and (site := shared_wait_site(self.loop)) is not None:
+            what = "waiting for an object of another run or event loop"
+            return CodeAction("is", what, site or state.source)
+        return state
+
+    def waits_for_shared_object(self) -> bool:
+        """Return whether a task waits for a lock, an event or a future that is not the run's."""
+        return task_in_shared_wait(self.loop) is not None
 
     def condition_sites(self) -> tuple[str, ...]:
         """Return the first few places at which the code waits in `ctx.condition`."""
@@ -532,6 +550,10 @@ class Activation:
         if op is not None:
             op.cancel_requested = True
             self._note_cancelled(op)
+
+    def note_wakeup(self) -> None:
+        """Tell the engine that something has woken the code between two turns."""
+        self.services.note_wakeup(self.run_state)
 
     # ------------------------------------------------------------ called by the code
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Iterable
 from contextlib import suppress
 from traceback import StackSummary
 from types import CodeType, FrameType
@@ -93,6 +94,13 @@ def innermost_site(frame: FrameType | None) -> str:
             return _text(frame, frame.f_lineno)
         frame = frame.f_back
     return ""
+
+
+def application_site(stack: Iterable[tuple[FrameType, int]]) -> str:
+    """Return the last place in the application's own code, or else the first in a library."""
+    users = [(frame, line) for frame, line in stack if is_users_code(frame.f_code)]
+    own = [place for place in users if not _is_installed(place[0].f_code.co_filename)]
+    return _text(*(own[-1] if own else users[0])) if users else ""
 
 
 def turn_stack(frame: FrameType | None) -> str:

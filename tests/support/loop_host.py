@@ -37,6 +37,9 @@ class ManualHost:
         self.timers[position] = Started(due_us, fire, name)
         return position
 
+    def note_wakeup(self) -> None:
+        pass
+
     def cancel_timer(self, position: int) -> None:
         del self.timers[position]
 

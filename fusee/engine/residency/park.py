@@ -332,4 +332,6 @@ def can_park(run: RunState, now_us: int) -> bool:
         return False
     if any(key.due_us <= now_us for key in run.timers.values()):
         return False  # The timer is overdue, and fires after the earlier ones.
-    return all(HANDLERS[op.kind].may_park(run, op) for op in program.pending.values())
+    if not all(HANDLERS[op.kind].may_park(run, op) for op in program.pending.values()):
+        return False
+    return not program.waits_for_shared_object()  # Nothing would notice the end of that wait.

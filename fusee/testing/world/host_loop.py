@@ -63,6 +63,9 @@ class _Timers:
         self._events[position] = self._scheduler.at(due_us, happen)
         return position
 
+    def note_wakeup(self) -> None:
+        pass
+
     def cancel_timer(self, position: int) -> None:
         event = self._events.pop(position, None)
         if event is not None:

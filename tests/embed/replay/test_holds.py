@@ -62,6 +62,7 @@ class Scene:
     def __init__(self, stack, mode, keys):
         self.mode, self.keys, self.fault = mode, keys, None
         self.engine = self.server = None
+        self.loop = asyncio.get_running_loop()
         self._stack, self._log, self._group = stack, [], Group(has_stores=True)
 
         @workflow(hold_on=(KeyError,))
@@ -210,7 +211,19 @@ async def is_woken_by_a_step(scene, ctx):
     await asyncio.gather(ctx.step(wake), event.wait())
 
 
+async def waits_for_the_application(scene, ctx):
+    event = asyncio.Event()
+    scene.loop.call_soon(event.set)
+    await event.wait()
+
+
+async def awaits_a_future_of_another_loop(scene, ctx):
+    await scene.loop.create_future()
+
+
 FAULTS = {
+    waits_for_the_application: ("nondeterminism", "but the code is waiting"),
+    awaits_a_future_of_another_loop: ("nondeterminism", "belongs to another run or event loop"),
     raises: ("hold_on:KeyError", "but the code raised KeyError('total')"),
     waits_after_continuing: ("continuing", "but the code called wait for signal 'never'"),
     continues_without_code: ("no-code", "but the code returned"),
@@ -222,7 +235,10 @@ FAULTS = {
     is_woken_by_a_step: ("nondeterminism", "but the code called step"),
 }
 """The reason if the code does that in a new turn, and the message if it does in a recorded one."""
-MARKS = {is_woken_by_a_step: pytest.mark.stays("a step can wake only code that is in memory")}
+MARKS = dict.fromkeys(
+    (is_woken_by_a_step, waits_for_the_application),
+    pytest.mark.stays("only code that is in memory can be woken"),
+)
 
 
 def skip_unless_possible(fault, mode):

@@ -1,0 +1,48 @@
+"""Tell the user where a run waits for an object of another run or loop."""
+
+from __future__ import annotations
+
+from traceback import walk_tb
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import NonDeterminism
+from fusee.engine.program import SHARED_OBJECT_HINT
+from fusee.loop.shared_objects import (
+    awaited_frames,
+    task_in_shared_wait,
+    woken_task,
+    wrong_loop_error,
+)
+from fusee.sdk.source import application_site
+
+if TYPE_CHECKING:
+    from fusee.journal.machine import Machine
+    from fusee.loop.workflow_loop import WorkflowLoop
+
+
+def shared_wait_site(loop: WorkflowLoop) -> str | None:
+    """Return where a task waits for a shared object ("" if unknown), or None if none does."""
+    task = (woken_task(loop) if loop.ready else None) or task_in_shared_wait(loop)
+    if task is None:
+        return None
+    return application_site((frame, frame.f_lineno) for _, frame in awaited_frames(task))
+
+
+def refused_wait(error: BaseException, machine: Machine) -> NonDeterminism | None:
+    """Return the error that holds a run, if its code has failed at a wait for a shared object."""
+    if machine.history is not None and machine.history.closed is not None:
+        return None  # A run that has failed in this way still answers queries.
+    refusal = wrong_loop_error(error)
+    if refusal is None:
+        return None
+    facts, source = machine.facts, application_site(walk_tb(refusal.__traceback__))
+    run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
+    # asyncio's own text is left out, because it shows the items of a queue.
+    return NonDeterminism(
+        "the code waits for an object that belongs to another run or event loop\n"
+        f"  run {run}, position {machine.position}{f', at {source}' if source else ''}\n"
+        "  held: each run has its own event loop, and so does each replay\n"
+        f"  hint: {SHARED_OBJECT_HINT}",
+        machine.position,
+        source=source,
+    )
