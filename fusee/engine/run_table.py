@@ -79,6 +79,7 @@ class RunTable:
         "_leaving",
         "_older",
         "_requests",
+        "_superseded",
         "awaited",
         "codec",
         "index",
@@ -134,6 +135,8 @@ class RunTable:
         self._gone_ops: deque[tuple[int, str, int]] = deque()
         """For each entry of `_gone`, the batch that the store must apply before it may be dropped.
         """
+        self._superseded: set[tuple[str, int]] = set()
+        """The runs whose reset or retry is in `_gone`. The store may not have marked them yet."""
 
     def switch_store(self, index: RunIndex) -> None:
         """Forget all runs, because another replica's store has replaced this one's."""
@@ -146,6 +149,7 @@ class RunTable:
         self._holds.clear()
         self._leaving.clear()
         self._gone_ops.clear()
+        self._superseded.clear()
         self._absent = "", 0
         self._is_encrypted = None
 
@@ -237,13 +241,24 @@ class RunTable:
         return None if run and self.may_go_on(workflow_id, run.ordinal, run.closed_status) else run
 
     def may_go_on(self, workflow_id: str, ordinal: int, status: int | None) -> bool:
-        """Whether a run has continued as new, or a reset ended it and that run is gone (CN-4)."""
-        if status != Status.TERMINATED or ordinal >= self.peek_last_ordinal(workflow_id):
-            return status == Status.CONTINUED
-        if self.committed_status(workflow_id, ordinal + 1) is not None:
+        """Whether a run has continued as new, or the run of its reset or retry is gone (CN-4)."""
+        if not status or status == Status.CONTINUED:
+            return bool(status)
+        is_last = ordinal >= self.peek_last_ordinal(workflow_id)
+        if is_last or self.committed_status(workflow_id, ordinal + 1) is not None:
             return False
-        run = self.peek(workflow_id, ordinal)
+        if self.is_superseded(workflow_id, ordinal):
+            return True
+        # A deletion below format level 6 leaves no mark, so only the reason shows the reset.
+        run = self.peek(workflow_id, ordinal) if status == Status.TERMINATED else None
         return run is not None and run.closed().reason in reset_reasons(ordinal)
+
+    def is_superseded(self, workflow_id: str, ordinal: int) -> bool:
+        """Whether the deletion of the next run has recorded that it was a reset or a retry."""
+        if (workflow_id, ordinal) in self._superseded:
+            return True
+        row = self.index.row(workflow_id, ordinal)
+        return row is not None and row.is_superseded
 
     def newest_of_chain(self, workflow_id: str, ordinal: int) -> RunState | FinishedRun | None:
         """Return the newest kept run among a run and those that continue it."""
@@ -498,10 +513,13 @@ class RunTable:
             self.tail.note_end(run.workflow_id)
         return finished
 
-    def delete(self, workflow_id: str, ordinal: int, op: int) -> None:
+    def delete(
+        self, workflow_id: str, ordinal: int, op: int, *, is_successor: bool = False
+    ) -> None:
         """Forget a closed run whose deletion was committed by batch `op` or earlier.
 
         The table ignores the store's copy of the run until the store has applied `op` (RS-15).
+        With `is_successor`, the run was a reset or a retry of the run before it.
         """
         run = self._in_memory(workflow_id, ordinal)
         if run is not None:
@@ -515,6 +533,8 @@ class RunTable:
         self.sending.pop((workflow_id, ordinal), None)
         self._gone.setdefault(workflow_id, set()).add(ordinal)
         self._gone_ops.append((op, workflow_id, ordinal))
+        if is_successor:
+            self._superseded.add((workflow_id, ordinal - 1))
         if self.on_dropped is not None:
             self.on_dropped(workflow_id)
 
@@ -539,6 +559,7 @@ class RunTable:
             _, workflow_id, ordinal = gone_ops.popleft()
             gone = self._gone.get(workflow_id, set())
             gone.discard(ordinal)  # It may have been deleted twice.
+            self._superseded.discard((workflow_id, ordinal - 1))
             if not gone:
                 self._gone.pop(workflow_id, None)
 

@@ -39,6 +39,10 @@ INHERITED = 16
 DELETES = 32
 """Mark: the finished run is deleted. The group has no records and is not a turn (RS-14)."""
 
+DELETES_SUCCESSOR = DELETES | INHERITED
+"""Marks: the deleted run was a reset or a retry of the run before it, whose own end therefore
+stays superseded (CN-4). From format level 6 on."""
+
 OUTBOX = 64
 """Mark: with `CLOSES`, the run's end sends messages to other runs. Alone, those messages are all
 delivered; that group has no records and is not a turn (OB-4). From format level 4 on."""
@@ -107,9 +111,10 @@ def encode_group(workflow_id: str, ordinal: int, marks: int, records: bytes) -> 
     return group_head(workflow_id, ordinal) + _encode(marks) + records
 
 
-def encode_deletion(workflow_id: str, ordinal: int) -> bytes:
+def encode_deletion(workflow_id: str, ordinal: int, *, is_successor: bool = False) -> bytes:
     """Return the group by which a run is deleted."""
-    return encode_group(workflow_id, ordinal, DELETES, _NO_RECORDS)
+    marks = DELETES_SUCCESSOR if is_successor else DELETES
+    return encode_group(workflow_id, ordinal, marks, _NO_RECORDS)
 
 
 def encode_outbox_end(workflow_id: str, ordinal: int) -> bytes:

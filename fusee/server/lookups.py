@@ -9,6 +9,8 @@ from __future__ import annotations
 from heapq import nsmallest
 from typing import TYPE_CHECKING, cast
 
+from msgspec.structs import replace
+
 from fusee.base.checksum import shard_of
 from fusee.base.limits import KIB
 from fusee.engine.run_index import Due
@@ -41,7 +43,12 @@ def look_up(table: RunTable, asked: LookUp) -> IdState:
         run = table.newest_between(workflow_id, 1, min(asked.ordinal_max, last))
     else:
         run = table.latest(workflow_id)
-    return IdState(last, None if run is None else _data_of(table, run))
+    if run is None:
+        return IdState(last, None)
+    data = _data_of(table, run)
+    if run.ordinal < last and table.is_superseded(workflow_id, run.ordinal):
+        data = replace(data, is_superseded=True)
+    return IdState(last, data)
 
 
 def state_for_call(table: RunTable, workflow_id: str) -> IdState | None:

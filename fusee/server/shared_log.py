@@ -24,6 +24,7 @@ from fusee.log.batch import BATCH_BYTES_MAX
 from fusee.record.group import (
     CLOSES,
     DELETES,
+    DELETES_SUCCESSOR,
     ITEMS,
     OUTBOX,
     PARKS,
@@ -56,6 +57,11 @@ Head = tuple[int, int, bool]
 SentGroup = tuple[int, int, bytes]
 """An item of `Append.groups`: the worker's ticket, the shard and the encoded group."""
 _ticket_of, _shard_and_data_of, _data_of = itemgetter(0), itemgetter(1, 2), itemgetter(2)
+_LATER_MARKS = {
+    ITEMS: ("a group of items", FormatLevel.STREAMS),
+    DELETES_SUCCESSOR: ("marking a run as superseded", FormatLevel.DELETED_SUCCESSORS),
+}
+"""The marks that the first release with servers cannot read, each with its name and level."""
 
 
 class BadGroup(Exception):
@@ -199,8 +205,10 @@ class SharedLog:
                 head = run.shard, run.ordinal, True
             else:
                 head = self._committed_head(workflow_id)
-            if group.marks == ITEMS and self._core.log.format_level < FormatLevel.STREAMS:
-                raise BadGroup(level_needed("a group of items", FormatLevel.STREAMS))
+            if group.marks in _LATER_MARKS:
+                feature, level = _LATER_MARKS[group.marks]
+                if self._core.log.format_level < level:
+                    raise BadGroup(level_needed(feature, level))
             if group.marks or head != (shard, group.ordinal, True) or not records:
                 if head[0] != shard or (workflow_id in HIDDEN_IDS and not is_own):
                     raise BadGroup(f"the ID {workflow_id[:100]!r} is not in shard {shard}")
@@ -258,7 +266,7 @@ def _head_after(head: Head, group: Group, records: list[StoredRecord]) -> Head:
     marks, ordinal = group.marks, group.ordinal
     run = f"run {group.workflow_id[:100]}/{ordinal}"
     if marks & DELETES or marks == OUTBOX:
-        if records or marks not in (DELETES, OUTBOX):
+        if records or marks not in (DELETES, DELETES_SUCCESSOR, OUTBOX):
             raise BadGroup(f"a group after the end of {run} has records or other marks")
         if not 1 <= ordinal <= last - is_open:
             raise BadGroup(f"{run} has not ended")

@@ -330,6 +330,8 @@ class RunData(Message, frozen=True):
     journal: bytes
     streams: StreamTotals | None = None
     """The totals of an open run that has items. From format level 5 on."""
+    is_superseded: bool = False
+    """The run's reset or retry was deleted (CN-4). From format level 6 on."""
 
 
 class IdState(Message, frozen=True):

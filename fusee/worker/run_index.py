@@ -22,7 +22,7 @@ from fusee.base.checksum import shard_of
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import SHARD_COUNT
 from fusee.base.logging import logger
-from fusee.engine.projection.fold import RunRow
+from fusee.engine.projection.fold import SUPERSEDED, RunRow
 from fusee.engine.run_index import IndexMiss, NothingStored, StoredRun
 from fusee.record.group import decode_records, first_and_last
 from fusee.record.kinds import Status
@@ -113,14 +113,15 @@ class RemoteIndex(NothingStored):
         return StoredRun(workflow_id, run.ordinal, run.workflow, status, run.journal, run.streams)
 
     def row(self, workflow_id: str, ordinal: int) -> RunRow | None:
-        """Return a row that has only the run's key, workflow and status, and its outbox's state."""
+        """Return a row that has only the run's key and what `RunData` says of it."""
         run = self._run(workflow_id, ordinal)
         if run is None:
             return None
         shard, awake = shard_of(workflow_id, SHARD_COUNT), int(run.is_sending)
-        return RunRow(
+        row = RunRow(
             0, workflow_id, ordinal, shard, run.workflow, "", 0, 0, 0, run.status, awake=awake
         )
+        return msgspec.structs.replace(row, inherits=SUPERSEDED) if run.is_superseded else row
 
     def ordinal_of(
         self, workflow_id: str, request_id: bytes, without: Container[int] = ()

@@ -154,7 +154,13 @@ class ModelWorkload:
         reports = Reports(list(self._application.service.world.log), self.caller.calm_periods())
         rules = self._schedule_client.rules() if self._schedule_client else ScheduleRules()
         system = SystemModel(
-            events, requests, self._application.step_calls, reports, rules, has_workers=has_workers
+            events,
+            requests,
+            self._application.step_calls,
+            reports,
+            rules,
+            has_workers=has_workers,
+            upgraded_index=self._upgrade_client.done_index if self._upgrade_client else 0,
         )
         try:
             system.check()

@@ -33,7 +33,7 @@ def change(log: RunLog, random: Random, marks: Marks) -> None:
     log.now_us += random.choice((0, 0, 1, 1_000_000, HOUR_US))
     ordinal = random.randint(1, log.ordinals.get(name, 0) + 1)
     if random.random() < 0.1 and log.may_delete(name, ordinal):
-        log.delete(name, ordinal)
+        log.delete(name, ordinal, is_successor=ordinal % 2 == 0)
         marks.hit("run:deleted-on-request")
         return
     if not log.is_open(name):

@@ -69,6 +69,7 @@ class ExpectedRun:
     due_us: int = 0
     is_sending: bool = False
     """It has ended, and its outbox has messages."""
+    is_superseded: bool = False
     heir: ExpectedRun | None = None
     """The run that continues this one and lacks something of it."""
 
@@ -183,11 +184,14 @@ class RunLog:
             return ordinal <= self.ordinals.get(workflow_id, 0)
         return bool(known.closed_us) and (known.heir is None or bool(known.heir.closed_us))
 
-    def delete(self, workflow_id: str, ordinal: int) -> None:
+    def delete(self, workflow_id: str, ordinal: int, *, is_successor: bool = False) -> None:
         """Delete a run, perhaps once more: an engine may not know yet what a mark has deleted."""
         assert self.may_delete(workflow_id, ordinal)
         self.runs.pop((workflow_id, ordinal), None)
-        self._groups.append((workflow_id, encode_deletion(workflow_id, ordinal)))
+        if is_successor and (source := self.runs.get((workflow_id, ordinal - 1))):
+            source.is_superseded = True
+        group = encode_deletion(workflow_id, ordinal, is_successor=is_successor)
+        self._groups.append((workflow_id, group))
 
     def add(self, workflow_id: str, *records: AnyRecord, marks: int = 0) -> None:
         """Add one group of the newest run of an ID."""

@@ -36,6 +36,8 @@ def untrue(index: Reader, log: RunLog) -> Iterator[str]:
             yield f"run {name}/{ordinal} has another journal"
         elif (run.closed_status is None) is bool(known.closed_us):
             yield f"run {name}/{ordinal} is taken for {run.closed_status}"
+        if (row := index.row(name, ordinal)) and row.is_superseded != known.is_superseded:
+            yield f"run {name}/{ordinal} has is_superseded={row.is_superseded}"
         yield from _untrue_of_items(index, name, ordinal, known)
         if index.ordinal_of(name, request_of(name, ordinal)) != ordinal:
             yield f"the request of run {name}/{ordinal} is not known"

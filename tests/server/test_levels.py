@@ -12,7 +12,7 @@ from fusee import Engine
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.cli.main import cli
 from fusee.offline.directory import read_superblock
-from fusee.record.group import ITEMS
+from fusee.record.group import DELETES_SUCCESSOR, ITEMS
 from fusee.record.kinds import ItemsWritten
 from fusee.wire import worker_messages as m
 from tests.server.scripted import group, served, start
@@ -114,3 +114,14 @@ async def test_a_server_below_level_5_refuses_items(tmp_path, caplog):
 
         assert await worker.end_reason() == "bad_append"
         assert "needs format level 5" in caplog.text
+
+
+@in_loop
+async def test_a_server_below_level_6_refuses_to_mark_a_run_as_superseded(tmp_path, caplog):
+    async with served(tmp_path, await make_old_directory(tmp_path)) as site:
+        worker = await site.owner()
+
+        worker.send(worker.appending(group("a", 2, DELETES_SUCCESSOR)))
+
+        assert await worker.end_reason() == "bad_append"
+        assert "needs format level 6" in caplog.text

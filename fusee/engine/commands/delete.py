@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 
 from fusee.base.checksum import shard_of
 from fusee.base.errors import StillRunning
+from fusee.base.format_levels import FormatLevel
 from fusee.base.ids import ShardId
 from fusee.engine.command_types import Deleted
 from fusee.engine.lookup import CommandRefusal, not_found, ticket_of
@@ -43,8 +44,10 @@ def delete(core: Core, workflow_id: str, ordinal: int | None) -> tuple[Deleted, 
     _check_deletable(core, run)
     send_before_deletion(core, run)
     shard = ShardId(shard_of(workflow_id, core.table.shard_count))
-    ticket = core.log.append(shard, encode_deletion(workflow_id, run.ordinal))
-    core.gate.when(ticket, _is_committed, (core, run))
+    is_successor = core.log.format_level >= FormatLevel.DELETED_SUCCESSORS and _is_successor(run)
+    group = encode_deletion(workflow_id, run.ordinal, is_successor=is_successor)
+    ticket = core.log.append(shard, group)
+    core.gate.when(ticket, _is_committed, (core, run, is_successor))
     core.wake()
     return Deleted(run.ordinal), ticket
 
@@ -58,9 +61,15 @@ def find_deletable(core: Core, workflow_id: str, ordinal: int | None) -> int | N
     return run.ordinal
 
 
-def _is_committed(deleted: tuple[Core, RunState | FinishedRun]) -> None:
-    core, run = deleted
-    core.table.delete(run.workflow_id, run.ordinal, core.log.committed_op)
+def _is_successor(run: RunState | FinishedRun) -> bool:
+    """Return whether a run is a reset or a retry of the run before it. A fork continues no run."""
+    return run.ordinal > 1 and run.reset is not None and run.continues is not None
+
+
+def _is_committed(deleted: tuple[Core, RunState | FinishedRun, bool]) -> None:
+    core, run, is_successor = deleted
+    op = core.log.committed_op
+    core.table.delete(run.workflow_id, run.ordinal, op, is_successor=is_successor)
 
 
 def _check_deletable(core: Core, run: RunState | FinishedRun) -> None:

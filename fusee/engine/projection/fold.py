@@ -33,6 +33,7 @@ from fusee.record.attributes import (
 from fusee.record.group import (
     CLOSES,
     DELETES,
+    DELETES_SUCCESSOR,
     DESCRIBES,
     INHERITED,
     ITEMS,
@@ -47,6 +48,12 @@ from fusee.record.kinds import Closed, Continues, Described, Parked, Started
 
 DIGEST_BYTES = 32
 DIGEST_SPACE = 1 << (8 * DIGEST_BYTES)
+
+SUPERSEDED = 2
+"""The `inherits` of a closed run whose reset or retry was deleted (CN-4).
+
+Nothing else reads that column of a closed run, and a new column would change every row's digest.
+"""
 
 RunKey = tuple[str, int]
 """Workflow ID and ordinal."""
@@ -82,6 +89,11 @@ class RunRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     journal_crc: int = 0
     search: str = ""
     """Its search attributes; the table `attributes` is an index of them."""
+
+    @property
+    def is_superseded(self) -> bool:
+        """Whether the run was reset or retried, and the run that this started was deleted."""
+        return self.inherits == SUPERSEDED
 
 
 class Change(msgspec.Struct, frozen=True, gc=False):
@@ -119,7 +131,8 @@ class StoreState(msgspec.Struct, frozen=True, array_like=True, gc=False):
 _encode = msgspec.msgpack.Encoder().encode
 _new_digest = blake2b(digest_size=DIGEST_BYTES).copy  # Faster than making a hash.
 _records_of = attrgetter("records")
-_STARTS_OR_ITEMS = STARTS | ITEMS
+_SORTED_MARKS = STARTS | ITEMS | DELETES
+"""A group with none of these marks is only added to the groups of its run."""
 
 
 def digest_of(row: msgspec.Struct) -> int:
@@ -176,7 +189,7 @@ def _pieces(items: Iterator[T], pause: Callable[[], None]) -> Iterator[list[T]]:
 class Fold:
     """Collects the effects of the batches of one transaction."""
 
-    __slots__ = ("_groups", "_items", "_new", "_pause", "deleted", "state")
+    __slots__ = ("_groups", "_items", "_new", "_pause", "_superseded", "deleted", "state")
 
     def __init__(self, state: StoreState, pause: Callable[[], None] = no_pause) -> None:
         self.state = state
@@ -185,6 +198,8 @@ class Fold:
         self._items: defaultdict[RunKey, list[msgspec.Raw]] = defaultdict(list)
         self._new: dict[RunKey, RunRow] = {}
         """The initial rows of the runs that start in these batches."""
+        self._superseded: dict[RunKey, None] = {}
+        """The runs whose reset or retry these batches delete."""
         self.deleted: list[tuple[RunRow, int]] = []
         """After `finish`: the rows to delete, with the digests that `state` still includes."""
 
@@ -220,12 +235,15 @@ class Fold:
                     self._pause()
                 for group in section:
                     key = group.workflow_id, group.ordinal
-                    if group.marks & _STARTS_OR_ITEMS:
+                    if group.marks & _SORTED_MARKS:
                         if group.marks == ITEMS:
                             self._items[key].append(group.records)
                             continue
-                        started, continues = _start_records(group)
-                        began.append((op, started.at_us, *key, shard, started, continues))
+                        if group.marks & STARTS:
+                            started, continues = _start_records(group)
+                            began.append((op, started.at_us, *key, shard, started, continues))
+                        elif group.marks == DELETES_SUCCESSOR:
+                            self._superseded[group.workflow_id, group.ordinal - 1] = None
                     groups[key].append(group)
         self._number(began)
         last = batches[-1]
@@ -261,7 +279,7 @@ class Fold:
 
     def needs(self) -> list[RunKey]:
         """Return the runs whose existing rows the fold needs: those that started earlier."""
-        keys = {**self._groups, **self._items} if self._items else self._groups
+        keys = {**self._groups, **self._items, **self._superseded}
         return [key for key in keys if key not in self._new]
 
     def items(
@@ -291,7 +309,8 @@ class Fold:
             if groups[-1].marks & (DELETES | OUTBOX):
                 turns = [group for group in groups if group.is_turn]
                 after_end = [group.marks for group in groups[len(turns) :]]
-                is_deleted, is_sending = DELETES in after_end, not after_end
+                is_deleted = DELETES in after_end or DELETES_SUCCESSOR in after_end
+                is_sending = not after_end
             if key in self._new:
                 row = self._new[key]
                 open_count += 1
@@ -324,7 +343,22 @@ class Fold:
             open_count=open_count,
             content=(content % DIGEST_SPACE).to_bytes(DIGEST_BYTES),
         )
-        return changes
+        return self._with_superseded(changes, rows) if self._superseded else changes
+
+    def _with_superseded(
+        self, changes: list[Change], rows: Mapping[RunKey, tuple[RunRow, int]]
+    ) -> list[Change]:
+        """Return the changes with each kept run of `_superseded` marked, and update `state`."""
+        by_run = {(change.row.id, change.row.ordinal): change for change in changes}
+        for key in self._superseded:
+            if key in rows and key not in self._groups:
+                row, digest = rows[key]
+                by_run[key] = Change(row, digest, row.journal_bytes, b"")
+            if (change := by_run.get(key)) is not None:
+                row = msgspec.structs.replace(change.row, inherits=SUPERSEDED)
+                by_run[key] = msgspec.structs.replace(change, row=row, digest=digest_of(row))
+                self.state = with_content(self.state, by_run[key].digest - change.digest)
+        return list(by_run.values())
 
     def _delete(self, row: RunRow, digest: int) -> None:
         if not row.status:

@@ -17,6 +17,7 @@ from fusee.log.batch import DATA, shards_and_contents
 from fusee.record.group import (
     CLOSES,
     DELETES,
+    DELETES_SUCCESSOR,
     ITEMS,
     OUTBOX,
     PARKS,
@@ -90,7 +91,8 @@ class Recovery:
 
     def _marked(self, group: Group) -> None:
         if group.marks & DELETES:
-            self.table.delete(group.workflow_id, group.ordinal, self.op)
+            is_successor = group.marks == DELETES_SUCCESSOR
+            self.table.delete(group.workflow_id, group.ordinal, self.op, is_successor=is_successor)
             return
         if group.marks == OUTBOX:
             self.table.sending.pop((group.workflow_id, group.ordinal), None)

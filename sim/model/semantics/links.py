@@ -29,9 +29,13 @@ class Links:
     """All operations of a seed that concern another run."""
 
     def __init__(
-        self, by_id: dict[str, list[RunModel]], may_be_deleted: Callable[[str, int], bool]
+        self,
+        by_id: dict[str, list[RunModel]],
+        may_be_deleted: Callable[[str, int], bool],
+        is_superseded: Callable[[RunModel, int], bool],
     ) -> None:
         self._may_be_deleted = may_be_deleted
+        self._is_superseded = is_superseded
         self._by_id = by_id
         self._operations = [
             (run, op)
@@ -182,7 +186,10 @@ class Links:
         is_gone = self._may_be_deleted(child.workflow_id, end.batch[-1])
         if is_gone and parent.reset and end.result.error == "RunNotFound":
             return  # A reset has made the parent wait again for a child that was deleted.
-        results = [result_at(run, end.batch[-1]) for run in chain_of(child)]
+        chain = (
+            run for run in chain_of(child) if not self._is_superseded(run, parent.started.index)
+        )
+        results = [result_at(run, end.batch[-1]) for run in chain]
         require(end.result in results, f"the child has only the results {results}")
 
     def _check_link(self, parent: RunModel, op: Operation) -> None:

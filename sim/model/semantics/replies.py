@@ -92,18 +92,10 @@ class ReplyChecker:
         )
 
     def _may_have_lost_successor(self, request: Request) -> bool:
-        """A run that had ended before its reset answers for itself once the new run is deleted."""
         runs = self._system.by_id[request.workflow_id]
         named = runs[request.ordinal - 1 : request.ordinal] if request.ordinal else []
-        chain = [run for one in named for run in chain_of(one) if run.next and run.next.reset]
-        successors = {run.ordinal + 1 for run in chain if run.closed.reason != "reset"}
-        return any(
-            one.kind == "delete"
-            and one.workflow_id == request.workflow_id
-            and one.first_index <= request.last_index
-            and one.ordinal in successors
-            for one in self._system.requests
-        )
+        chain = (run for one in named for run in chain_of(one))
+        return any(self._system.may_forget_reset(run, request.last_index) for run in chain)
 
     def _replies_at(self, request: Request, index: int) -> Iterator[Result]:
         run = self._addressed(request, index)

@@ -32,7 +32,10 @@ class SystemModel:
         schedules: ScheduleRules,
         *,
         has_workers: bool = False,
+        upgraded_index: int = 0,
     ) -> None:
+        self._upgraded_index = upgraded_index
+        """After this index, every process is at the newest format level."""
         self._has_workers = has_workers
         self.runs: dict[str, RunModel] = {}
         self.by_id: dict[str, list[RunModel]] = defaultdict(list)
@@ -70,7 +73,7 @@ class SystemModel:
                     guarantees.check_event(self.runs[event.run], event, self._reports)
                     self.runs[event.run].apply(event)
         links_class = WorkerLinks if self._has_workers else Links
-        self._links = links_class(self.by_id, self.may_be_deleted)
+        self._links = links_class(self.by_id, self.may_be_deleted, self.is_superseded)
         for run in self.runs.values():
             require(run.closed, f"{run.key} never ends")
             self._check_causes(run)
@@ -139,6 +142,29 @@ class SystemModel:
         """
         deletions = (request for request in self.requests if request.kind == "delete")
         return any(one.workflow_id == workflow_id and one.first_index <= index for one in deletions)
+
+    def may_forget_reset(self, run: RunModel, index: int) -> bool:
+        """Return whether a run that had ended before its reset may answer for itself again.
+
+        It does if the run of that reset is deleted below format level 6.
+        """
+        if not (run.next and run.next.reset and run.closed) or run.closed.reason == "reset":
+            return False
+        last = min(index, self._upgraded_index)
+        return any(one.first_index <= last for one in self._deletions_of(run.next))
+
+    def is_superseded(self, run: RunModel, index: int) -> bool:
+        """Return whether a run's successor was deleted before an index, and that hides its end."""
+        if run.next is None or self.may_forget_reset(run, index):
+            return False
+        deletions = self._deletions_of(run.next)
+        return any(
+            one.reply and not one.reply.error and one.last_index < index for one in deletions
+        )
+
+    def _deletions_of(self, run: RunModel) -> list[Request]:
+        wanted = "delete", run.workflow_id, run.ordinal
+        return [one for one in self.requests if (one.kind, one.workflow_id, one.ordinal) == wanted]
 
     def is_reset_after(self, event: Event, index: int) -> bool:
         """Return whether the chain of an event's run was reset after it, up to an index."""

@@ -1,4 +1,4 @@
-"""Once the run after a reset is gone, no caller gets the termination of its source (CN-4)."""
+"""Once the run after a reset is gone, no caller gets the end of its source (CN-4)."""
 
 from __future__ import annotations
 
@@ -20,8 +20,10 @@ from fusee import (
     WorkflowTerminated,
     workflow,
 )
+from fusee.server import Server
 from fusee.testing import Simulator
 from tests.across_workers.cluster import cluster_of
+from tests.compat.level_4_runs import KEY
 from tests.embed.group.test_calls import three
 from tests.support.aio import in_loop
 
@@ -32,6 +34,7 @@ if TYPE_CHECKING:
 verdict = Signal[str]("verdict")
 progress = Stream[str]("progress")
 in_every_mode = pytest.mark.parametrize("mode", ["standalone", "group", "server"])
+after_every_end = pytest.mark.parametrize("status", ["terminated", "failed", "completed"])
 
 
 @workflow
@@ -73,7 +76,9 @@ async def end_with(run: Run[Any], said: str) -> None:
         await run.result()
 
 
-async def pay_after_reset(run: Run[str]) -> None:
+async def pay_after_reset(run: Run[str], status: str) -> None:
+    if status != "terminated":  # Otherwise the reset ends the run.
+        await end_with(run, "declined" if status == "failed" else "too little")
     await run.reset(to=1, reapply="none")
     await run.signal(verdict, "paid")
     assert await run.result() == "paid"
@@ -84,11 +89,12 @@ async def items_of(run: Run[str]) -> list[object]:
 
 
 @in_every_mode
+@after_every_end
 @in_loop
-async def test_a_handle_says_that_the_successor_is_gone(tmp_path, mode):
+async def test_a_handle_says_that_the_successor_is_gone(tmp_path, mode, status):
     async with engine_in(mode, tmp_path) as (engine, _, payment_id):
         run = await engine.start(payment, payment_id)
-        await pay_after_reset(run)
+        await pay_after_reset(run, status)
 
         await engine.delete(payment_id)
 
@@ -96,24 +102,67 @@ async def test_a_handle_says_that_the_successor_is_gone(tmp_path, mode):
         for error in await asyncio.gather(*calls, return_exceptions=True):
             assert isinstance(error, RunNotFound)
             assert f"run {payment_id}/2 is gone" in str(error)
-        assert (await run.describe()).status == "terminated"
+        assert (await run.describe()).status == status
 
 
 @in_every_mode
+@after_every_end
 @in_loop
-async def test_a_parent_that_waits_again_is_told_that_its_child_is_gone(tmp_path, mode):
+async def test_a_parent_that_waits_again_is_told_that_its_child_is_gone(tmp_path, mode, status):
     async with engine_in(mode, tmp_path) as (engine, order_id, payment_id):
         started = await engine.start(payment, "started")
         parent = await engine.start(order, order_id, payment_id)
         await started.result()
         await parent.terminate()
         child = engine.get(payment, payment_id)
-        await pay_after_reset(child)
+        await pay_after_reset(child, status)
         await engine.delete(payment_id)
 
         await parent.reset(to=max(entry.position or 0 for entry in await parent.journal()) + 1)
 
         assert await parent.result() == "RunNotFound"
+
+
+@pytest.mark.parametrize("status", ["terminated", "failed"])
+@pytest.mark.parametrize("key", [None, KEY], ids=["plain", "encrypted"])
+@in_loop
+async def test_the_run_store_keeps_the_source_superseded(tmp_path, status, key):
+    async with cluster_of(tmp_path, [payment], key=key) as cluster:
+        await pay_after_reset(await cluster.workers[0].start(payment, "p"), status)
+        await cluster.workers[0].delete("p")
+
+    # The worker answers for the result. The server, which has no key, answers for the stream.
+    async with (
+        Server.open(tmp_path) as server,
+        Engine.open(server.url, workflows=[payment], key=key) as worker,
+    ):
+        run = worker.get(payment, "p")
+        run.ordinal = 1
+        for call in run.result, lambda: items_of(run):
+            with pytest.raises(RunNotFound, match="run p/2 is gone"):
+                await call()
+
+
+@pytest.mark.parametrize(
+    ("level", "status", "error"),
+    [(5, "terminated", RunNotFound), (5, "failed", WorkflowFailed), (6, "failed", RunNotFound)],
+)
+@in_loop
+async def test_the_next_primary_knows_what_the_level_of_the_deletion_records(level, status, error):
+    async with three(payment) as (group, replicas):
+        for replica in replicas:
+            replica.format_level = 5
+        run = await replicas[2].engine.start(payment, "p")
+        await pay_after_reset(run, status)
+        for replica in replicas:
+            replica.format_level = level
+
+        await replicas[2].engine.delete("p")
+        group.elect(replicas[1])
+        await group.settle()
+
+        with pytest.raises(error):
+            await run.result()
 
 
 @pytest.mark.parametrize("has_completed", [False, True])

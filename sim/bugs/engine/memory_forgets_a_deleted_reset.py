@@ -1,0 +1,6 @@
+DESCRIPTION = "Until the store has applied a deletion, a handle gets the superseded end (CN-4)."
+MODULE = "fusee.engine.run_table"
+FRAGMENT = "self._superseded.add((workflow_id, ordinal - 1))"
+INSTEAD = "pass"
+LEVEL = "model"
+SCENARIO = "a_superseded_end_stays_hidden"
