@@ -20,10 +20,13 @@ if TYPE_CHECKING:
 REFUSAL: Final = "UpgradeRequired"
 FEATURES_LEVEL: Final = 4
 """The level that has added children, completions, updates, resets and the control of runs."""
+FORKS_LEVEL: Final = 5
+"""The level that has added forks, and fresh time limits for resets."""
+LAST_OLD_LEVEL: Final = 5
 LATER_OPERATIONS: Final = ("child", "cancel", "completion")
 _FIRST_CALLS: Final = ("start", "signal", "query", "describe", "result", "delete")
 MARKS: Final = (
-    *(f"old:level-{level}" for level in range(1, FEATURES_LEVEL + 1)),
+    *(f"old:level-{level}" for level in range(1, LAST_OLD_LEVEL + 1)),
     *(f"old:{name}" for name in ("refusal", "update", "cancel", "reset", "later-call")),
 )
 
@@ -70,8 +73,8 @@ def check_upgrade(system: SystemModel, level: int, done_index: int, done_us: int
     """Check the refusals of a seed that began at `level` and was upgraded by `done_index`."""
     others = {request.name for request in system.requests if not is_refused(request)}
     for request in filter(is_refused, system.requests):
-        is_lacking = (level < FEATURES_LEVEL and _is_later(request)) or _renews(system, request)
-        is_lacking |= request.kind == "fork"  # It needs level 5.
+        is_lacking = level < FEATURES_LEVEL and _is_later(request)
+        is_lacking |= level < FORKS_LEVEL and (request.kind == "fork" or _renews(system, request))
         require(is_lacking, f"level {level} has the feature of {request}")
         require(request.first_index <= done_index, f"{request} comes after the upgrade")
         has_effect = request.name in system.effects and request.name not in others
