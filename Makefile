@@ -45,13 +45,14 @@ FAST_PYTEST := $(FAST_PYTHON) -m pytest $(PYTEST_OPTIONS)
 # These tests compute and never wait for a real clock, so they may share the cores with other work.
 PURE_TESTS := $(addprefix tests/,base journal lint log record search testing vr wire test_docs.py test_tidy.py)
 # The simulator's tests and the compatibility tests have targets of their own.
-SEPARATE_TESTS := tests/sim tests/compat
+COMPAT_TESTS := tests/compat tests/agents/journals
+SEPARATE_TESTS := tests/sim $(COMPAT_TESTS)
 ENGINE_TESTS := $(addprefix tests/,across_workers admin agents api cli client embed encryption engine \
 	executor loop offline runtime sdk store worker)
 
 # Each takes an expression of marks. Together they cover every folder but SEPARATE_TESTS.
 run_pure = $(FAST_PYTEST) -m '$(1)' $(PURE_TESTS)
-run_engine = $(FAST_PYTEST) -m '$(1)' $(ENGINE_TESTS)
+run_engine = $(FAST_PYTEST) -m '$(1)' $(ENGINE_TESTS) $(addprefix --ignore ,$(COMPAT_TESTS))
 run_system = $(PYTEST) -m '$(1)' $(addprefix --ignore ,$(PURE_TESTS) $(ENGINE_TESTS) $(SEPARATE_TESTS))
 run_io = $(run_engine); code=$$?; $(run_system) && exit $$code
 
@@ -115,7 +116,7 @@ test-slow-system: $(DEV)
 	@$(call run_system,slow)
 
 test-compat: $(DEV) ## test what each release stored and offered, and the upgrades from it
-	@$(PYTEST) tests/compat
+	@$(PYTEST) $(COMPAT_TESTS)
 
 test-sim: $(DEV) ## run the simulator's scenarios, and the quick tests of its levels and checkers
 	@$(FAST_PYTEST) -m 'not slow' tests/sim
@@ -152,6 +153,7 @@ AT_LEVEL_1 := $(addprefix messages/test_,completions message_targets signal_hand
 	replay/test_patches
 AT_LEVEL_3 := hooks/test_answers children/test_control messages/test_updates_and_continuing runs/test_retry
 AT_LEVEL_4 := control/test_cleanup messages/test_finishing_runs
+AT_LEVEL_5 := replay/test_nondeterminism steps/test_unusual_values
 at_level = $(FAST_PYTEST) --run-level $(1) -m 'not real and not slow' tests/test_run_level_option.py \
 	$(AT_LEVEL_$(1):%=tests/embed/%.py)
 
@@ -159,6 +161,7 @@ test-levels: $(DEV) ## run a part of the tests of the public API on runs of earl
 	@$(call at_level,1)
 	@$(call at_level,3)
 	@$(call at_level,4)
+	@$(call at_level,5)
 
 test-pythons: $(DEV) ## run the interpreter-dependent tests on each other supported Python
 	@VERSIONS="$(VERSIONS)" .ci/other-pythons $(BIN)/python $(PYTEST_OPTIONS)
@@ -201,7 +204,7 @@ PUBLIC_API := $(addprefix tests/embed/,children control group hooks messages mis
 	tests/encryption tests/worker tests/test_run_level_option.py
 
 levels: $(DEV) ## run the tests of the public API on runs of each earlier format level, and on workers at the first
-	@for level in 1 2 3 4; do \
+	@for level in 1 2 3 4 5; do \
 		$(PYTEST) --run-level $$level -m 'not real and not slow' $(PUBLIC_API) || exit; done
 	@$(PYTEST) --run-level 1 --server -m 'not real and not slow' $(SERVED:%=tests/embed/%.py)
 

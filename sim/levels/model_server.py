@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 NAME: Final = "model_server"
 LEFT_OUT: Final = frozenset({"retention", "stored-calls"})
 FAMILIES: Final = tuple(sorted({*server.FAMILIES, *workload.FAMILIES} - LEFT_OUT))
-MARKS: Final = (*server.LEASE_MARKS, "check:permits", "old:level-4", "schedule:time")
+MARKS: Final = (*server.LEASE_MARKS, "check:permits", "old:level-4", "old:level-5", "schedule:time")
 WORK: Final = {"workflows": 6, "steps": 20, "grants": 5}
 
 
