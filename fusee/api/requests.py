@@ -1062,6 +1062,8 @@ class RetryRequest(Request[ResetResult], frozen=True, tag="retry"):
     """The run that the caller knows. The run with `ordinal` must be in the same chain."""
     by: By = ""
     reason: Reason = ""
+    accepts_inputs: bool = False
+    """A run that is held as `moved-input` stops comparing its earlier inputs. Needs level 6."""
 
     traits = replace(ResetRequest.traits, feature="retry()")
 

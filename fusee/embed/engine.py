@@ -153,6 +153,7 @@ class Engine(OpenableEngine):
         journal_operations: int | UnsetType = UNSET,
         journal_bytes: int | UnsetType = UNSET,
         stream_bytes: int | UnsetType = UNSET,
+        check_inputs: bool | UnsetType = UNSET,
         open_children: int | UnsetType = UNSET,
         child_depth: int | UnsetType = UNSET,
         on_stop: OnStop | UnsetType = UNSET,
@@ -202,6 +203,8 @@ class Engine(OpenableEngine):
             journal_operations: A run with more operations is held. The default is 100,000.
             journal_bytes: A run with a larger journal is held. The default is 256 MiB.
             stream_bytes: The most that the streams of one run hold. The default is 256 MiB.
+            check_inputs: Hold a run whose code passes a recorded input at another position, as a
+                loop over a set does. With False, Fusee only logs a warning. The default is True.
             open_children: How many open children a run may have. The default and maximum is 10,000.
             child_depth: How deeply children may be nested. The default is 64.
             on_stop: What happens when the engine stops, for example after a failed write. With
@@ -263,6 +266,7 @@ class Engine(OpenableEngine):
             journal_operations=journal_operations,
             journal_bytes=journal_bytes,
             stream_bytes=stream_bytes,
+            check_inputs=check_inputs,
             open_children=open_children,
             child_depth=child_depth,
             on_stop=on_stop,

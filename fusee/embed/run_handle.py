@@ -327,7 +327,7 @@ class Run(Generic[R]):
         """
         await self._control("resume", reason)
 
-    async def retry(self, reason: str = "") -> Run[R]:
+    async def retry(self, reason: str = "", *, accept_inputs: bool = False) -> Run[R]:
         """Continue a failed, timed-out or held run after a fix, and return once that is durable.
 
         Finished steps are not repeated. If the failure of a step was the last thing that the code
@@ -337,6 +337,9 @@ class Run(Generic[R]):
 
         Args:
             reason: Why; `describe` shows it. At most 1,000 characters.
+            accept_inputs: If the run is held as `moved-input`, stop comparing the inputs of the
+                calls that it has made so far. Its code then gets their results by position, and
+                may repeat one of those calls.
 
         Returns:
             A handle for the run that continues.
@@ -344,11 +347,14 @@ class Run(Generic[R]):
         Raises:
             ResetRefused: The run has ended in another way, or a later start has used its ID.
             RunNotFound: There is no such run.
-            UpgradeRequired: The group has not committed format level 4, or level 5 for a run past
-                its time limit.
+            UpgradeRequired: The group has not committed format level 4, level 5 for a run past its
+                time limit, or level 6 for `accept_inputs`.
         """
+        if type(accept_inputs) is not bool:
+            raise TypeError(f"accept_inputs={accept_inputs!r}: pass True or False")
         newest = await self._client.call(NewestRequest(self.id))
-        request = RetryRequest(self.id, newest, None, self.ordinal or newest)
+        member = self.ordinal or newest
+        request = RetryRequest(self.id, newest, None, member, accepts_inputs=accept_inputs)
         ordinal = (await self._client.call(attributed(request, reason))).ordinal
         return Run(self._client, self.id, ordinal, self._codec)
 

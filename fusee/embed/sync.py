@@ -459,9 +459,10 @@ class SyncRun(Generic[R]):
             error.run = self
             raise
 
-    def retry(self, reason: str = "") -> SyncRun[R]:
+    def retry(self, reason: str = "", *, accept_inputs: bool = False) -> SyncRun[R]:
         """Continue a failed or held run; see `Run.retry`."""
-        return SyncRun(self._bridge.call(lambda: self._run.retry(reason)), self._bridge)
+        run = self._bridge.call(lambda: self._run.retry(reason, accept_inputs=accept_inputs))
+        return SyncRun(run, self._bridge)
 
     def reset(
         self,

@@ -18,6 +18,7 @@ from fusee.engine.encryption_state import EncryptionState
 from fusee.engine.failing_steps import FailingSteps
 from fusee.engine.gate import Gate
 from fusee.engine.hidden_runs import HiddenRuns
+from fusee.engine.input_warnings import InputWarnings
 from fusee.engine.outbox.links import closing_marks
 from fusee.engine.run_state import Hold, RunState
 from fusee.engine.run_table import RunTable
@@ -184,6 +185,7 @@ class Core:
     """The engine's state. One per process and directory, owned by one thread."""
 
     __slots__ = (
+        "checks_inputs",
         "child_limits",
         "closing",
         "crash_guard",
@@ -195,6 +197,7 @@ class Core:
         "held_until_us",
         "hidden",
         "holds_logged",
+        "input_warnings",
         "is_paused",
         "journal_limits",
         "leaked_tasks",
@@ -236,8 +239,11 @@ class Core:
         child_limits: ChildLimits | None = None,
         permits: PermitTable[StepTask] | None = None,
         defers_encryption: bool = False,
+        checks_inputs: bool = True,
     ) -> None:
         self.journal_limits = journal_limits
+        self.checks_inputs = checks_inputs
+        self.input_warnings = InputWarnings()
         self.child_limits = child_limits or ChildLimits()
         self.log = log
         self.steps = steps

@@ -174,5 +174,5 @@ def hold_text_without_data(held: Hold) -> str:
     return "the details may contain encrypted data; `fusee runs show` with the key prints them"
 
 
-_PLAIN_HOLDS = (KEY_MISSING, "no-code", "blocked-loop", "crash-loop", "journal-full")
+_PLAIN_HOLDS = (KEY_MISSING, "no-code", "blocked-loop", "crash-loop", "journal-full", "moved-input")
 """The reasons whose texts have only names, sizes and source locations."""

@@ -16,7 +16,7 @@ from fusee.engine.inbox import clear_inbox, record_inbox
 from fusee.engine.program import SHARED_OBJECT_HINT
 from fusee.engine.run_state import NO_ENTRIES, Hold
 from fusee.journal.history import DamagedJournal
-from fusee.journal.texts import woken_from_outside
+from fusee.journal.texts import MovedInput, woken_from_outside
 from fusee.record.failure.recorded import text_of
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
 
@@ -111,7 +111,7 @@ def hold_woken(core: Core, run: RunState, program: Program) -> None:
 def hold_for(core: Core, run: RunState, error: FuseeError | DamagedJournal) -> None:
     """Hold a run because of an error in its code or its journal."""
     if isinstance(error, NonDeterminism):
-        reason: HoldReason = "nondeterminism"
+        reason: HoldReason = "moved-input" if isinstance(error, MovedInput) else "nondeterminism"
     elif isinstance(error, DamagedJournal):
         reason = "damaged-journal"
     elif isinstance(error, DecodeError):

@@ -42,7 +42,8 @@ class OpResult(msgspec.Struct, gc=False):
 
 HoldKind = Literal[
     "blocked-loop", "continuing", "crash-loop", "damaged-journal", "decode", "hold_on",
-    "journal-full", "key-missing", "no-code", "nondeterminism", "refused-call", "stream",
+    "journal-full", "key-missing", "moved-input", "no-code", "nondeterminism", "refused-call",
+    "stream",
 ]  # fmt: skip
 DetailedReason = NewType("DetailedReason", str)
 HoldReason = HoldKind | DetailedReason

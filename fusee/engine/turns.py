@@ -44,7 +44,7 @@ from fusee.engine.timers import GRACE_POSITION, PARKED_POSITION
 from fusee.engine.update_index import UPDATE_TURN
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
-from fusee.journal.texts import RunFacts
+from fusee.journal.texts import RunFacts, changed_inputs_text
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.failure.encode import raise_site
 from fusee.record.group import CLOSES, ONE_RECORD
@@ -58,10 +58,12 @@ from fusee.record.kinds import (
     Status,
     StepDropped,
 )
+from fusee.record.schedules import SCHEDULE_WORKFLOW
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
     from fusee.engine.program import PendingOp, Program, RunOutcome
+    from fusee.journal.changed_inputs import ChangedInputs
     from fusee.journal.history import History
 
 SIGNAL = Outcome.SIGNAL
@@ -138,7 +140,7 @@ def load(core: Core, run: RunState) -> None:
     if started.parent is not None and run.links is None:
         links_of(run)
     run.signals = signals
-    machine = Machine(facts, history, first_turn_us, core.journal_limits)
+    machine = Machine(facts, history, first_turn_us, core.journal_limits, core.checks_inputs)
     _begin(core, run, machine)
 
 
@@ -151,6 +153,8 @@ def _restore(run: RunState, signals: Signals, history: History) -> None:
     run.heartbeats = history.heartbeats or run.heartbeats  # Some may be only in memory.
     run.completions = history.completions
     run.writers = history.writers
+    if history.started.workflow == SCHEDULE_WORKFLOW:
+        history.accepted_to = history.position_last  # The IDs of its children fix their order.
 
 
 def _begin(core: Core, run: RunState, machine: Machine) -> None:
@@ -353,7 +357,16 @@ def _check_replay(core: Core, run: RunState, program: Program, history: History)
     elif history.closed is not None:
         _finish_view(core, run, program)
     else:
+        if machine.changed_inputs is not None:
+            _warn_of_inputs(core, run, machine.changed_inputs)
         _go_live(run, program, history)
+
+
+def _warn_of_inputs(core: Core, run: RunState, changed: ChangedInputs) -> None:
+    if text := changed_inputs_text(changed):
+        is_move = changed.move is not None
+        if line := core.input_warnings.line(run.key, text, core.log.recent_us, is_move=is_move):
+            core.gate.when(run.last_ticket, core.say, [(WARNING, line)])
 
 
 def _go_live(run: RunState, program: Program, history: History) -> None:

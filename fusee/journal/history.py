@@ -141,6 +141,8 @@ class History(msgspec.Struct):
     received, and the position (J-12)."""
     last_turn: int = 0
     """How many outcomes the code had received when its last recorded turn began."""
+    accepted_to: int = 0
+    """Inputs up to this position are not compared, because an operator has accepted them (J-15)."""
 
     def check_copy(self) -> None:
         """Raise `DamagedJournal` if the run lacks an operation that a reset should have copied."""
@@ -238,11 +240,11 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
         case Closed():
             history.closed = record
         case Parked() | Continues() | Resumed() | Hung() | ParentNotified():
-            _count_hangs(history, record)  # Otherwise only the store and the engine use these.
+            _add_resumption(history, record)  # Otherwise only the store and the engine use these.
         case Patched():
             history.patches.setdefault((record.position, record.patch_id), len(history.deliveries))
         case Reset():
-            history.reset = record
+            history.reset, history.accepted_to = record, record.accepted_to
             history.has_links |= record.notifies_parent
         case UpdateRequested():
             history.has_update_requests = True
@@ -287,11 +289,14 @@ def _add_operation(history: History, record: Scheduled | Immediate) -> None:
         history.deliveries.append(Completed(record.position, Outcome.VALUE, record.at_us))
 
 
-def _count_hangs(history: History, record: AnyRecord) -> None:
+def _add_resumption(history: History, record: AnyRecord) -> None:
+    """Note a hang, or an operator's retry of the held run."""
     if isinstance(record, Hung):
         history.hangs += (record,)
     elif isinstance(record, Resumed) and record.request_id:
         history.hangs = ()
+        if record.accepts_inputs:
+            history.accepted_to = history.position_last
 
 
 def _add_control(history: History, record: ControlRecord) -> None:

@@ -28,9 +28,16 @@ from fusee.base.limits import (
     STEP_INPUT_BYTES_WARN,
     STREAM_BYTES,
 )
+from fusee.journal.changed_inputs import ChangedInputs, callee_of
 from fusee.journal.history import DamagedJournal, is_handled_signal
 from fusee.journal.inputs import InputCache
-from fusee.journal.texts import CodeAction, mismatch_at_call, mismatch_at_cancel, mismatch_at_rest
+from fusee.journal.texts import (
+    CodeAction,
+    mismatch_at_call,
+    mismatch_at_cancel,
+    mismatch_at_rest,
+    moved_input,
+)
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
     AnyRecord,
@@ -72,6 +79,8 @@ class Machine:
         "_has_large_input",
         "_operations_max",
         "_operations_warn",
+        "changed_inputs",
+        "checks_inputs",
         "facts",
         "history",
         "inputs",
@@ -92,6 +101,7 @@ class Machine:
         history: History | None,
         now_us: int,
         limits: JournalLimits = USUAL_LIMITS,
+        checks_inputs: bool = True,
     ) -> None:
         self._operations_max, self._bytes_max, _ = limits
         self._operations_warn = self._operations_max * JOURNAL_WARN_PERCENTS[0] // 100
@@ -102,6 +112,10 @@ class Machine:
         """Lines for the log. The engine emits them when the present turn is committed."""
         self.inputs: InputCache | None = None
         """Made for the first large input of a step."""
+        self.changed_inputs: ChangedInputs | None = None
+        """Made for the first replayed call whose input differs from the recorded one."""
+        self.checks_inputs = checks_inputs
+        """Whether a moved input holds the run."""
         self.facts = facts
         self.history = history
         self.now_us = now_us
@@ -147,6 +161,8 @@ class Machine:
         if history is None or (
             self._matches(position, op, name) and position > history.position_last
         ):
+            if self.changed_inputs is not None and self._repeats_input(op, name, target, data):
+                return None
             if len(data) >= DELTA_INPUT_BYTES_MIN and op == _STEP:
                 delta = self._compress(position, name, data)
                 if delta is not None:
@@ -163,11 +179,36 @@ class Machine:
             recorded = history.scheduled[position]
             assert isinstance(recorded, Scheduled), "the kinds have matched"
             self.size_bytes += len(recorded.input)  # The code of today may give another one (J-2).
-            if not self._replay_input(recorded):
+            whole = self._replay_input(recorded)
+            if whole is None or (whole != data and self._has_moved(op, name, target, whole, data)):
                 return None
             self._pass_thresholds(position, self.size_bytes)
         self.position = position
         return position
+
+    def _has_moved(self, op: OpKind, name: str, target: str, recorded: bytes, data: bytes) -> bool:
+        """Note that the next call passes a changed input. Set `mismatch` if it has moved (J-13)."""
+        history, position, callee = self.history, self.next_position, callee_of(op, name, target)
+        assert history is not None
+        if callee is None or position <= history.accepted_to:
+            return False
+        changed = self.changed_inputs = self.changed_inputs or ChangedInputs()
+        # Code often derives an input from its own ID, which a fork has changed (RE-9).
+        is_forked = history.reset is not None and position < history.reset.forked_at
+        changed.add(callee, position, recorded, data, is_expected=is_forked)
+        holds = self.checks_inputs and self.facts.format_level >= FormatLevel.MOVED_INPUTS
+        if holds and changed.move is not None:
+            self.mismatch = moved_input(self.facts, changed.move, self.locate(), is_new=False)
+        return self.mismatch is not None
+
+    def _repeats_input(self, op: OpKind, name: str, target: str, data: bytes) -> bool:
+        """Set `mismatch` if a new call has a recorded input that the replay has left out (J-13)."""
+        assert self.changed_inputs is not None
+        if not self.checks_inputs or (callee := callee_of(op, name, target)) is None:
+            return False
+        if (move := self.changed_inputs.repetition(callee, self.next_position, data)) is not None:
+            self.mismatch = moved_input(self.facts, move, self.locate(), is_new=True)
+        return move is not None
 
     def _compress(self, position: int, name: str, data: bytes) -> bytes | None:
         """Return the delta to store for a large input of a step, None to store the input."""
@@ -184,11 +225,11 @@ class Machine:
             self.inputs = InputCache()
         return self.inputs.compress(position, name, data)
 
-    def _replay_input(self, recorded: Scheduled) -> bool:
-        """Put a recorded input into the cache if it is large; return False if it is damaged."""
+    def _replay_input(self, recorded: Scheduled) -> bytes | None:
+        """Return a whole recorded input, and cache it if it is large; None if it is damaged."""
         data = recorded.input
         if recorded.op != _STEP:
-            return True
+            return data
         is_large = recorded.flags & SCHEDULED_INPUT_DELTA or len(data) >= DELTA_INPUT_BYTES_MIN
         if is_large and self.facts.format_level >= FormatLevel.INPUT_DELTAS:
             assert self.history is not None
@@ -198,9 +239,9 @@ class Machine:
                 data = self.inputs.read(recorded, self.history.scheduled)
             except DamagedJournal as error:
                 self.mismatch = error.with_traceback(None)
-                return False
+                return None
         self._has_large_input |= len(data) >= STEP_INPUT_BYTES_WARN
-        return True
+        return data
 
     def _warn(self, text: str) -> None:
         self.warnings += (f"{self.facts.workflow_id}/{self.facts.ordinal} {text}",)

@@ -18,11 +18,20 @@ from fusee.record.failure.recorded import repr_of
 from fusee.record.kinds import CANCEL_POSITION, OP_TRAITS, OpKind
 
 if TYPE_CHECKING:
+    from fusee.journal.changed_inputs import ChangedInputs, Move
     from fusee.journal.history import History
     from fusee.record.kinds import Completed, Immediate, Scheduled
 
 Verb = Literal["called", "cancelled", "continues", "has made", "is", "raised", "returned", "waits"]
 _GUARD = 'guard the change with ctx.patched("...") or register the old code under its version'
+_MOVE_CAUSES = (
+    "a loop over a set or a map, whose order differs in each process; the clock, a random number"
+    " or a global in workflow code; or a deploy that has reordered the calls"
+)
+
+
+class MovedInput(NonDeterminism):
+    """The code passes an input that the journal has at another position (J-13)."""
 
 
 class RunFacts(msgspec.Struct, frozen=True, gc=False):
@@ -135,6 +144,51 @@ def missing_patch(facts: RunFacts, position: int, patch_id: str, source: str) ->
         f"  hint: the run needs the old branch; restore it under ctx.patched({patch_id!r})",
         position,
         source=source,
+    )
+
+
+def moved_input(facts: RunFacts, move: Move, source: str, *, is_new: bool) -> MovedInput:
+    """Return the error for a moved input. `is_new` says that the call is beyond the journal."""
+    run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
+    position, what = max(move.recorded_at, move.passed_at), operation_text(*move.callee)
+    harm = "repeat that call under a new key" if is_new else "get the result of another call"
+    return MovedInput(
+        f"{_move_text(move)}\n"
+        f"  run {run}, position {position}{f', at {source}' if source else ''}\n"
+        f"  held: the code would {harm}\n"
+        f"  usual causes: {_MOVE_CAUSES}\n"
+        "  hint: deploy code that makes the recorded calls in their recorded order; if the"
+        " difference is intended, use `fusee runs retry ID --accept-inputs`",
+        position,
+        what,
+        what,
+        source,
+    )
+
+
+def changed_inputs_text(changed: ChangedInputs | None) -> str:
+    """Describe the changed inputs of a replay that has not held its run; "" if there are none."""
+    if changed is not None and changed.move is not None:
+        return (
+            f"{_move_text(changed.move)}, so the code gets the result of another call. The usual"
+            f" causes are {_MOVE_CAUSES}"
+        )
+    if changed is None or changed.first is None:
+        return ""
+    callee, position = changed.first
+    more = f" (the first of {changed.count:,} such calls)" if changed.count > 1 else ""
+    return (
+        f"on replay, the code passes {operation_text(*callee)} at position {position} another input"
+        f" than the recorded one{more}. The recorded input and result count. Unless a deploy has"
+        " changed that input, look for a set, the clock, a random number or a global in workflow"
+        " code"
+    )
+
+
+def _move_text(move: Move) -> str:
+    return (
+        f"the journal recorded an input of {operation_text(*move.callee)} at position"
+        f" {move.recorded_at} but the code passes it at position {move.passed_at}"
     )
 
 

@@ -418,6 +418,8 @@ class Resumed(Record, frozen=True, tag=34):
     by: str = ""
     reason: str = ""
     """Who asked for the retry, and why. From format level 5 on (K-4)."""
+    accepts_inputs: bool = False
+    """The inputs of the earlier calls are no longer compared. From format level 6 on (K-4)."""
 
 
 class Hung(Record, frozen=True, tag=49):
@@ -462,6 +464,8 @@ class Reset(Record, frozen=True, tag=35):
     source_ordinal: int = 0
     """For a fork, the run that takes the previous run's place. The record then follows `Started`.
     These three fields need format level 5 (K-4)."""
+    accepted_to: int = 0
+    """The last copied position whose input an operator has accepted. From level 6 on (K-4)."""
 
 
 class Configured(Record, frozen=True, tag=12):

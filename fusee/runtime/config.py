@@ -361,6 +361,9 @@ class EngineConfig(_Table):
     stream_bytes: int = _setting(
         types.size(1, STREAM_BYTES_MAX), "The most that the streams of one run hold.", STREAM_BYTES
     )
+    check_inputs: bool = _setting(
+        types.BOOLEAN, "Hold a run whose code passes a recorded input at another position.", True
+    )
     blocked_after: Duration | None = _setting(
         types.or_none(types.duration(BLOCKED_AFTER_S_MIN)),
         "How long code may block the event loop before a warning shows its stack.",

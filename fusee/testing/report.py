@@ -21,7 +21,7 @@ LOG_LINES = 10
 RUNS_MAX = 20
 DISK_EVENTS = frozenset({"create", "durable", "rename"})
 """Events left out of the report: each step causes several, and they say nothing about workflows."""
-CODE_AT_FAULT = ("nondeterminism", "decode", "damaged-journal")
+CODE_AT_FAULT = ("nondeterminism", "moved-input", "decode", "damaged-journal")
 """The reasons for holding a run that mean its code does not match its journal."""
 
 ENDLESS_HINT = (

@@ -136,6 +136,11 @@ def reset(
     metavar="REQUEST_ID",
     help="Repeating the command with the same ID retries no run twice. [default: a new ID]",
 )
+@click.option(
+    "--accept-inputs",
+    is_flag=True,
+    help="Let a run that is held as moved-input go on, although it may repeat an earlier call.",
+)
 @run_option
 @reason_option
 @target_options
@@ -148,6 +153,7 @@ def retry(
     pause_s: float,
     is_agreed: bool,
     request_id: str | None,
+    accept_inputs: bool,
     ordinal: int | None,
     target: Target,
     output: str,
@@ -162,7 +168,7 @@ def retry(
     done: Done = []
 
     unique = request_id or os.urandom(16).hex()
-    template = RetryRequest("", 1, hash128(unique.encode()), 1)
+    template = RetryRequest("", 1, hash128(unique.encode()), 1, accepts_inputs=accept_inputs)
 
     def send(request: RetryRequest) -> ResetResult:
         done.append((request.workflow_id, target.call(request, advice=_ADVICE)))

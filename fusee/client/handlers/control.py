@@ -152,7 +152,7 @@ async def retry_run(local: LocalDispatcher, request: requests.RetryRequest) -> R
     await local.admit()
     unique, actor = request.id_or_new(local.entropy), local.actor_of(request.by, request.reason)
     result, ticket = await local.call_or_refuse(
-        retry, local.core, workflow_id, ordinal, member, unique, actor
+        retry, local.core, workflow_id, ordinal, member, unique, actor, request.accepts_inputs
     )
     await local.committed(ticket)
     return await _with_state(local, workflow_id, result)

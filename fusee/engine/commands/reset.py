@@ -118,12 +118,15 @@ def retry(
     member: int,
     request_id: bytes,
     actor: Actor = NO_ACTOR,
+    accepts_inputs: bool = False,
 ) -> tuple[ResetResult, Ticket]:
     """Retry a failed, timed-out or held run, which must be in the chain of run `member`.
 
     Raises `CommandRefusal`, and then changes nothing.
     """
     check_level(core, "retry()")
+    if accepts_inputs:
+        check_level(core, "accepting a run's inputs", FormatLevel.MOVED_INPUTS)
     if (repeated := _find_successor(core, workflow_id, ordinal, request_id)) is not None:
         return repeated
     earlier = core.table.find(workflow_id, ordinal)
@@ -141,7 +144,7 @@ def retry(
         )
         history = read_source(core, run)[1] if may_cut else None
         if history is None or not _has_new_failure(history):
-            return ResetResult(ordinal), _release(core, run, request_id, actor)
+            return ResetResult(ordinal), _release(core, run, request_id, actor, accepts_inputs)
     elif run.closed_status in (Status.FAILED, Status.TIMED_OUT):
         history = read_source(core, run)[1]
     else:
@@ -333,11 +336,16 @@ def _has_new_failure(history: History) -> bool:
     )
 
 
-def _release(core: Core, run: RunState, request_id: bytes, actor: Actor) -> Ticket:
+def _release(
+    core: Core, run: RunState, request_id: bytes, actor: Actor, accepts_inputs: bool
+) -> Ticket:
     """Load a held run again. The record also clears its count of crashes."""
+    assert run.held is not None
+    accepts_inputs &= run.held.reason == "moved-input"  # The operator must have seen the move.
     core.table.end_hold(run)
     run.blocked_turns = 0
-    ticket = core.append(run, [Resumed(core.log.now_us(), 0, request_id, actor.by, actor.reason)])
+    record = Resumed(core.log.now_us(), 0, request_id, actor.by, actor.reason, accepts_inputs)
+    ticket = core.append(run, [record])
     core.wake()
     core.queue(run)
     return ticket
@@ -365,6 +373,7 @@ def plan_of(
     has_past = replayed.position_last or replayed.deliveries
     started_us = replayed.first_turn_us if has_past else now_us
     forked_at = 0 if source.reset is None else min(source.reset.forked_at, position)
+    is_accepted = any(isinstance(one, Resumed) and one.accepts_inputs for one in records[cut:])
     return Reset(
         now_us,
         request_id,
@@ -376,6 +385,7 @@ def plan_of(
         started_us,
         keys,
         forked_at=forked_at,
+        accepted_to=position - 1 if is_accepted else min(replayed.accepted_to, position - 1),
     )
 
 

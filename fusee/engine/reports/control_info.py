@@ -34,7 +34,8 @@ class ControlEvent(msgspec.Struct, frozen=True):
         by: Who asked for it; see `acting_as`. It is "" if the engine or another run did, or if the
             group could not record names yet.
         name: The name of a signal, or "".
-        detail: The bounds that a "set" has given, such as "size=5, per=1m", or "".
+        detail: The bounds that a "set" has given, such as "size=5, per=1m"; "inputs accepted"
+            for a retry with `accept_inputs`; or "".
     """
 
     action: str
@@ -47,18 +48,18 @@ class ControlEvent(msgspec.Struct, frozen=True):
 
 def event_of(record: AnyRecord) -> ControlEvent | None:
     """Return the event that a record stands for, if it is a request from outside."""
-    name = ""
+    name = detail = ""
     if isinstance(record, Controlled):
         action = Action(record.action).name.lower()
     elif isinstance(record, Reset):
         action = "retry" if record.is_retry else "reset"
     elif isinstance(record, Resumed) and record.request_id:
-        action = "retry"
+        action, detail = "retry", "inputs accepted" if record.accepts_inputs else ""
     elif isinstance(record, SignalReceived) and record.by:
         action, name = "signal", record.name
     else:
         return None
-    return ControlEvent(action, instant(record.at_us), record.reason, record.by, name)
+    return ControlEvent(action, instant(record.at_us), record.reason, record.by, name, detail)
 
 
 def control_fields(history: History, turns: Iterable[Sequence[AnyRecord]]) -> dict[str, Any]:

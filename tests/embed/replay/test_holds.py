@@ -304,6 +304,49 @@ async def test_code_that_is_stuck_after_continuing_in_the_last_recorded_turn_is_
         assert "but the code waits only for signals ('never')" in (await scene.held()).text
 
 
+async def pay(account: str) -> None: ...
+
+
+def pays(*accounts):
+    async def fault(scene, ctx):
+        for account in accounts:
+            await (ctx.step(pay, account) if account else ctx.wait_for("more"))
+
+    return fault
+
+
+MOVES = {
+    "in a new turn": ("moved-input", pays("east", "south", None, "north")),
+    "in a recorded turn": ("moved-input", pays("south", "north", None, "east")),
+}
+
+
+@in_each_mode
+@pytest.mark.since_level(6, "an older run is held only before a repeated call")
+@pytest.mark.parametrize("moment", ["replay", "eviction"])
+@pytest.mark.parametrize("move", MOVES)
+@in_loop
+async def test_a_moved_input_holds_its_run_until_it_is_accepted(
+    tmp_path, caplog, move, moment, mode, keys
+):
+    async with waiting_run(tmp_path, mode, keys) as scene:
+        scene.fault = pays("north", "south", None, "east")
+        await scene.run.signal("go")
+        await scene.until_waiting_for("more")
+        reason, scene.fault = MOVES[move]
+
+        await scene.replay(moment)
+        await scene.run.signal("more")
+
+        assert (await scene.held()).reason == reason
+        assert "an input of step 'pay' at position 3 but" in caplog.text
+        assert "north" not in caplog.text
+        await scene.run.retry(accept_inputs=True)
+        await scene.restart()
+        await scene.run.signal("end")
+        assert await scene.run.result() is None
+
+
 # ---------------------------------------------------------------- what loading a run finds
 
 
@@ -374,7 +417,7 @@ async def test_a_cause_outside_the_code_holds_only_its_run(tmp_path, cause, mome
 
 
 def test_every_reason_has_a_case():
-    reasons = [reason for reason, _ in (*FAULTS.values(), *HOSTED_FAULTS.values())]
+    reasons = [reason for reason, _ in (*FAULTS.values(), *MOVES.values(), *HOSTED_FAULTS.values())]
 
     assert {one.partition(":")[0] for one in (*reasons, *CAUSES.values())} == {*get_args(HoldKind)}
 

@@ -256,9 +256,12 @@ export class Run<Output = unknown> {
     await this.#control("resume", { reason });
   }
 
-  /** Continues a failed or held run without repeating its finished steps. */
-  async retry(reason?: string): Promise<Run<Output>> {
-    const { ordinal } = await this.#control<ResetResult>("retry", { reason });
+  /**
+   * Continues a failed or held run without repeating its finished steps. With `acceptInputs`, a run
+   * that is held as `moved-input` goes on, although it may repeat an earlier call.
+   */
+  async retry(reason?: string, options?: { acceptInputs?: boolean }): Promise<Run<Output>> {
+    const { ordinal } = await this.#control<ResetResult>("retry", { ...options, reason });
     return new Run(this.#api, this.id, ordinal);
   }
 

@@ -35,6 +35,14 @@ class ResetBody(ReasonBody, frozen=True, kw_only=True):
     dry_run: Annotated[bool, Meta(description="Only report what would run again.")] = False
 
 
+class RetryBody(ReasonBody, frozen=True, kw_only=True):
+    """How the run continues."""
+
+    accept_inputs: Annotated[
+        bool, Meta(description="A run that is held as moved-input goes on, and may repeat a call.")
+    ] = False
+
+
 class DeleteParameters(RunParameters, frozen=True):
     """Selects the run to delete."""
 
@@ -77,11 +85,14 @@ async def _control(
     return EmptyResponse()
 
 
-async def retry_run(call: ApiCall[RunParameters, ReasonBody]) -> ResetResult:
+async def retry_run(call: ApiCall[RunParameters, RetryBody]) -> ResetResult:
     """Continue a failed, timed-out or held run. Finished steps are not repeated."""
     workflow_id, request_id = call.workflow_id, _request_id(call, "retry")
     return await _continue(
-        call, lambda ordinal: requests.RetryRequest(workflow_id, ordinal, request_id, ordinal)
+        call,
+        lambda ordinal: requests.RetryRequest(
+            workflow_id, ordinal, request_id, ordinal, accepts_inputs=call.body.accept_inputs
+        ),
     )
 
 
@@ -149,7 +160,7 @@ ROUTES = (
     _action("terminate", terminate_run),
     _action("pause", pause_run),
     _action("resume", resume_run),
-    _action("retry", retry_run, ResetResult),
+    _action("retry", retry_run, ResetResult, RetryBody),
     _action("reset", reset_run, ResetResult, ResetBody),
     ApiRoute("DELETE", RUN, Role.OPERATE, delete_run, DeleteResponse, DeleteParameters),
 )

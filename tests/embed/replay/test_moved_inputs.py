@@ -1,0 +1,256 @@
+"""A run whose code passes its inputs in another order is held, until code or an operator helps."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+
+from fusee import Context, Engine, UpgradeRequired, WorkflowFailed, workflow
+from fusee.base.format_levels import FormatLevel
+from fusee.engine.input_warnings import WARNINGS_PER_HOUR_MAX, InputWarnings
+from fusee.engine.lifecycle import reload
+from fusee.node.memory_log import MemoryLog
+from tests.support.aio import in_loop, until
+from tests.support.memory_worlds import opened
+
+holds_on_replay = pytest.mark.since_level(6, "an older run is held only before a repeated call")
+order = []
+"""The order in which this process iterates the accounts. At a ".", the code waits for a signal."""
+paid = []
+
+
+async def pay(account: str) -> str:
+    paid.append(account)
+    return account
+
+
+@workflow
+async def payment(ctx: Context, account: str) -> str:
+    return await ctx.step(pay, account)
+
+
+@workflow
+async def ledger(ctx: Context) -> None:
+    async for account in ctx.signals("pay"):
+        await ctx.step(pay, account)
+
+
+CALLS = {
+    "step 'pay'": lambda ctx, account: ctx.step(pay, account),
+    "child 'payment'": lambda ctx, account: ctx.child(payment, str(ctx.uuid4()), account),
+    "'pay to ledger'": lambda ctx, account: ctx.external("ledger").signal("pay", account),
+}
+
+
+@workflow
+async def payroll(ctx: Context, call: str) -> list[str | None]:
+    results = []
+    ctx.on_query("count")(lambda: len(results))
+    for account in tuple(order):
+        if account == ".":
+            await ctx.wait_for("go")
+        elif account == "!":
+            raise ValueError("the code has a bug")
+        else:
+            results.append(await CALLS[call](ctx, account.replace("@", ctx.info.id)))
+    return results
+
+
+WORKFLOWS = [payroll, payment, ledger]
+
+
+async def start(engine, accounts, call="step 'pay'"):
+    """Start a run, and wait until it has paid the accounts before the first dot."""
+    order[:], paid[:] = accounts, []
+    await engine.start(ledger, "ledger")
+    run = await engine.start(payroll, "june", call)
+    await until_waiting(run, accounts.index("."))
+    return run
+
+
+async def until_waiting(run, count):
+    async def is_waiting():
+        return [op.name for op in (await run.describe()).pending] == ["go"] and len(paid) == count
+
+    await until(is_waiting)
+
+
+def replay(engine, accounts):
+    order[:] = accounts
+    core = engine.runtime.core
+    reload(core, core.table.remembered("june"))
+
+
+@asynccontextmanager
+async def reordered(before, after, call="step 'pay'", **settings):
+    async with Engine.open(":memory:", workflows=WORKFLOWS, **settings) as engine:
+        run = await start(engine, before, call)
+        replay(engine, after)
+        yield engine, run
+
+
+async def held(run):
+    async def text():
+        info = await run.describe()
+        return info.held == "moved-input" and info.held_text
+
+    return await until(text)
+
+
+def warnings(caplog):
+    return [record.getMessage() for record in caplog.records if record.levelname == "WARNING"]
+
+
+@pytest.mark.parametrize("call", CALLS)
+@pytest.mark.parametrize("after", [pytest.param("ba.cd", marks=holds_on_replay), "cd.ab"])
+@in_loop
+async def test_a_reordered_loop_is_held_and_continues_in_the_recorded_order(call, after):
+    async with reordered("ab.cd", after, call) as (_, run):
+        await run.signal("go")
+
+        text = await held(run)
+
+        assert f"{call} at position" in text
+        assert "test_moved_inputs.py:" in text
+        assert "a loop over a set" in text
+        assert paid == [*"ab"]
+        order[:] = "ab.dc"
+        await (await run.retry()).result()
+        await until(lambda: paid == [*"abdc"])
+
+
+@in_loop
+async def test_no_other_step_of_the_held_turn_runs():
+    @workflow
+    async def together(ctx: Context) -> None:
+        await ctx.step(pay, order[0])
+        await ctx.wait_for("go")
+        await asyncio.gather(*(ctx.step(pay, account) for account in order[1:]))
+
+    order[:], paid[:] = "abc", []
+    async with Engine.open(":memory:", workflows=[together]) as engine:
+        run = await engine.start(together, "june")
+        await until_waiting(run, 1)
+        replay(engine, "cba")
+
+        await run.signal("go")
+
+        assert "at position 1 but the code passes it at position 4" in await held(run)
+        assert paid == ["a"]
+
+
+@in_loop
+async def test_a_changed_input_replays_and_is_logged_once(caplog):
+    async with reordered("aa.a.a", "bb.b.b") as (engine, run):
+        await run.signal("go")
+        await until_waiting(run, 3)
+        replay(engine, "bb.b.b")  # Now position 1 gets the input that position 4 has recorded.
+        await run.signal("go")
+
+        assert await run.result() == paid == [*"aabb"]
+    (line,) = warnings(caplog)
+    assert "run june/1: on replay, the code passes step 'pay' at position 1 another input" in line
+    assert "the first of 2 such calls" in line
+
+
+@in_loop
+async def test_a_fork_whose_inputs_have_its_id_gets_no_warning(caplog):
+    async with reordered("@.@", "@.@") as (_, run):
+        fork = await run.reset(to=3, new_id="july")
+        await fork.signal("go")
+
+        assert await fork.result() == ["june", "july"]
+    assert warnings(caplog) == []
+
+
+@in_loop
+async def test_an_accepted_difference_stays_accepted_after_a_failure_and_a_reset():
+    async with reordered("a.b", "b.a!") as (_, run):
+        await run.signal("go")
+        await held(run)
+        await held(await run.retry())
+
+        await run.retry("it is intended", accept_inputs=True)
+
+        with pytest.raises(WorkflowFailed):
+            await run.result()
+        event = (await run.describe()).control_events[-1]
+        assert (event.reason, event.detail) == ("it is intended", "inputs accepted")
+        assert await run.query("count") == 2
+        order[:] = "b.aa"
+        retried = await run.retry()
+        assert await retried.result() == [*"aaa"]
+        reset = await retried.reset(to=2, repeat_effects=True)
+        assert await reset.result() == [*"aaa"]
+
+
+@in_loop
+async def test_calls_after_an_accepted_difference_are_checked():
+    async with reordered("a.b", "b.ac.d") as (engine, run):
+        await run.signal("go")
+        await held(run)
+        await run.retry(accept_inputs=True)
+        await until_waiting(run, 3)
+
+        replay(engine, "b.ad.c")
+        await run.signal("go")
+
+        assert "at position 4 but the code passes it at position 6" in await held(run)
+
+
+@in_loop
+async def test_a_run_that_is_held_for_another_reason_accepts_nothing():
+    async with reordered("a.b", "ba.") as (_, run):
+        await run.signal("go")
+
+        async def is_held():
+            return (await run.describe()).held == "nondeterminism"
+
+        await until(is_held)
+        order[:] = "b.a"
+
+        await run.retry(accept_inputs=True)
+
+        await held(run)
+        assert paid == ["a"]
+        with pytest.raises(TypeError, match="pass True or False"):
+            await run.retry(accept_inputs="no")
+
+
+@in_loop
+async def test_without_the_check_a_move_is_only_logged(caplog):
+    async with reordered("abc.d", "bad.c", check_inputs=False) as (_, run):
+        await run.signal("go")
+
+        assert await run.result() == [*"abcc"]
+    (line,) = warnings(caplog)
+    assert "at position 1 but the code passes it at position 2" in line
+
+
+@in_loop
+async def test_before_an_upgrade_is_finalized_only_a_repeated_call_is_held(caplog):
+    async with opened(*WORKFLOWS, storage=MemoryLog()) as world:
+        world.engine.runtime.core.log.format_level = FormatLevel.MOVED_INPUTS - 1
+        run = await start(world.engine, "ab.c.d")
+        replay(world.engine, "ba.c.d")
+        await run.signal("go")
+        await until_waiting(run, 3)
+        assert "at position 1 but the code passes it at position 2" in caplog.text
+
+        replay(world.engine, "ab.d.c")
+        await run.signal("go")
+
+        await held(run)
+        with pytest.raises(UpgradeRequired, match="level 6"):
+            await run.retry(accept_inputs=True)
+
+
+def test_a_deploy_that_changes_every_run_neither_floods_the_log_nor_hides_a_move():
+    log, keys = InputWarnings(), [f"w-{n}/1" for n in range(WARNINGS_PER_HOUR_MAX + 1)]
+
+    *_, last, left_out = (log.line(key, "changed", 0, is_move=False) for key in keys)
+
+    assert ("leaves out further" in last, left_out) == (True, "")
+    assert log.line(keys[0], "moved", 0, is_move=True) == "run w-0/1: moved"
+    next_hour = [key for key in keys if log.line(key, "changed", 3_600_000_000, is_move=False)]
+    assert next_hour == keys[-1:]
