@@ -51,7 +51,8 @@ def replay(
 ) -> None:
     """Replay the runs in DIR, which `fusee export` wrote, with the workflows MODULE:ATTR.
 
-    No step runs, and DIR is only read. It exits with 1 if a run does not match the code.
+    No step runs, and DIR is only read. It exits with 1 if a run does not match the code. A
+    run whose code only passes other inputs gets a warning.
     """
     keys = command_keys() or None
     try:
@@ -71,6 +72,8 @@ def replay(
     except RuntimeError as error:
         raise CommandFailed(ExitCode.FAILED, str(error)) from error
     _print(result, hash_seeds, output)
+    for key, text in result.changed_inputs.items():
+        print_warning(f"{key}: {text}")
     if skipped := result.without_code:
         named = ", ".join(skipped[:_RUNS_NAMED_MAX]) + (", ..." * (len(skipped) > _RUNS_NAMED_MAX))
         print_warning(f"{target} lacks the workflow or version of these runs: {named}")

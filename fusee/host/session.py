@@ -125,6 +125,7 @@ def _replay(
         "same": found.same,
         "different": found.different,
         "without_code": found.without_code,
+        "changed_inputs": found.changed_inputs,
     }
 
 

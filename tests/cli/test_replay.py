@@ -59,6 +59,26 @@ def test_a_changed_workflow_is_named_with_its_line(fusee, start_fusee, tmp_path)
     assert "lacks the workflow or version" in err
 
 
+def test_a_changed_input_is_a_warning_and_a_moved_one_a_difference(start_fusee, tmp_path):
+    def replay(module):
+        process = start_fusee("replay", "data", f"{module}:everything", "-o", "json", cwd=tmp_path)
+        out, err = process.communicate()
+        return process.returncode, json.loads(out), err
+
+    for module, cards in {"app": "'abcdef'", "changed": "'abcdeX'", "moved": "{*'abcdef'}"}.items():
+        code = APP.replace("await ctx.step(charge)", f"for c in {cards}: await ctx.step(charge, c)")
+        (tmp_path / f"{module}.py").write_text(code.replace("charge()", "charge(card)"))
+    subprocess.run([sys.executable, "app.py"], cwd=tmp_path, check=True)
+
+    code, result, err = replay("changed")
+    assert (code, result["same"], [*result["changed_inputs"]]) == (0, 2, ["order-1/1"])
+    assert "warning: order-1/1: on replay, the code passes step 'charge' at position 6" in err
+
+    code, result, _ = replay("moved")
+    assert (code, result["changed_inputs"]) == (1, {})
+    assert "recorded an input of step 'charge'" in result["different"]["order-1/1"]
+
+
 def test_bad_arguments_are_refused(fusee, tmp_path):
     assert fusee("replay", tmp_path, "no_colon").exit_code == 2
     assert fusee("replay", tmp_path / "missing", "tests.support.dev_shop:checkout").exit_code == 9

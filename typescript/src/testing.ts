@@ -38,6 +38,8 @@ export interface ReplayReport {
   different: Record<string, string>;
   /** The runs whose workflow or version is not among the given ones. */
   withoutCode: string[];
+  /** For each run in `same` whose code passes other inputs than the recorded ones, the first call. */
+  changedInputs: Record<string, string>;
 }
 
 /** Replays the runs in a directory that `fusee export` has written. It runs no step. */
@@ -48,5 +50,6 @@ export async function replay(
   const session = new Session(options, options.workflows, { replay: dir });
   const report = (await session.ready.promise) as Replayed;
   await session.stopped.promise;
-  return { same: report.same, different: report.different, withoutCode: report.without_code };
+  const { same, different, without_code: withoutCode, changed_inputs: changedInputs = {} } = report;
+  return { same, different, withoutCode, changedInputs };
 }

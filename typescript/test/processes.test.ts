@@ -7,7 +7,7 @@ import { dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { ConfigError, DirectoryLocked, Engine, EngineStopped, signal, workflow } from "fusee";
+import { ConfigError, DirectoryLocked, Engine, EngineStopped, signal, step, workflow } from "fusee";
 import { replay } from "fusee/testing";
 import { FUSEE, Program, pending, temporaryDirectory, until } from "./support.js";
 
@@ -107,6 +107,42 @@ test("the host's death fails calls and stops steps; changed code is held, and a 
     [report.same, Object.keys(report.different), report.withoutCode],
     [2, ["changed/1"], ["busy/1"]],
   );
+});
+
+test("a moved input holds its run until an operator accepts it", async (t) => {
+  const dir = join(temporaryDirectory(t), "data");
+  const go = signal("go");
+  const paid: string[] = [];
+  const pay = step("pay", (account: string) => paid.push(account));
+  const payroll = (first: string, second: string) =>
+    workflow("payroll", async (ctx) => {
+      await ctx.step(pay, first);
+      await ctx.waitFor(go);
+      await ctx.step(pay, second);
+    });
+  const before = payroll("north", "south");
+  const first = await Engine.open({ dir, workflows: [before] });
+  t.after(() => first.close());
+  await first.start(before, "june");
+  await until(() => paid.length);
+  await first.close();
+
+  const workflows = [payroll("south", "north")];
+  const report = await replay(dir, { workflows });
+  assert.deepEqual([report.same, Object.keys(report.changedInputs)], [1, ["june/1"]]);
+
+  const second = await Engine.open({ dir, workflows });
+  t.after(() => second.close());
+  const run = second.get("june");
+  await run.signal(go);
+  assert.match(
+    await until(async () => (await run.describe()).heldText),
+    /step 'pay' at position 1 but the code passes it at position 3/,
+  );
+  assert.deepEqual(paid, ["north"]);
+  await run.retry("it is intended", { acceptInputs: true });
+  await run.result();
+  assert.deepEqual(paid, ["north", "north"]);
 });
 
 test("an unhandled rejection holds only its run, unless it is not of workflow code", async (t) => {

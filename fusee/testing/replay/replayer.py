@@ -7,7 +7,7 @@ import pickle
 import subprocess
 import sys
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,8 @@ class Replays:
     """The runs that did not, by run key. Each text names the operation and the difference."""
     without_code: tuple[str, ...]
     """Keys of the runs that were skipped, because their workflow or version was not given."""
+    changed_inputs: dict[str, str] = field(default_factory=dict[str, str])
+    """The runs in `same` whose code passed other inputs than the recorded ones, by run key."""
 
     def raise_if_different(self) -> None:
         """Check the result in a test.
@@ -132,7 +134,13 @@ class Replayer:
                 different.setdefault(key, f"{text} (with PYTHONHASHSEED={hash_seed})")
         first = found[0]
         same = first.same + len(first.different) - len(different)
-        return Replays(str(directory), same, different, tuple(first.without_code))
+        changed = {
+            key: text
+            for replayed in reversed(found)
+            for key, text in replayed.changed_inputs.items()
+            if key not in different
+        }
+        return Replays(str(directory), same, different, tuple(first.without_code), changed)
 
     def replay_id(self, directory: str | os.PathLike[str], workflow_id: str) -> Replays:
         """Replay the runs of one ID in the calling process, where a debugger can stop in them.
@@ -158,7 +166,8 @@ class Replayer:
         _check_key(found, str(path))
         if not (found.same or found.different or found.without_code):
             raise RunNotFound(f"{directory} has no run with the ID {workflow_id!r}")
-        return Replays(str(directory), found.same, found.different, tuple(found.without_code))
+        skipped = tuple(found.without_code)
+        return Replays(str(directory), found.same, found.different, skipped, found.changed_inputs)
 
 
 def _place_of(workflow: Workflow[Any, Any]) -> tuple[str, str]:

@@ -26,6 +26,7 @@ from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.scheduler import RunScheduler
 from fusee.io.encryption.keys import cipher_of
 from fusee.io.host.clock import SystemClock
+from fusee.journal.texts import changed_inputs_text
 from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.install import install_run_semantics
@@ -69,6 +70,8 @@ class ReplayResult(msgspec.Struct):
     """Runs of workflows that were not given."""
     missing_key: str = ""
     """The ID of an encryption key that a run needs, and that was not given."""
+    changed_inputs: dict[str, str] = {}
+    """By run key, how the inputs of a run in `same` differ."""
 
 
 class NoSteps:
@@ -148,6 +151,9 @@ class Replay:
                 result.different[key] = text
             else:
                 result.same += 1
+                changed = None if self._program is None else self._program.machine.changed_inputs
+                if text := changed_inputs_text(changed):
+                    result.changed_inputs[key] = text
         return result
 
     def _one(self, found: RunState | FinishedRun) -> tuple[str, str]:

@@ -67,6 +67,7 @@ export interface Replayed {
   same: number;
   without_code: string[];
   different: Record<string, string>;
+  changed_inputs?: Record<string, string>;
 }
 
 export type Incoming =
