@@ -3,9 +3,9 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
-	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-tools tla-nightly \
+	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
-	tools ansible-tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
+	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
 ifndef PYTHON
 PYTHON := $(shell for p in python3 python3.15 python3.14 python3.13 python3.12 python3.11; do \
@@ -284,8 +284,6 @@ tla: $(TLC) ## check the TLA+ models and their deliberate bugs; needs Java
 	@$(BIN)/python -m tla.check $(MODELS)
 	@$(BIN)/python -m tla.traces --seeds 0:8
 
-tla-tools: $(TLC) # Only install TLC.
-
 tla-nightly: $(TLC) # Like `make tla`, with larger bounds and many traces. Takes hours.
 	@$(BIN)/python -m tla.traces --seeds 0:2000
 	@$(BIN)/python -m tla.check --nightly $(MODELS)
@@ -302,8 +300,6 @@ dashboards: $(DEV) ## run every dashboard query against a Prometheus that scrape
 
 test-ansible: $(ANSIBLE) ## lint the Ansible collection, check its arguments, and validate the container manifests
 	@.venv-ansible/bin/python -m pytest -q -n 2 --dist loadfile --no-loadscope-reorder ansible/tests
-
-ansible-tools: $(ANSIBLE) # Only install Ansible.
 
 test-typescript: $(DEV) $(SHOP)/dist/main.js ## lint, type-check and test the TypeScript SDK against the real host; needs Node 20 or later
 	@cd typescript && npm run --silent lint && FUSEE_COMMAND="$(CURDIR)/$(BIN)/fusee" npm test --silent
