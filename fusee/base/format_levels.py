@@ -121,6 +121,8 @@ class FormatLevel(IntEnum):
     """A run can write items to streams, and the primary answers their readers."""
     MOVED_INPUTS = 6
     """A run is held when its replay shows that calls of one name have changed places."""
+    SKIPPED_INPUTS = 6
+    """A step's record says whether a replay may skip its large input."""
     DELETED_SUCCESSORS = 6
     """The deletion of a run that a reset or a retry has started marks its source as superseded."""
 

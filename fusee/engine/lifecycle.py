@@ -16,6 +16,7 @@ from fusee.engine.inbox import clear_inbox, record_inbox
 from fusee.engine.program import SHARED_OBJECT_HINT
 from fusee.engine.run_state import NO_ENTRIES, Hold
 from fusee.journal.history import DamagedJournal
+from fusee.journal.skipped_inputs import FullReplayNeeded
 from fusee.journal.texts import MovedInput, woken_from_outside
 from fusee.record.failure.recorded import text_of
 from fusee.record.schedules import SCHEDULE_ID_PREFIX
@@ -108,8 +109,14 @@ def hold_woken(core: Core, run: RunState, program: Program) -> None:
     hold(core, run, Hold("nondeterminism", f"{error}\n  hint: {SHARED_OBJECT_HINT}"))
 
 
-def hold_for(core: Core, run: RunState, error: FuseeError | DamagedJournal) -> None:
-    """Hold a run because of an error in its code or its journal."""
+def hold_for(
+    core: Core, run: RunState, error: FuseeError | DamagedJournal | FullReplayNeeded
+) -> None:
+    """Hold a run because of an error in its code or its journal, unless a replay must decide."""
+    if isinstance(error, FullReplayNeeded):
+        run.skips_inputs = False
+        reload(core, run)
+        return
     if isinstance(error, NonDeterminism):
         reason: HoldReason = "moved-input" if isinstance(error, MovedInput) else "nondeterminism"
     elif isinstance(error, DamagedJournal):

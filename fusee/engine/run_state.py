@@ -327,6 +327,7 @@ class RunState:
         "queued",
         "shard",
         "signals",
+        "skips_inputs",
         "started",
         "streams",
         "timers",
@@ -375,6 +376,8 @@ class RunState:
         """
         self.queued = False
         self.viewing = False
+        self.skips_inputs = True
+        """False if each replay must compare all inputs (J-16)."""
         self.finishing = False
         self.inbox: list[OpResult | str] | deque[OpResult | str] = []
         """What waits for a turn, oldest first. It becomes a deque once items pile up (SP-7)."""

@@ -44,6 +44,7 @@ from fusee.engine.timers import GRACE_POSITION, PARKED_POSITION
 from fusee.engine.update_index import UPDATE_TURN
 from fusee.journal.history import DamagedJournal, build_history
 from fusee.journal.machine import Machine
+from fusee.journal.skipped_inputs import choose_skipped
 from fusee.journal.texts import RunFacts, changed_inputs_text
 from fusee.record.encryption.turns import UnreadableTurn
 from fusee.record.failure.encode import raise_site
@@ -167,6 +168,8 @@ def _begin(core: Core, run: RunState, machine: Machine) -> None:
         loaded.evict()
         run.signals = None
         return
+    if machine.history is not None and run.skips_inputs:
+        machine.skipped = choose_skipped(machine.history)
     run.program = loaded
     loaded.begin((run.started or run.facts()).input)
     _after_turn(core, run, loaded)

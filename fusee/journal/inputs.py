@@ -2,13 +2,14 @@
 
 The cache is no part of the format. A delta names its base by position, and a reader that does not
 have the base in memory rebuilds it from the records. Replay fills the cache with the recorded
-inputs, never with what today's code passes.
+inputs. It takes what today's code passes only if that has the recorded checksum.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from fusee.base.checksum import hash128
 from fusee.base.limits import DELTA_BASE_BYTES_MAX, DELTA_BASES_MAX, DELTA_INPUT_BYTES_MIN, KIB, MIB
 from fusee.journal.history import DamagedJournal
 from fusee.record.delta import (
@@ -95,6 +96,12 @@ class InputCache:
                 raise _damaged(position, str(error)) from None
             self._add(position, data, delta)
         return data
+
+    def offer(self, record: Scheduled, data: bytes) -> None:
+        """Remember `data` if it is the input of a delta, so that `read` needs no skipped base."""
+        delta = delta_of(record)
+        if delta.base not in self._inputs and hash128(data) == delta.checksum:
+            self._add(record.position, data, None)
 
     def _add(self, position: int, data: bytes, delta: Delta | None) -> None:
         inputs = self._inputs

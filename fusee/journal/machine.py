@@ -31,6 +31,7 @@ from fusee.base.limits import (
 from fusee.journal.changed_inputs import ChangedInputs, callee_of
 from fusee.journal.history import DamagedJournal, is_handled_signal
 from fusee.journal.inputs import InputCache
+from fusee.journal.skipped_inputs import FullReplayNeeded, SkippedInputs
 from fusee.journal.texts import (
     CodeAction,
     mismatch_at_call,
@@ -40,6 +41,7 @@ from fusee.journal.texts import (
 )
 from fusee.record.kinds import (
     SCHEDULED_INPUT_DELTA,
+    SCHEDULED_SKIPPABLE,
     AnyRecord,
     Completed,
     Immediate,
@@ -66,7 +68,7 @@ class JournalLimits(NamedTuple):
 
 
 USUAL_LIMITS = JournalLimits()
-_STEP = OpKind.STEP
+_STEP, _SKIPPED_INPUTS = OpKind.STEP, FormatLevel.SKIPPED_INPUTS
 ImmediateT = TypeVar("ImmediateT", bound=Immediate)
 
 
@@ -90,7 +92,9 @@ class Machine:
         "now_us",
         "out",
         "position",
+        "refused_at",
         "size_bytes",
+        "skipped",
         "uses_outbox",
         "warnings",
     )
@@ -116,6 +120,9 @@ class Machine:
         """Made for the first replayed call whose input differs from the recorded one."""
         self.checks_inputs = checks_inputs
         """Whether a moved input holds the run."""
+        self.skipped: SkippedInputs | None = None
+        self.refused_at = 0
+        """The position that the last step whose arguments were refused would have had."""
         self.facts = facts
         self.history = history
         self.now_us = now_us
@@ -129,7 +136,7 @@ class Machine:
         """The marks of the group that `out` becomes."""
         self.uses_outbox = False
         """Whether the code has called an operation that goes through the run's outbox."""
-        self.mismatch: FuseeError | DamagedJournal | None = None
+        self.mismatch: FuseeError | DamagedJournal | FullReplayNeeded | None = None
         self.locate: Callable[[], str] = str
         """Returns the source location of the current call: "file:line in function"."""
 
@@ -164,9 +171,13 @@ class Machine:
             if self.changed_inputs is not None and self._repeats_input(op, name, target, data):
                 return None
             if len(data) >= DELTA_INPUT_BYTES_MIN and op == _STEP:
+                if self.skipped is not None and self._needs_full_replay(name, data):
+                    return None
                 delta = self._compress(position, name, data)
                 if delta is not None:
                     data, flags = delta, flags | SCHEDULED_INPUT_DELTA
+                    if position != self.refused_at and self.facts.format_level >= _SKIPPED_INPUTS:
+                        flags |= SCHEDULED_SKIPPABLE
             size_bytes = self.size_bytes + len(data)
             is_near_a_limit = position >= self._operations_warn or size_bytes >= self._bytes_warn
             if is_near_a_limit and not self._has_room(position, len(data)):
@@ -179,7 +190,7 @@ class Machine:
             recorded = history.scheduled[position]
             assert isinstance(recorded, Scheduled), "the kinds have matched"
             self.size_bytes += len(recorded.input)  # The code of today may give another one (J-2).
-            whole = self._replay_input(recorded)
+            whole = self._replay_input(recorded, data)
             if whole is None or (whole != data and self._has_moved(op, name, target, whole, data)):
                 return None
             self._pass_thresholds(position, self.size_bytes)
@@ -192,6 +203,8 @@ class Machine:
         assert history is not None
         if callee is None or position <= history.accepted_to:
             return False
+        if op == _STEP and self._needs_full_replay(name, data):
+            return True
         changed = self.changed_inputs = self.changed_inputs or ChangedInputs()
         # Code often derives an input from its own ID, which a fork has changed (RE-9).
         is_forked = history.reset is not None and position < history.reset.forked_at
@@ -199,6 +212,12 @@ class Machine:
         holds = self.checks_inputs and self.facts.format_level >= FormatLevel.MOVED_INPUTS
         if holds and changed.move is not None:
             self.mismatch = moved_input(self.facts, changed.move, self.locate(), is_new=False)
+        return self.mismatch is not None
+
+    def _needs_full_replay(self, name: str, data: bytes) -> bool:
+        """Set `mismatch` if only the skipped inputs can show whether this one has moved (J-16)."""
+        if self.checks_inputs and self.skipped is not None and self.skipped.has(name, data):
+            self.mismatch = FullReplayNeeded()
         return self.mismatch is not None
 
     def _repeats_input(self, op: OpKind, name: str, target: str, data: bytes) -> bool:
@@ -225,8 +244,11 @@ class Machine:
             self.inputs = InputCache()
         return self.inputs.compress(position, name, data)
 
-    def _replay_input(self, recorded: Scheduled) -> bytes | None:
-        """Return a whole recorded input, and cache it if it is large; None if it is damaged."""
+    def _replay_input(self, recorded: Scheduled, passed: bytes) -> bytes | None:
+        """Return a whole recorded input, and cache it if it is large; None if it is damaged.
+
+        A skipped input counts as the one that was passed.
+        """
         data = recorded.input
         if recorded.op != _STEP:
             return data
@@ -235,6 +257,10 @@ class Machine:
             assert self.history is not None
             if self.inputs is None:
                 self.inputs = InputCache()
+            if self.skipped is not None and recorded.flags & SCHEDULED_INPUT_DELTA:
+                if recorded.position in self.skipped.names:
+                    return passed
+                self.inputs.offer(recorded, passed)
             try:
                 data = self.inputs.read(recorded, self.history.scheduled)
             except DamagedJournal as error:

@@ -1013,3 +1013,6 @@ SCHEDULED_HANDLED = 4
 """Flag of a wait: the engine has begun it, to give a signal to its handler (SG-10)."""
 SCHEDULED_BUFFERED = 8
 """Flag of such a wait: the handler got the signal within the call that registered a handler."""
+SCHEDULED_SKIPPABLE = 16
+"""Flag of a step with a delta: no arguments were refused since the previous operation, so a replay
+need not encode these to find out which call has this position (J-16). From format level 6 on."""

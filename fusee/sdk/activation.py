@@ -568,15 +568,24 @@ class Activation:
         """Schedule a step. The engine starts it once the records before it are durable."""
         if name is None:
             name = options.name or spec.name
-        data, args, kwargs = spec.signature.snapshot_call(args, kwargs)
+        machine = self.machine
+        skipped = machine.skipped
+        if skips := skipped is not None and skipped.names.get(machine.next_position) == name:
+            data, args, kwargs = b"", (), {}  # The step has finished, and never runs again (J-16).
+        else:
+            try:
+                data, args, kwargs = spec.signature.snapshot_call(args, kwargs)
+            except BaseException:
+                machine.refused_at = machine.next_position
+                raise
         if options is NO_OPTIONS:
             read_only = spec.read_only
         else:
             read_only = spec.read_only if options.read_only is None else options.read_only
         position = self.schedule_call(STEP, name, data, 0, SCHEDULED_READ_ONLY if read_only else 0)
         op: StepOp[Any] = StepOp(self, position, name, spec, args, kwargs)
-        if self.machine.history is not None:
-            recorded = self.machine.recorded_input(position)
+        if machine.history is not None and not skips:
+            recorded = machine.recorded_input(position)
             op.take_recorded(recorded, data)
             data = data if recorded is None else recorded
         if spec.is_transactional:

@@ -19,6 +19,7 @@ from fusee.api.run_options import decode_headers, read_only_headers
 from fusee.base.exceptions import link_of
 from fusee.base.exits import pass_on_exit
 from fusee.base.logging import logger
+from fusee.journal.skipped_inputs import FullReplayNeeded
 from fusee.loop.current_loop import RunningLoop
 from fusee.record.failure.recorded import repr_of
 from fusee.sdk.current import CURRENT
@@ -190,8 +191,10 @@ class RunBlock:
         error = self._machine.mismatch if self.error is None else self.error
         self.error = None  # Its traceback refers to the run's code, which refers to this object.
         self._intercepted.has_ended = not self._is_view and self._run.closed_status is not None
+        if self._is_view or isinstance(error, FullReplayNeeded):
+            error = None
         with RunningLoop():
-            self._variables.run(self._block.end, None if self._is_view else error)
+            self._variables.run(self._block.end, error)
 
 
 class InterceptorChain:

@@ -161,6 +161,7 @@ class Replay:
         core, self._program = self._core, None
         run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)
         run.viewing = True  # Replay it even if it is paused, and ignore its deadline.
+        run.skips_inputs = False
         core.queue(run)
         while core.ready:
             self._scheduler.run_turns(1)

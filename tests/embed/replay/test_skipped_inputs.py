@@ -1,0 +1,150 @@
+"""A replay skips the middle of a growing history, and still repeats no call (J-16)."""
+
+from contextlib import asynccontextmanager, contextmanager, suppress
+from dataclasses import dataclass
+from hashlib import shake_128
+
+import pytest
+
+from fusee import Context, EncodeError, Engine, Interceptor, workflow
+from fusee.engine.lifecycle import reload
+from fusee.record.codec.signature import CallSignature
+from fusee.testing import Replayer
+from tests.support.aio import in_loop, until
+
+TURNS = 30
+script = []
+"""The length of the history in each call that the code makes; None for a call that is refused."""
+asked, errors = [], []
+
+
+@dataclass
+class Message:
+    text: str
+
+
+MESSAGES = [Message(shake_128(bytes([number])).hexdigest(500)) for number in range(2 * TURNS)]
+
+
+async def ask(history: list[Message]) -> int:
+    asked.append(len(history))
+    return len(history)
+
+
+@workflow
+async def chat(ctx: Context) -> list[int]:
+    answers = []
+    ctx.on_query("answers")(lambda: answers)
+
+    @ctx.on_update("ask")
+    async def ask_more(length: int) -> int:
+        return await ctx.step(ask, MESSAGES[:length])
+
+    for length in tuple(script):
+        with suppress(EncodeError):
+            answers.append(await ctx.step(ask, [object()] if length is None else MESSAGES[:length]))
+    async for length in ctx.signals("ask"):
+        answers.append(await ctx.step(ask, MESSAGES[:length]))
+        answers.append(await ctx.step(ask, MESSAGES[: length - 10]))
+        break
+    return answers
+
+
+class ErrorReporter(Interceptor):
+    @contextmanager
+    def run(self, run):
+        try:
+            yield
+        except Exception as error:
+            errors.append(error)
+
+
+@asynccontextmanager
+async def replayed(before, after, path=":memory:"):
+    script[:], asked[:], errors[:] = before, [], []
+    async with Engine.open(path, workflows=[chat], interceptors=[ErrorReporter()]) as engine:
+        run = await engine.start(chat, "w")
+        await until(run.describe, lambda info: [op.kind for op in info.pending] == ["wait"])
+        script[:], asked[:] = after, []
+        reload(engine.runtime.core, engine.runtime.core.table.remembered("w"))
+        yield run
+
+
+def changed(**lengths):
+    return [lengths.get(f"at_{turn}", turn) for turn in range(TURNS)]
+
+
+@pytest.mark.since_level(6, "a replay skips large inputs")
+@pytest.mark.stays("how often a replay encodes")
+@in_loop
+async def test_a_replay_encodes_only_both_ends_and_the_next_input_is_a_delta(monkeypatch):
+    encoded, snapshot = [], CallSignature.snapshot_call
+
+    def counted(signature, args, kwargs):
+        encoded.append(len(args[0]))
+        return snapshot(signature, args, kwargs)
+
+    async with replayed(range(TURNS), range(TURNS)) as run:
+        monkeypatch.setattr(CallSignature, "snapshot_call", counted)
+        before = (await run.describe()).journal_bytes
+
+        assert await run.update("ask", TURNS) == TURNS
+
+        assert encoded == [*range(8), TURNS - 1, TURNS]
+        assert (await run.describe()).journal_bytes - before < 1500
+        assert await run.query("answers") == [*range(TURNS)]
+
+
+@in_loop
+async def test_a_refused_call_does_not_take_the_position_of_a_skipped_one():
+    calls = [*range(15), None, *range(15, 20), None, None, *range(20, TURNS)]
+    async with replayed(calls, calls) as run:
+        assert await run.query("answers") == [*range(TURNS)]
+
+
+@pytest.mark.parametrize("turn", ["update", "signal", "step"])
+@in_loop
+async def test_deterministic_code_may_repeat_a_skipped_input_in_any_turn(turn, caplog):
+    async with replayed(range(TURNS), range(TURNS)) as run:
+        if turn == "update":
+            assert [await run.update("ask", 20)] == asked == [20]
+        else:
+            length = 20 if turn == "signal" else TURNS
+            await run.signal("ask", length)
+            assert (await run.result())[TURNS:] == asked == [length, length - 10]
+    assert (errors, caplog.messages) == ([], [])
+
+
+@in_loop
+async def test_a_new_call_that_repeats_a_skipped_and_changed_input_is_held():
+    async with replayed(range(TURNS), changed(at_20=50)) as run:
+        await run.signal("ask", 20)
+
+        info = await until(run.describe, lambda info: info.held)
+
+        assert "at position 21 but the code passes it at position 32" in info.held_text
+        assert asked == []
+
+
+@pytest.mark.since_level(6, "an older run is held only before a repeated call")
+@pytest.mark.parametrize("after", [changed(at_1=20, at_20=1), changed(at_20=29, at_29=20)])
+@in_loop
+async def test_a_skipped_input_that_changes_places_with_a_compared_one_is_held(after):
+    async with replayed(range(TURNS), after) as run:
+        assert (await until(run.describe, lambda info: info.held)).held == "moved-input"
+
+
+@in_loop
+async def test_the_last_input_is_rebuilt_from_skipped_ones_if_a_deploy_has_changed_it():
+    async with replayed(range(TURNS), changed(at_29=50)) as run:
+        assert await run.update("ask", TURNS) == TURNS
+
+        assert MESSAGES[TURNS - 1].text in str((await run.journal())[-1].input)
+
+
+@in_loop
+async def test_the_replayer_compares_every_input(tmp_path):
+    async with replayed(range(TURNS), changed(at_20=50), tmp_path):
+        pass
+
+    assert "at position 21" in Replayer([chat]).replay_id(tmp_path, "w").changed_inputs["w/1"]
