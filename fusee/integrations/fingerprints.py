@@ -42,6 +42,7 @@ _DEPTH_MAX = 8
 _VALUES_MAX = 100_000
 """How many values a deep fingerprint covers, the nearest first."""
 _WARNINGS_MAX = 1024
+_DATA = (str, bytes, int, float, list, tuple, set, frozenset, deque, dict)
 _BY_REPR = (float, complex, Decimal, Fraction, date, time, timedelta, UUID, PurePath, Enum, count)
 _OPAQUE_PACKAGES = (sys.stdlib_module_names | {"fusee", "agents", "pydantic_ai", "pydantic"}) - {
     "__main__",
@@ -195,11 +196,15 @@ def _fingerprint(value: Any, depth: int, *, in_object: bool = False) -> Any:
         items = tuple((value if isinstance(value, dict) else record_fields(value)).items())
         return [(key, _fingerprint(item, depth - 1, in_object=in_object)) for key, item in items]
     if depth and not in_object and not isinstance(value, type | FunctionType | ModuleType):
-        # A cached property appears when it is first used, which changes nothing.
+        # A cached property appears when it is first used, which changes nothing. A client may
+        # also add objects then, as SQLAlchemy's engine does.
+        kinds = _DATA if _is_client(type(value)) else object
         return id(value), {
             name: _fingerprint(item, depth - 1, in_object=True)
             for name, item in tuple(getattr(value, "__dict__", {}).items())
-            if not name.startswith("_") and not hasattr(getattr(type(value), name, 0), "__get__")
+            if not name.startswith("_")
+            and not hasattr(getattr(type(value), name, 0), "__get__")
+            and (isinstance(item, kinds) or is_record(item))
         }
     return id(value)
 
