@@ -32,6 +32,8 @@ class Reply:
     calls: Sequence[tuple[str, dict]] = ()
     break_after: int | None = None
     """Drop the connection after this many words. An answer that is not streamed is cut in half."""
+    is_incomplete: bool = False
+    """Whether the model has reached its limit of tokens."""
     pause_after: int | None = None
     """After this many words, set `paused` and wait for `resume`."""
     paused: threading.Event = field(default_factory=threading.Event)
@@ -244,7 +246,7 @@ def _chat_completion(request, reply, number):
             {"id": call_id, "type": "function", "function": function}
             for call_id, function in _calls(reply, number)
         ]
-    reason = "tool_calls" if reply.calls else "stop"
+    reason = "length" if reply.is_incomplete else "tool_calls" if reply.calls else "stop"
     return {
         "id": f"chatcmpl-{number}",
         "object": "chat.completion",
@@ -274,7 +276,8 @@ def _chat_chunks(request, reply, number):
         yield chunk({"tool_calls": [{"index": index, **call}]}), False
     if reply.break_after is None:
         yield chunk({}, choice["finish_reason"]), False
-        yield {**common, "choices": [], "usage": whole["usage"]}, False
+        if (request.body.get("stream_options") or {}).get("include_usage"):
+            yield {**common, "choices": [], "usage": whole["usage"]}, False
 
 
 def _response(request, reply, number):
@@ -291,7 +294,7 @@ def _response(request, reply, number):
         "object": "response",
         "created_at": 1_700_000_000,
         "model": request.body["model"],
-        "status": "completed",
+        "status": "incomplete" if reply.is_incomplete else "completed",
         "output": [{**item, "status": "completed"} for item in output],
         "parallel_tool_calls": True,
         "tool_choice": "auto",
@@ -329,7 +332,7 @@ def _response_events(request, reply, number):
             events.append(("function_call_arguments.done", done))
         events.append(("output_item.done", {"output_index": index, "item": item}))
     if reply.break_after is None:
-        events.append(("completed", {"response": whole}))
+        events.append((whole["status"], {"response": whole}))
     for sequence, (kind, fields) in enumerate(events):
         event = {"type": f"response.{kind}", "sequence_number": sequence, **fields}
         yield event, kind == "output_text.delta"

@@ -9,6 +9,7 @@ live text goes to a `fusee.Stream`.
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from contextlib import aclosing
@@ -26,6 +27,7 @@ from agents import (
     ModelResponse,
     ModelRetryAdviceRequest,
     ModelSettings,
+    ModelTimeoutError,
     OpenAIResponsesWSModel,
     ProgrammaticToolCallingTool,
     Usage,
@@ -39,6 +41,7 @@ from pydantic_core import to_jsonable_python
 
 import fusee
 from fusee.integrations.frameworks import is_transient_status, own_error, retry_after
+from fusee.integrations.openai_agents.order import Batch, workflow_context
 from fusee.integrations.openai_agents.scope import DurabilityError, Scope
 from fusee.integrations.openai_agents.tools import prepare_tools
 from fusee.integrations.openai_agents.values import adapter_for
@@ -48,6 +51,8 @@ _DETAILS = ("request_id", "raw_usage", "checkpoint_reason", "end_turn")
 """The optional fields of a `ModelResponse`."""
 _HIDDEN = ("_request_id", sdk_usage._RAW_USAGE_ATTRIBUTE, sdk_usage._REQUEST_WITHOUT_USAGE_ATTR)
 """The attributes that the SDK's models add to the response of an event."""
+_ASKED = "asked"
+"""The key of a prompt's digest in a step's input, and of the stamp in its result; see `Batch`."""
 _CAUSES_MAX = 8
 _USAGE = adapter_for(Usage)
 
@@ -89,12 +94,20 @@ class StepModel(Model):
 
     async def get_response(self, *args: Any, **kwargs: Any) -> ModelResponse:
         """Return the recorded response of a step."""
-        return _load_response(await self._step(*args, **kwargs, with_events=False))
+        response = _load_response(await self._step(*args, **kwargs, with_events=False))
+        self._number_calls(response.output)
+        return response
 
     async def stream_response(self, *args: Any, **kwargs: Any) -> AsyncIterator[Any]:
         """Yield the recorded events of a step."""
-        for event in _load_events(await self._step(*args, **kwargs, with_events=True)):
+        events = list(_load_events(await self._step(*args, **kwargs, with_events=True)))
+        self._number_calls(_output_of(events))
+        for event in events:
             yield event
+
+    def _number_calls(self, output: list[Any]) -> None:
+        ids = filter(None, (getattr(item, "call_id", None) for item in output))
+        self._scope.calls = {call_id: index for index, call_id in enumerate(ids)}
 
     async def _step(
         self,
@@ -109,13 +122,24 @@ class StepModel(Model):
         with_events: bool,
         **conversation: Any,
     ) -> dict[str, Any]:
-        ctx, scope = fusee.current_context(), self._scope
-        assert ctx is not None
+        ctx, scope = workflow_context(), self._scope
+        await scope.wait_in_order()
+        if scope.model_timeout is not None:
+            model_settings = dataclasses.replace(model_settings, timeout=scope.model_timeout)
         prepare_tools(tool for tool in tools if not isinstance(tool, FunctionTool))
         definitions = (model_settings, tools, output_schema, handoffs, tracing)
-        request = _Request(self._model, definitions, scope.options.tokens, with_events)
+        request = _Request(
+            self._model,
+            definitions,
+            scope.options.tokens,
+            with_events,
+            scope.model_timeout,
+            scope.batch,
+        )
         step, name = ctx.options(**scope.options.model).step, f"{scope.agent.name}.model"
         given = {key: value for key, value in conversation.items() if value is not None}
+        if scope.prompt is not None:
+            given[_ASKED] = scope.prompt
         try:
             operation = step(name, request.send, system_instructions, input, given)
         except fusee.EncodeError:  # The client also accepts its own classes in place of dicts.
@@ -128,6 +152,12 @@ class StepModel(Model):
             if type(own) is fusee.NonRetryable and own.__cause__ is not None:
                 own = own.__cause__
         else:
+            if scope.batch.is_for_another(record.pop(_ASKED, None), scope.prompt):
+                raise DurabilityError(
+                    f"the recorded answer of '{name}' belongs to a parallel run of that agent, "
+                    "because the code now starts them in another order; restore the order, and do "
+                    "not loop over a set"
+                )
             return record
         raise own
 
@@ -140,30 +170,49 @@ class _Request:
     definitions: tuple[ModelSettings, list[Any], Any, list[Any], Any]
     tokens: fusee.Stream[str] | None
     with_events: bool
+    timeout: float | None
+    batch: Batch
 
     async def send(
         self, instructions: str | None, input: Any, conversation: dict[str, Any]
     ) -> dict[str, Any]:
         """Make one attempt, and return the record of its answer."""
-        rest = {"previous_response_id": None, "conversation_id": None, "prompt": None}
-        arguments = (instructions, input, *self.definitions)
+        rest: dict[str, Any] = dict.fromkeys(("previous_response_id", "conversation_id", "prompt"))
+        rest |= conversation
+        stamp = self.batch.stamp(rest.pop(_ASKED, None))
+        limit = asyncio.timeout(self.timeout)
         try:
-            if not self.with_events and self.tokens is None:
-                response = await self.model.get_response(*arguments, **rest | conversation)
-                return _dump_response(response)
-            events = await self._read(self.model.stream_response(*arguments, **rest | conversation))
-            if self.with_events:
-                return _dump_events(events)
-            return _dump_response(_response_of(events, self.definitions[0]))
+            async with limit:
+                record = await self._ask(instructions, input, rest)
         except (fusee.FuseeError, fusee.RetryAfter, fusee.NonRetryable):
             raise
         except Exception as error:
+            if self.timeout is not None and limit.expired():
+                late = ModelTimeoutError(self.timeout)
+                raise fusee.NonRetryable(str(late)) from late
             is_transient, delay = self._advice(error)
             if not is_transient:
                 raise fusee.NonRetryable(f"{type(error).__name__}: {error}") from error
             if delay is not None:
                 raise retry_after(delay, error) from error
             raise
+        return record if stamp is None else record | {_ASKED: stamp}
+
+    async def _ask(
+        self, instructions: str | None, input: Any, rest: dict[str, Any]
+    ) -> dict[str, Any]:
+        settings, others = self.definitions[0], self.definitions[1:]
+        if self.with_events:
+            source = self.model.stream_response(instructions, input, settings, *others, **rest)
+            return _dump_events(await self._read(source))
+        if self.tokens is None:
+            response = await self.model.get_response(instructions, input, settings, *others, **rest)
+            return _dump_response(response)
+        # Only `tokens=` makes a stream of this request, which must not cost the caller its usage.
+        if settings.include_usage is None:
+            settings = dataclasses.replace(settings, include_usage=True)
+        source = self.model.stream_response(instructions, input, settings, *others, **rest)
+        return _dump_response(_response_of(await self._read(source), settings))
 
     async def _read(self, source: AsyncIterator[Any]) -> list[Any]:
         """Write the text of a stream of events to the readers, and return the events."""
@@ -233,17 +282,22 @@ def _response_of(events: list[Any], settings: ModelSettings) -> ModelResponse:
     decision = _decision_of(last)
     if last.type != "response.completed" and not decision.get("checkpoint_reason"):
         raise ModelBehaviorError(f"the model's stream ended with {last.type}")
-    done = [event.item for event in events if event.type == "response.output_item.done"]
     response = last.response
     raw_usage = sdk_usage._extract_raw_usage_snapshot(response)
     return _new_response(
-        output=response.output or done,
+        output=_output_of(events),
         usage=_usage_of(response),
         response_id=None if response.id == "__fake_id__" else response.id,
         request_id=getattr(response, "_request_id", None),
         raw_usage=raw_usage if settings.preserve_raw_usage else None,
         **decision,
     )
+
+
+def _output_of(events: list[Any]) -> list[Any]:
+    last = next(event for event in reversed(events) if event.type in _LAST_EVENTS)
+    done = [event.item for event in events if event.type == "response.output_item.done"]
+    return getattr(getattr(last, "response", None), "output", None) or done
 
 
 def _decision_of(event: Any) -> dict[str, Any]:

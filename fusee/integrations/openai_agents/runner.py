@@ -24,14 +24,14 @@ from agents import (
     RunResultStreaming,
     RunState,
 )
+from agents.lifecycle import RunHooksBase
 from agents.run import AgentRunner, get_default_agent_runner, set_default_agent_runner
-from agents.run_config import _coerce_run_config
-from agents.run_internal.turn_preparation import validate_run_hooks
 from agents.sandbox import SandboxAgent
 
 import fusee
 from fusee.integrations.frameworks import MODEL_RETRY
 from fusee.integrations.openai_agents.model import StepModel, StepProvider, build_schemas
+from fusee.integrations.openai_agents.order import current_order
 from fusee.integrations.openai_agents.scope import CURRENT, DurabilityError, Options, Scope
 from fusee.integrations.openai_agents.session import StepSession
 from fusee.integrations.openai_agents.tools import (
@@ -53,6 +53,8 @@ Other workflows must not see them, because a replay in another process would not
 """
 _NO_RETRIES = ModelSettings(retry=ModelRetrySettings(max_retries=0))
 """Turns off the retries of the SDK and of the provider's client."""
+_NO_TIMER = ModelSettings(timeout=1e12)
+"""Overrides a time limit, as None cannot. The journal records no timer that is this far away."""
 _HOOKS = tuple(name for name in dir(RunHooks()) if name.startswith("on_"))
 
 
@@ -65,6 +67,8 @@ def durable(
     limit: AnyLimit | Sequence[AnyLimit] | None = None,
     tool_retry: fusee.Retry | None = None,
     tool_timeout: str | timedelta | float | None = None,
+    sequential_tools: bool = False,
+    strict_context: bool = False,
 ) -> AgentT:
     """Make an agent durable when workflow code runs it.
 
@@ -83,6 +87,10 @@ def durable(
         tool_retry: The retry policy of tools whose function has no `@fusee.step`, such as those of
             MCP servers. By default a tool gets one attempt.
         tool_timeout: The time limit of one attempt of such a tool.
+        sequential_tools: Whether tools that take the same run context take turns, so that each
+            sees the changes of those before it. Set it if a tool changes the context.
+        strict_context: Whether a change of the context that is not recorded always raises
+            `DurabilityError`. By default, one that may be harmless gets a warning in the log.
 
     Returns:
         The same agent.
@@ -95,13 +103,16 @@ def durable(
         raise TypeError(f"durable() takes an agents.Agent, not {agent!r}")
     if not isinstance(tokens, fusee.Stream | None):  # pyright: ignore[reportUnnecessaryIsInstance]
         raise TypeError(f"tokens={tokens!r}: give a fusee.Stream[str](...)")
+    for name, flag in (("sequential_tools", sequential_tools), ("strict_context", strict_context)):
+        if type(flag) is not bool:
+            raise TypeError(f"{name}={flag!r}: give True or False")
     model: dict[str, Any] = {"retry": retry, "timeout": timeout, "limit": limit}
     tool: dict[str, Any] = {"retry": tool_retry, "timeout": tool_timeout}
     for options in (model, tool):
         fusee.step(**options)  # This checks them.
     _prepare_reachable(agent)
     filter_replays()
-    setattr(agent, _OPTIONS, Options(model, tool, tokens))
+    setattr(agent, _OPTIONS, Options(model, tool, tokens, sequential_tools, strict_context))
     return agent
 
 
@@ -134,13 +145,18 @@ class _Hooks(RunHooks[Any]):
     """Follows a run from agent to agent, and passes each event on to the caller's hooks."""
 
     def __init__(self, scope: Scope, config: RunConfig, hooks: Any) -> None:
-        self._scope, self._config, self._hooks = scope, config, validate_run_hooks(hooks)
+        if hooks is not None and not issubclass(hooks.__class__, RunHooksBase):
+            raise TypeError(f"hooks= takes an instance of RunHooks, not {type(hooks).__name__}")
+        self._scope, self._config = scope, config
+        self._hooks: Any = RunHooks[Any]() if hooks is None else hooks
+        self._settings = (scope.config.model_settings or ModelSettings()).resolve(_NO_RETRIES)
         self._model: object = None
         vars(self).update({n: getattr(self._hooks, n) for n in _HOOKS if n not in vars(_Hooks)})
         self._select(scope.agent)
 
     async def on_agent_start(self, context: Any, agent: Any) -> None:
         self._select(agent)
+        await self._scope.wait_in_order()
         await self._hooks.on_agent_start(context, agent)
 
     async def on_llm_start(self, context: Any, agent: Any, *args: Any, **kwargs: Any) -> None:
@@ -154,6 +170,7 @@ class _Hooks(RunHooks[Any]):
     async def on_tool_start(self, context: Any, agent: Any, tool: Any) -> None:
         if isinstance(tool, FunctionTool):  # The SDK makes those of MCP servers in each turn.
             prepare_tool(tool)
+        await self._scope.wait_in_order(context)
         await self._hooks.on_tool_start(context, agent, tool)
 
     def _select(self, agent: Agent[Any]) -> None:
@@ -166,6 +183,11 @@ class _Hooks(RunHooks[Any]):
         self._model = agent.model
         model = agent.model if given is None else given
         self._config.model = StepModel(model, scope) if isinstance(model, Model) else given
+        settings = self._settings
+        if not scope.order.is_legacy:
+            # The SDK's timer would be an operation, which a deploy could not add or remove.
+            scope.model_timeout = settings.timeout or agent.model_settings.timeout
+        self._config.model_settings = settings.resolve(_NO_TIMER if scope.model_timeout else None)
 
 
 class _Runner(AgentRunner):
@@ -179,9 +201,10 @@ class _Runner(AgentRunner):
             return await self._previous.run(starting_agent, input, **kwargs)
         is_nested = CURRENT.get() is not None
         with (
-            _durable_run(starting_agent, input, kwargs),
+            _durable_run(starting_agent, input, kwargs) as scope,
             loud_errors(f"agent '{starting_agent.name}'") if is_nested else nullcontext(),
         ):
+            await scope.wait_in_order()
             return await self._previous.run(starting_agent, input, **kwargs)
 
     def run_sync(self, starting_agent: Any, input: Any, **kwargs: Any) -> RunResult:
@@ -197,7 +220,7 @@ class _Runner(AgentRunner):
 
 
 @contextmanager
-def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> Generator[None]:
+def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> Generator[Scope]:
     """Replace the arguments of a run in workflow code, and make its scope the current one."""
     outer = CURRENT.get()
     inherited: Options | None
@@ -215,31 +238,39 @@ def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> Ge
     given = _given_config(arguments.get("run_config"))
     if isinstance(input, RunState):
         agent = cast("Any", input)._current_agent or agent
-    scope = Scope(agent, options, given)
+    order = current_order()
+    path = (*(outer.path if outer else ()), next(order.numbers))
+    prompt = None if order.is_legacy else order.batch.add(agent.name, input)
+    scope = Scope(agent, options, given, order, path, order.batch, prompt)
     config = dataclasses.replace(
         given,
         model_provider=StepProvider(scope),
-        model_settings=(given.model_settings or ModelSettings()).resolve(_NO_RETRIES),
         tracing_disabled=given.tracing_disabled or not filter_replays(),
     )
     arguments.update(run_config=config, hooks=_Hooks(scope, config, arguments.get("hooks")))
     if (session := arguments.get("session")) is not None:
-        arguments["session"] = StepSession(session)
+        arguments["session"] = StepSession(session, scope)
     token = CURRENT.set(scope)
     try:
-        yield
+        yield scope
     finally:
         CURRENT.reset(token)
 
 
 def _given_config(value: Any) -> RunConfig:
     """Return a run's configuration without steps. An agent's tools get the one with steps."""
-    config = RunConfig() if value is None else _coerce_run_config(value)
+    config = value if isinstance(value, RunConfig) else RunConfig(**(value or {}))
     if not isinstance(config.model_provider, StepProvider):
         return config
     outer = config.model_provider.scope.config
     model = outer.model if isinstance(config.model, StepModel) else config.model
-    return dataclasses.replace(config, model=model, model_provider=outer.model_provider)
+    settings = config.model_settings
+    if settings is not None and settings.timeout == _NO_TIMER.timeout:
+        timeout = outer.model_settings.timeout if outer.model_settings else None
+        settings = dataclasses.replace(settings, timeout=timeout)
+    return dataclasses.replace(
+        config, model=model, model_provider=outer.model_provider, model_settings=settings
+    )
 
 
 set_default_agent_runner(_Runner(get_default_agent_runner()))

@@ -12,6 +12,7 @@ from agents import Agent, RunConfig
 from agents.exceptions import _HandoffGuardrailConfigError
 
 import fusee
+from fusee.integrations.openai_agents.order import Batch, Order
 
 
 # The SDK turns a tool's errors into text for the model. It lets only this base class pass.
@@ -31,6 +32,8 @@ class Options:
     tool: dict[str, Any]
     """Those of a tool that has none of its own."""
     tokens: fusee.Stream[str] | None
+    sequential_tools: bool
+    strict_context: bool
 
 
 @dataclass
@@ -43,8 +46,23 @@ class Scope:
     """Its options: its own, or else those of the agent before it."""
     config: RunConfig
     """The configuration as the caller gave it, without steps."""
+    order: Order
+    path: tuple[int, ...]
+    """The numbers of the agent runs around this one, and then its own."""
+    batch: Batch
+    prompt: int | None
+    """The digest of its input in the batch."""
+    calls: dict[str, int] = field(default_factory=dict[str, int])
+    """The index of each tool call in the model's last answer, by its ID."""
+    model_timeout: float | None = None
+    """The value of `ModelSettings.timeout`, if the step enforces it in place of the SDK."""
     listings: dict[int, tuple[str, list[Any]]] = field(default_factory=dict[int, Any])
     """The digest and the tools that each MCP server has listed last, by the server's `id`."""
+
+    async def wait_in_order(self, context: object = None) -> None:
+        """Wait until this agent run, or its tool call with that context, may call a step."""
+        call_id = getattr(context, "tool_call_id", "")
+        await self.order.wait((self.path, self.calls.get(call_id, -1), call_id))
 
 
 CURRENT: ContextVar[Scope | None] = ContextVar("fusee_openai_agents_scope", default=None)

@@ -4,19 +4,18 @@ A session cannot take an idempotency key. So a write first looks at the session'
 does nothing if an interrupted call of the same step has already written them.
 """
 
-# pyright: reportPrivateUsage=false
-
 from __future__ import annotations
 
 import dataclasses
+import inspect
 from typing import Any
 
 from agents import OpenAIConversationsSession, Session, SQLiteSession
 from agents.memory import is_openai_responses_compaction_aware_session
-from agents.memory.session import _call_session_method, _get_session_wrapper
 
 import fusee
-from fusee.integrations.openai_agents.scope import DurabilityError
+from fusee.integrations.openai_agents.order import workflow_context
+from fusee.integrations.openai_agents.scope import DurabilityError, Scope
 
 _FORWARDED = ("session_id", "session_settings", "_ignore_ids_for_matching")
 
@@ -24,7 +23,7 @@ _FORWARDED = ("session_id", "session_settings", "_ignore_ids_for_matching")
 class StepSession:
     """A session as workflow code uses it."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: Session, scope: Scope | None = None) -> None:
         if isinstance(session, SQLiteSession) and str(session.db_path) in (":memory:", ""):
             raise DurabilityError(
                 "a SQLiteSession in memory would be empty after a restart; give it a file, or "
@@ -38,7 +37,8 @@ class StepSession:
                 "in the process; pass conversation_id=, or a session that only stores items"
             )
         vars(self).update({n: getattr(session, n) for n in _FORWARDED if hasattr(session, n)})
-        self._session = session
+        self._session, self._scope = session, scope
+        self._takes_wrapper = _takes_wrapper(session)
         self._known: list[Any] = []
         """The session's last items, as far as this run has seen them."""
 
@@ -70,10 +70,19 @@ class StepSession:
         self._known = []
 
     async def _step(self, name: str, wrapper: Any, *args: Any) -> Any:
-        ctx = fusee.current_context()
-        assert ctx is not None
-        steps = _Steps(self._session, _get_session_wrapper(self._session, wrapper))
-        return await ctx.step(f"session.{name}", getattr(steps, name), *args)
+        if self._scope is not None:
+            await self._scope.wait_in_order()
+        steps = _Steps(self._session, wrapper if self._takes_wrapper else None)
+        return await workflow_context().step(f"session.{name}", getattr(steps, name), *args)
+
+
+def _takes_wrapper(session: Session) -> bool:
+    """Return whether a session asks for the run context, which it must do in all its methods."""
+    names = ("get_items", "add_items", "pop_item", "clear_session")
+    try:
+        return all("wrapper" in inspect.signature(getattr(session, n)).parameters for n in names)
+    except (AttributeError, TypeError, ValueError):
+        return False
 
 
 @dataclasses.dataclass
@@ -102,4 +111,7 @@ class _Steps:
         await self._call(self.session.clear_session)
 
     async def _call(self, method: Any, *args: Any, **kwargs: Any) -> Any:
-        return await _call_session_method(method, *args, wrapper=self.wrapper, **kwargs)
+        if self.wrapper is not None:
+            kwargs["wrapper"] = self.wrapper
+        answer = method(*args, **kwargs)
+        return await answer if inspect.isawaitable(answer) else answer

@@ -27,10 +27,24 @@ from agents.mcp._logging import get_mcp_server_log_name
 from agents.tool_context import ToolContext
 
 import fusee
-from fusee.integrations.fingerprints import captured, fingerprints, first_change
+from fusee.integrations.fingerprints import (
+    captured,
+    deep_fingerprints,
+    fingerprints,
+    first_change,
+    warn_unrecorded,
+)
 from fusee.integrations.frameworks import own_error
-from fusee.integrations.openai_agents.scope import DurabilityError, current_scope
+from fusee.integrations.openai_agents.order import workflow_context
+from fusee.integrations.openai_agents.scope import DurabilityError, Scope, current_scope
 from fusee.integrations.openai_agents.state import ContextState
+from fusee.integrations.openai_agents.usage import (
+    UsageOfAttempt,
+    add_usage,
+    attach_usage,
+    attached_usage,
+    copy_usage,
+)
 from fusee.integrations.openai_agents.values import (
     ANY,
     adapter_for,
@@ -133,11 +147,12 @@ def prepare_server(server: MCPServer) -> None:
 
     async def call(run_context: Any = None, agent: Any = None) -> list[MCPTool]:
         scope = current_scope()
+        await scope.wait_in_order()
         digest, tools = scope.listings.get(id(server), ("", []))
         # The server's name can differ between machines, so it is not a part of the step's name.
         step, name = f"{scope.agent.name}.list_mcp_tools", get_mcp_server_log_name(server.name)
         listing = _Listing(list_tools, run_context, agent)
-        if changed := await _workflow().step(step, listing.run, name, digest):
+        if changed := await workflow_context().step(step, listing.run, name, digest):
             _, tools = scope.listings[id(server)] = changed
         return [Tool.model_validate(tool) for tool in tools]
 
@@ -182,12 +197,6 @@ def _replace(
     setattr(owner, name, dispatch)
 
 
-def _workflow() -> fusee.Context:
-    ctx = fusee.current_context()
-    assert ctx is not None
-    return ctx
-
-
 @dataclasses.dataclass
 class _Call:
     """What the step of a tool call needs, and the journal cannot hold."""
@@ -196,6 +205,8 @@ class _Call:
     context: RunContextWrapper[Any]
     usage: Usage
     state: ContextState
+    added: list[Any] = dataclasses.field(default_factory=list[Any])
+    """The records of the usage that its attempts in this process have added."""
 
 
 _CALL: ContextVar[_Call] = ContextVar("fusee_openai_agents_call")
@@ -236,13 +247,24 @@ class _ToolStep:
 
     async def call(self, context: RunContextWrapper[Any], arguments: str) -> Any:
         """Call the step from workflow code, and apply what the tool has changed."""
+        scope = current_scope()
+        await scope.wait_in_order(context)
+        if scope.options.sequential_tools and self._takes_context and context.context is not None:
+            async with scope.order.exclusive(context.context):
+                await scope.wait_in_order(context)
+                return await self._call(scope, context, arguments)
+        return await self._call(scope, context, arguments)
+
+    async def _call(self, scope: Scope, context: RunContextWrapper[Any], arguments: str) -> Any:
         name = context.qualified_tool_name if isinstance(context, ToolContext) else self._name
-        ctx, scope = _workflow(), current_scope()
+        ctx = workflow_context()
         if self._step is _run_tool:
             ctx = ctx.options(**scope.options.tool)
         step = f"{scope.agent.name}.tool.{name}"
-        state = ContextState(context.context if self._takes_context else None, name)
-        usage = _copy_usage(context.usage, Usage) if self._takes_context else context.usage
+        state = ContextState(
+            context.context if self._takes_context else None, name, is_legacy=scope.order.is_legacy
+        )
+        usage = copy_usage(context.usage, Usage) if self._takes_context else context.usage
         token = _CALL.set(_Call(self, context, usage, state))
         try:
             operation = ctx.step(step, self._step, arguments, state.recorded)
@@ -256,7 +278,11 @@ class _ToolStep:
         with loud_errors(f"tool '{name}'"):
             try:
                 record = await operation
-            except fusee.RetriesExhausted as error:
+            except Exception as error:
+                last = error.last if isinstance(error, fusee.RetriesExhausted) else error
+                add_usage(context.usage, attached_usage(last))
+                if last is error:
+                    raise
                 raise (own := own_error(error)) from own.__cause__
         try:
             state.apply(record.get("context", {}))
@@ -265,81 +291,79 @@ class _ToolStep:
             raise DurabilityError(
                 f"the recorded result of tool '{name}' no longer fits its types: {error}"
             ) from error
-        for added in record.get("usage", ()):
-            context.usage.add(adapter_for(Usage).validate_python(added))
+        add_usage(context.usage, record.get("usage", ()))
         if isinstance(context, ToolContext):
             context._custom_data = record.get("custom_data")
         return output
 
     async def attempt(self, call: _Call, arguments: str, fields: dict[str, Any]) -> dict[str, Any]:
         """Call the tool in the step, on a copy of its context."""
-        agent = current_scope().agent
+        scope = current_scope()
+        agent = scope.agent
         context: Any = copy.copy(call.context)
         context._function_tool_arguments = None
         if not self._takes_context and self._watched_function is None:
             output = await self._invoke(context, arguments)
             return dump_output(self._adapter, output, agent, as_json=self._as_json)
-        context.run_config = current_scope().config
+        context.run_config = scope.config
         context.turn_input = list(context.turn_input)
         context.approve_tool = context.reject_tool = self._refuse_decision
         context.context = call.state.copy(fields)
-        usage = context.usage = _copy_usage(call.usage, _UsageOfAttempt)
-        before = self._watch(call, context)
-
+        usage = context.usage = copy_usage(call.usage, UsageOfAttempt)
         try:
-            output = await self._invoke(context, arguments)
-        finally:
-            after = self._watch(call, context)
-            if changed := first_change(before, after):
-                raise DurabilityError(
-                    f"tool '{self._name}' changed {changed}, which cannot be recorded and would "
-                    "differ after a restart; keep such state in an annotated field of a context "
-                    "that is a dataclass or a pydantic model, or keep the object in a global"
-                )
+            with self._watching(call, context, fields):
+                output = await self._invoke(context, arguments)
+        except Exception as error:
+            call.added += usage.records()
+            if not scope.order.is_legacy:
+                attach_usage(error, call.added)
+            raise
 
         record = dump_output(self._adapter, output, agent, as_json=self._as_json)
         if changes := call.state.changes(context.context, fields):
             record["context"] = changes
-        if usage.added:
-            record["usage"] = [adapter_for(Usage).dump_python(u, mode="json") for u in usage.added]
+        if added := call.added + usage.records():
+            record["usage"] = added
         if custom_data := getattr(context, "_custom_data", None):
             record["custom_data"] = custom_data
         return record
 
-    def _watch(self, call: _Call, context: Any) -> dict[str, Any]:
+    @contextmanager
+    def _watching(self, call: _Call, context: Any, fields: dict[str, Any]) -> Generator[None]:
+        """Report each change of an attempt that workflow code would not see after a restart."""
+        public, private = self._fingerprints(call, context)
+        lost = None
+        try:
+            yield
+        except Exception:
+            if call.state.has_changed(context.context, fields):
+                lost = "the context in an attempt that failed"
+            raise
+        finally:
+            public_now, private_now = self._fingerprints(call, context)
+            lost = first_change(private, private_now) or lost
+            is_strict = current_scope().options.strict_context
+            if changed := first_change(public, public_now) or (is_strict and lost):
+                raise DurabilityError(
+                    f"tool '{self._name}' changed {changed}, which cannot be recorded and would "
+                    "differ after a restart; keep such state in an annotated field of a context "
+                    "that is a dataclass or a pydantic model, and change it in a tool that "
+                    "returns, or keep the object in a global"
+                )
+            if lost:
+                warn_unrecorded(f"tool '{self._name}'", lost)
+
+    def _fingerprints(self, call: _Call, context: Any) -> tuple[dict[str, Any], dict[str, Any]]:
         watched = call.state.watched(context.context)
         if self._watched_function is not None:
             watched |= captured(self._watched_function)
         prints = fingerprints(watched)
         prints["which object its context is"] = id(context.context)
-        prints["the usage without usage.add()"] = _UsageOfAttempt.without_added(context.usage)
-        return prints
+        prints["the usage without usage.add()"] = UsageOfAttempt.without_added(context.usage)
+        return prints, deep_fingerprints(watched | call.state.undeclared())
 
     def _refuse_decision(self, *_args: Any, **_kwargs: Any) -> NoReturn:
         raise DurabilityError(
             f"tool '{self._name}' decided on an approval in a step, which a replay would not "
             "repeat; decide in workflow code, or make it a @workflow_tool"
         )
-
-
-class _UsageOfAttempt(Usage):
-    """The usage that a tool sees. It keeps what the tool adds, as a nested run does."""
-
-    added: tuple[Usage, ...] = ()
-
-    def add(self, other: Usage) -> None:
-        super().add(other)
-        self.added += (_copy_usage(other, Usage),)
-
-    def without_added(self) -> list[int]:
-        """Return the totals, less those that `add` has contributed."""
-        added = getattr(self, "added", ())
-        totals = ("requests", "input_tokens", "output_tokens", "total_tokens")
-        return [getattr(self, n) - sum(getattr(u, n) or 0 for u in added) for n in totals]
-
-
-def _copy_usage(usage: Usage, cls: type[Usage]) -> Any:
-    fields = {field.name: getattr(usage, field.name) for field in dataclasses.fields(Usage)}
-    copied = object.__new__(cls)
-    vars(copied).update(fields, request_usage_entries=list(usage.request_usage_entries))
-    return copied

@@ -577,7 +577,14 @@ def test_a_model_that_a_hook_replaces_is_refused():
 
 
 @pytest.mark.parametrize(
-    "options", [{"tokens": "tokens"}, {"retry": 3}, {"limit": 5}, {"tool_timeout": "soon"}]
+    "options",
+    [
+        {"tokens": "tokens"},
+        {"retry": 3},
+        {"limit": 5},
+        {"tool_timeout": "soon"},
+        {"sequential_tools": "soon"},
+    ],
 )
 def test_a_bad_option_is_refused_at_once(options):
     with pytest.raises((TypeError, ValueError), match=r"tokens|retry|limit|soon"):

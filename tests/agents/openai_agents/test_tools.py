@@ -228,7 +228,7 @@ def test_a_workflow_tool_must_be_an_async_function_tool(target):
         workflow_tool(target)
 
 
-def changing(change, make_context, *, calls=1, show=repr):
+def changing(change, make_context, *, calls=1, show=repr, **options):
     """Let a tool call `change(wrapper, number)`, and return the conversation."""
 
     @function_tool
@@ -237,6 +237,7 @@ def changing(change, make_context, *, calls=1, show=repr):
         return "edited"
 
     agent = assistant([call("edit", number=n) for n in range(calls)], "Done.", tools=[edit])
+    durable(agent, **options)
 
     async def code():
         context = make_context()
@@ -249,7 +250,7 @@ def changing(change, make_context, *, calls=1, show=repr):
 def fill(wrapper, number):
     cart = wrapper.context
     cart.items.append(Item(name=f"tea {number}"))
-    cart.tags.add("hot")
+    cart.tags.add(f"hot {number}")
     cart.counts[f"tea {number}"] = 1
 
 
@@ -299,16 +300,16 @@ def test_changes_of_a_dict_are_recorded():
 
 
 def test_parallel_tools_add_to_the_same_containers():
-    chat = changing(fill, Cart, calls=3, show=lambda c: [len(c.items), len(c.counts), *c.tags])
+    chat = changing(fill, Cart, calls=3, show=lambda c: [len(c.items), len(c.counts), len(c.tags)])
 
-    assert chat.result == [3, 3, "hot"]
+    assert chat.result == [3, 3, 3]
 
 
 def test_parallel_tools_that_change_one_value_are_refused():
     def change(wrapper, number):
         wrapper.context.total += 1
 
-    with pytest.raises(DurabilityError, match=r"field 'total'.*max_function_tool_concurrency=1"):
+    with pytest.raises(DurabilityError, match=r"field 'total'.*sequential_tools=True"):
         changing(change, Cart, calls=2)
 
 

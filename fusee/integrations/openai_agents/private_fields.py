@@ -1,0 +1,97 @@
+"""Keeps the private fields of a run context out of the journal.
+
+Workflow code builds the context again on every replay, so the journal needs only a reference to
+such a field. A private value is recorded only if a tool has made it, because no replay would.
+"""
+
+# The values are the application's, and have any type.
+# pyright: reportUnknownVariableType=false, reportUnknownArgumentType=false
+# pyright: reportUnknownMemberType=false
+
+from __future__ import annotations
+
+import json
+from collections import deque
+from collections.abc import Iterator
+from typing import Any
+
+from pydantic import BaseModel, RootModel
+
+from fusee.integrations.fingerprints import is_record, record_fields
+
+_REFERENCE = "$private"
+
+
+class PrivateFields:
+    """The fields whose names begin with an underscore, as they were at the call of a tool."""
+
+    def __init__(self) -> None:
+        self._data: dict[str, Any] = {}
+        """By the path of each field."""
+        self._paths: dict[tuple[str, str], str] = {}
+        """By a field's name and its JSON text, the first path that has it."""
+
+    def hide(
+        self, owner: Any, key: Any, value: Any, data: Any, *, is_new: bool, path: str = ""
+    ) -> Any:
+        """Return the data of a value with references in place of private fields, and sorted sets.
+
+        A set has another order in each process, so its step would seem to get another input.
+
+        Args:
+            owner: What holds the value.
+            key: The value's name or index in it.
+            value: The value.
+            data: Its JSON data, which is changed in place.
+            is_new: Whether the value comes from the tool, and not from workflow code.
+            path: The path of the owner.
+        """
+        path = f"{path}/{key!r}"
+        children = list(members(value, data))
+        if isinstance(value, set | frozenset) and children:
+            children.sort(key=lambda child: json.dumps(data[child[0]]))
+            data[:] = [data[index] for index, _ in children]
+            children = [(index, item) for index, (_, item) in enumerate(children)]
+        for name, item in children:
+            data[name] = self.hide(value, name, item, data[name], is_new=is_new, path=path)
+        if not (isinstance(key, str) and key.startswith("_") and is_record(owner)):
+            return data
+        if isinstance(owner, BaseModel):  # That is an alias, such as "_id".
+            return data
+        identity = (key, json.dumps(data))
+        if not is_new:
+            self._data[path] = data
+            self._paths.setdefault(identity, path)
+        if path in self._data and self._data[path] == data:
+            return {_REFERENCE: path}
+        # The tool may have moved the owner, as within a list.
+        return {_REFERENCE: self._paths[identity]} if identity in self._paths else data
+
+    def reveal(self, data: Any) -> Any:
+        """Invert `hide`."""
+        if not self._data or not isinstance(data, dict | list):
+            return data
+        if isinstance(data, list):
+            return [self.reveal(item) for item in data]
+        if len(data) == 1 and isinstance(path := data.get(_REFERENCE), str) and path in self._data:
+            return self.reveal(self._data[path])
+        return {key: self.reveal(item) for key, item in data.items()}
+
+
+def members(value: Any, data: Any) -> Iterator[tuple[Any, Any]]:
+    """Yield the parts of a value, each with its key or index in the value's JSON data."""
+    if not isinstance(data, dict | list):
+        return
+    if isinstance(value, RootModel):
+        yield from members(value.root, data)
+    elif isinstance(data, list):
+        if isinstance(value, list | tuple | set | frozenset | deque) and len(value) == len(data):
+            yield from enumerate(value)
+    elif isinstance(value, dict):
+        if len(value) == len(data):
+            yield from zip(data, value.values(), strict=True)
+    elif is_record(value):
+        declared = getattr(type(value), "__pydantic_fields__", {})
+        for name, item in record_fields(value).items():
+            if (key := getattr(declared.get(name), "serialization_alias", None) or name) in data:
+                yield key, item

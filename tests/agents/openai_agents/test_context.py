@@ -1,0 +1,165 @@
+"""A run context that tools share, or that has private state."""
+
+import asyncio
+from dataclasses import dataclass, field
+from typing import Annotated
+
+import pydantic
+import pytest
+from agents import RunContextWrapper, Runner, function_tool
+from pydantic import BaseModel, Field, PrivateAttr
+
+from fusee.integrations.fingerprints import warn_unrecorded
+from fusee.integrations.openai_agents import DurabilityError, durable
+from tests.agents.openai_agents.support import assistant, call, converse
+from tests.agents.openai_agents.test_tools import changing
+
+
+@dataclass
+class Desk:
+    seats: set[int] = field(default_factory=lambda: {1, 2, 3})
+    refunds: list[str] = field(default_factory=list)
+
+
+CONFLICTS = [
+    lambda w, _: w.context.seats.add(max(w.context.seats) + 1),
+    lambda w, _: w.context.seats.pop(),
+    lambda w, _: w.context.refunds.append(f"refund {len(w.context.refunds)}"),
+]
+
+
+@pytest.mark.parametrize("change", CONFLICTS)
+def test_parallel_tools_that_add_or_remove_the_same_member_are_refused(change):
+    with pytest.raises(DurabilityError, match="stale value.*sequential_tools=True"):
+        changing(change, Desk, calls=2)
+
+
+@pytest.mark.parametrize("change", CONFLICTS)
+def test_sequential_tools_see_the_changes_of_those_before(change):
+    expected = RunContextWrapper(Desk())
+    for number in range(3):
+        change(expected, number)
+
+    assert changing(change, Desk, calls=3, sequential_tools=True).result == repr(expected.context)
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+def test_the_tools_of_parallel_agents_take_turns_only_if_they_share_the_context(is_shared):
+    together = asyncio.Barrier(1 if is_shared else 2)
+
+    @function_tool
+    async def take(wrapper: RunContextWrapper[Desk]) -> str:
+        await together.wait()
+        return f"seat {wrapper.context.seats.pop()}"
+
+    fields = {"tools": [take], "tool_use_behavior": "stop_on_first_tool"}
+    agents = [durable(assistant(call("take"), **fields), sequential_tools=True) for _ in "12"]
+
+    async def code():
+        shared = Desk()
+        runs = (Runner.run(one, "hi", context=shared if is_shared else Desk()) for one in agents)
+        return sorted(result.final_output for result in await asyncio.gather(*runs))
+
+    assert converse(code).result == ["seat 1", "seat 2" if is_shared else "seat 1"]
+
+
+class Basket:
+    def __init__(self):
+        self._items = []
+
+
+def change_and_fail(wrapper, number):
+    wrapper.context.seats.pop()
+    raise KeyError
+
+
+@pytest.mark.parametrize(
+    ("make_context", "change"),
+    [
+        (Basket, lambda w, _: w.context._items.append(1)),
+        (lambda: {"basket": Basket()}, lambda w, _: w.context["basket"]._items.append(1)),
+        (lambda: {"report": [].append}, lambda w, _: w.context["report"](1)),
+        (lambda: {"desk": Desk()}, lambda w, _: setattr(w.context["desk"], "_seen", 1)),
+        (Desk, change_and_fail),
+    ],
+)
+def test_a_lost_change_gets_one_warning_or_an_error(make_context, change, caplog):
+    warn_unrecorded.cache_clear()
+
+    changing(change, make_context, calls=2, show=bool)
+
+    assert sum(line.startswith("tool 'edit' changed") for line in caplog.messages) == 1
+    with pytest.raises(DurabilityError, match="tool 'edit' changed"):
+        changing(change, make_context, strict_context=True)
+
+
+def test_a_strict_context_may_hold_a_pool(tmp_path):
+    sql = pytest.importorskip("sqlalchemy").create_engine(f"sqlite:///{tmp_path}/shop.db")
+
+    def query(wrapper, number):
+        with wrapper.context["sql"].connect() as connection:
+            wrapper.context["row"] = connection.exec_driver_sql("SELECT 7").scalar()
+
+    chat = changing(query, lambda: {"sql": sql}, show=lambda c: c["row"], strict_context=True)
+
+    sql.dispose()
+    assert chat.result == 7
+
+
+@dataclass
+class Login:
+    _key: str
+    length: int = 0
+
+
+@dataclass
+class Annotations:
+    key: Annotated[str, Field(exclude=True)]
+    length: int = 0
+
+
+@pydantic.dataclasses.dataclass
+class Validated:
+    key: str = Field(exclude=True)
+    length: int = 0
+
+
+class Account(BaseModel):
+    _key: str = PrivateAttr("canary")
+    length: int = 0
+    logins: list[Login] = Field([], alias="Logins")
+
+
+@pytest.mark.parametrize("cls", [Login, Annotations, Validated, lambda _: Account()])
+def test_a_private_or_excluded_field_reaches_the_tool_but_not_the_journal(cls):
+    def measure(wrapper, number):
+        wrapper.context.length = len(getattr(wrapper.context, "key", "") or wrapper.context._key)
+
+    chat = changing(measure, lambda: cls("canary"), show=lambda context: context.length)
+
+    assert chat.result == 6
+    assert "canary" not in repr(chat.journal)
+
+
+def test_a_private_field_stays_out_of_the_journal_when_a_tool_moves_its_owner():
+    chat = changing(
+        lambda wrapper, _: wrapper.context["account"].logins.reverse(),
+        lambda: {"account": Account(Logins=[Login("canary 1"), Login("canary 2")])},
+        show=lambda context: [login._key[-1] for login in context["account"].logins],
+    )
+
+    assert chat.result == ["2", "1"]
+    assert "canary" not in repr(chat.journal)
+
+
+def test_a_value_that_a_tool_gives_a_private_field_of_a_dataclass_is_recorded():
+    chat = changing(lambda w, _: setattr(w.context, "_key", "new"), lambda: Login("canary"))
+
+    assert chat.result == repr(Login("new"))
+    assert "canary" not in repr(chat.journal)
+
+
+def test_a_set_is_recorded_in_one_order():
+    chat = changing(lambda *_: None, lambda: Desk({8, 1}))
+
+    assert chat.input("Assistant.tool.edit")["context"]["seats"] == [1, 8]
