@@ -27,6 +27,7 @@ _LEFT_OUT = {
     *("python", "fusee", "format_level", "by"),
     *("request_id", "signal_id", "known", "entries"),
     *("cut", "source_records", "groups"),
+    *("entries_before", "streams"),
 }
 _INSTANTS = {"due_us", "start_us", "deadline_us"}
 _FIXED_US = 1_000_000_000_000_000

@@ -125,6 +125,8 @@ class FormatLevel(IntEnum):
     """A step's record says whether a replay may skip its large input."""
     DELETED_SUCCESSORS = 6
     """The deletion of a run that a reset or a retry has started marks its source as superseded."""
+    VOID_ITEMS = 6
+    """The restart markers of a reset or a retry name all the items that it takes back."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -10,6 +10,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from fusee.base.errors import Overloaded
+from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import WAITING_CALLS_MAX
 from fusee.client.handlers.reads import missing_run
 from fusee.engine.streams.read import MissingRun, find_latest, find_page, open_page
@@ -22,11 +23,13 @@ if TYPE_CHECKING:
     from fusee.engine.run_table import RunTable
 
 
-def find_items(table: RunTable, request: ReadItemsRequest) -> ItemPage:
+def find_items(table: RunTable, request: ReadItemsRequest, level: int = NEWEST_LEVEL) -> ItemPage:
     """Return the stored page that answers a request now. Raises `MissingRun` or `ValueError`."""
     workflow_id, ordinal, stream = request.workflow_id, request.ordinal, request.stream
     if not request.is_latest:
-        return find_page(table, workflow_id, ordinal, stream, request.after, request.last)
+        return find_page(
+            table, workflow_id, ordinal, stream, request.after, request.last, level=level
+        )
     if stream is None:
         raise ValueError("the request for the newest item names no stream")
     return find_latest(table, workflow_id, ordinal, stream)
@@ -50,7 +53,7 @@ async def read_items(local: LocalDispatcher, request: ReadItemsRequest) -> ItemP
     while True:
         local.check_usable()
         try:
-            page = find_items(core.table, request)
+            page = find_items(core.table, request, core.log.format_level)
         except MissingRun as missing:
             raise await missing_run(local, request.workflow_id, missing.ordinal) from None
         except ValueError:

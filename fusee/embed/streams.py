@@ -39,11 +39,10 @@ class StreamItem(msgspec.Struct, Generic[T_co], frozen=True):
     """The run that wrote the item."""
 
 
-class StreamRestart(msgspec.Struct, frozen=True):
-    """A step has begun again. Its earlier items in this stream belong to an abandoned attempt.
+class StreamRestart(msgspec.Struct, frozen=True, omit_defaults=True):
+    """A step has begun again, or was taken back. Drop the items for which `voids` is true.
 
-    After a reset or a retry of the run, `ordinal` is that of the new run, and the steps at later
-    positions may run again too.
+    A reset or a retry of the run has such a marker for each step whose items it takes back.
     """
 
     offset: int
@@ -54,6 +53,21 @@ class StreamRestart(msgspec.Struct, frozen=True):
     """The number of the attempt that begins. A crash repeats an attempt under the same number."""
     ordinal: int
     """The run in which the step begins again."""
+    void_after: int = 0
+    """The items of `position` after this offset are void. Earlier ones belong to other runs."""
+    code_void_after: int | None = None
+    """After a reset or a retry, the items of workflow code after this offset are void too."""
+
+    def voids(self, item: StreamItem[object]) -> bool:
+        """Return whether this marker takes an item of its stream back.
+
+        Args:
+            item: An item that the reader has got.
+        """
+        if item.position is None:
+            after = self.code_void_after
+            return after is not None and after < item.offset < self.offset
+        return item.position == self.position and self.void_after < item.offset < self.offset
 
 
 class StreamReader(Generic[T_co]):
@@ -124,7 +138,8 @@ class StreamReader(Generic[T_co]):
         entry = self._entries.popleft()
         offset, position, attempt = entry.offset, entry.position, entry.attempt
         if entry.value is None:
-            return cast("T_co", StreamRestart(offset, position, attempt, entry.ordinal))
+            void = entry.void_after, entry.code_void_after
+            return cast("T_co", StreamRestart(offset, position, attempt, entry.ordinal, *void))
         value = _decoded(self._stream, entry.value, offset)
         return cast("T_co", StreamItem(value, offset, position or None, attempt, entry.ordinal))
 

@@ -19,6 +19,8 @@ RUN_OFFSETS = 100_000_000
 """The offsets that each run of an ID has. A run has fewer entries."""
 ENTRY_BYTES = 8
 """What an entry counts for beyond its stored bytes. With up to 512 MiB, the offsets suffice."""
+ENTRIES_MAX = 512 * KIB * KIB // ENTRY_BYTES
+"""The higher numbers of a run are left for the markers of its reset (IT-9)."""
 GROUP_BYTES = 8 * KIB
 """A group ends at about this size, because a reader decodes and decrypts whole groups."""
 STEP_COUNTS_MAX = 64

@@ -919,12 +919,16 @@ class StepWriter(Record, frozen=True, tag=70):
 class TurnWritten(Record, frozen=True, tag=71):
     """How many items the code has written in its last turn so far. From format level 5 on (K-4).
 
-    It is no operation. Only the replay of a run's last turn uses it.
+    It is no operation. The replay of a run's last turn uses it, and so do the markers of a reset.
     """
 
     at_us: int
     count: int
     checksum: bytes
+    entries_before: int = 0
+    streams: tuple[str, ...] = ()
+    """How many entries the run had before this batch of items, and the streams of the batch. From
+    format level 6 on (K-4)."""
 
 
 class LeaseRow(msgspec.Struct, frozen=True, array_like=True, gc=False):

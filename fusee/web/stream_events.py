@@ -44,13 +44,15 @@ class ItemEvent(msgspec.Struct, frozen=True):
     ordinal: int
 
 
-class RestartEvent(msgspec.Struct, frozen=True):
-    """The step at `position` has begun again."""
+class RestartEvent(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Earlier items are void; see `StreamRestart`."""
 
     offset: int
     position: int
     attempt: int
     ordinal: int
+    void_after: int = 0
+    code_void_after: int | None = None
 
 
 class EndEvent(msgspec.Struct, frozen=True):
@@ -141,7 +143,8 @@ async def read_page(caller: Caller, request: ReadItemsRequest, wait_s: float = 0
 def event_of(entry: ItemEntry) -> ItemEvent | RestartEvent:
     """Return the data of an entry's event."""
     if entry.value is None:
-        return RestartEvent(entry.offset, entry.position, entry.attempt, entry.ordinal)
+        void = entry.void_after, entry.code_void_after
+        return RestartEvent(entry.offset, entry.position, entry.attempt, entry.ordinal, *void)
     value = msgspec.Raw(text_of(entry.value))
     return ItemEvent(value, entry.offset, entry.position or None, entry.attempt, entry.ordinal)
 

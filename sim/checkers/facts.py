@@ -106,6 +106,9 @@ class Facts:
         """Highest ordinal of each ID."""
         self.contradictions: list[str] = []
         self.continues: dict[str, Continues] = {}
+        self._journal_lengths: dict[str, int] = defaultdict(int)
+        self.records_before: dict[str, list[int]] = defaultdict(list)
+        """For each entry of a run's streams, how many records of its journal precede it."""
         self.resets: dict[str, Reset] = {}
         self.signal_ids: dict[str, dict[int, str]] = defaultdict(dict)
         """The signals of each run by number."""
@@ -156,6 +159,7 @@ class Facts:
                     if isinstance(record, Started):
                         self._begins(group.workflow_id, group.ordinal)
                     self.learn(run, record)
+                    self._journal_lengths[run] += not isinstance(record, ItemsWritten)
 
     def _decode(self, run: str, group: Group) -> list[AnyRecord]:
         """Decrypt a group, and check that ciphertext begins exactly at the marker (EN-4)."""
@@ -232,6 +236,7 @@ class Facts:
         elif step in self.completed or self.attempts_failed.get(step, -1) >= attempt:
             self.contradictions.append(f"{step}: {record!r} after the end of its attempt")
         values = decode_values(record.values) if record.count else [None]
+        self.records_before[run] += [self._journal_lengths[run]] * len(values)
         entries = self.entries.setdefault(run, [])
         entries += (Entry(record.stream, record.position, attempt, value) for value in values)
 

@@ -8,16 +8,17 @@ recorded. `Facts` checks that no entry follows the end of its attempt or of its 
 from __future__ import annotations
 
 import json
-import math
 import re
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
+from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 from zlib import crc32
 
 from fusee import StreamItem
+from fusee.base.format_levels import FormatLevel
 from fusee.record.items import offset_of, place_of
-from fusee.record.kinds import OpKind, Status
+from fusee.record.kinds import OpKind, Outcome, Status
 
 if TYPE_CHECKING:
     from collections.abc import Generator, Iterator, Sequence
@@ -69,39 +70,50 @@ class ReaderChecker:
         self.count = 0
         self._seen: dict[str, dict[int, object]] = defaultdict(dict)
         """By ID and offset, the entries that any reader has got."""
+        self._markers: dict[tuple[str, str], set[StreamRestart]] = defaultdict(set)
+        """By the new run and the stream, the markers of a reset that any reader has got."""
 
     def on_entry(self, cursor: Cursor, entry: StreamItem[str] | StreamRestart) -> None:
         """Check that an entry is the next one after a cursor."""
         blame, facts = self._ledger.blame, self._ledger.facts
         self.count += 1
         got = f"a reader at {cursor} got {_short(entry)}"
-        ordinal, number = place_of(entry.offset)
-        run = f"{cursor.workflow_id}/{ordinal}"
+        run = f"{cursor.workflow_id}/{entry.ordinal}"
         if entry.offset <= cursor.offset:
             blame(f"{got}, which it has passed")
         elif skipped := [one for one in self._unread(cursor) if one < entry.offset]:
             blame(f"{got}, and has missed the offsets {skipped}")
-        elif isinstance(entry, StreamItem) or number:
+        elif isinstance(entry, StreamItem) or entry.offset > offset_of(entry.ordinal, 0):
             self._check_durable(cursor, entry, got)
         elif run not in facts.resets:
             blame(f"{got}, although {run} repeats no step of an earlier run")
-        for entered in range(place_of(cursor.offset)[0] + 1, ordinal + 1):
-            is_marker = entered == ordinal and not number
-            dropped_from = (entry.position or 0) if is_marker else math.inf
-            if cursor.has_restarts and self._first_repeated(cursor, entered) < dropped_from:
-                blame(f"{got}, and keeps the items of a step that run {entered} repeats")
+        else:
+            self._markers[run, cursor.stream].add(entry)
+        if cursor.has_restarts:
+            for entered in range(place_of(cursor.offset)[0] + 1, place_of(entry.offset)[0] + 1):
+                self._check_markers(cursor, entered, got)
 
-    def _first_repeated(self, cursor: Cursor, ordinal: int) -> float:
-        """Return the first step that has written in the run before a reset, and runs again."""
-        facts, source = self._ledger.facts, f"{cursor.workflow_id}/{ordinal - 1}"
-        reset = facts.resets.get(f"{cursor.workflow_id}/{ordinal}")
-        repeated = [
-            position
-            for stream, position, _, value in facts.entries.get(source, ())
-            if reset and position and value and stream == cursor.stream
-            if position >= reset.position or f"{source}/{position}" not in facts.completed
-        ]
-        return min(repeated, default=math.inf)
+    def _check_markers(self, cursor: Cursor, ordinal: int, got: str) -> None:
+        """Check that the markers before a run cover exactly the items that it takes back."""
+        facts, run = self._ledger.facts, f"{cursor.workflow_id}/{ordinal}"
+        if run not in facts.resets:
+            return
+        markers = self._markers[run, cursor.stream]
+        for earlier in range(1, ordinal):
+            entries = facts.entries.get(f"{cursor.workflow_id}/{earlier}", ())
+            has_steps = any(one.position and one.stream == cursor.stream for one in entries)
+            for number, (stream, position, attempt, value) in enumerate(entries, 1):
+                if stream != cursor.stream or value is None:
+                    continue
+                item = StreamItem(
+                    value, offset_of(earlier, number), position or None, attempt, earlier
+                )
+                is_void = _is_taken_back(facts, cursor.workflow_id, item, ordinal)
+                is_dropped = any(marker.voids(item) for marker in markers)
+                if is_void and has_steps and not is_dropped:
+                    self._ledger.blame(f"{got}, and keeps {_short(item)}, which {run} takes back")
+                elif is_void is False and is_dropped:
+                    self._ledger.blame(f"{got}, and has dropped {_short(item)}, which {run} keeps")
 
     def _check_durable(
         self, cursor: Cursor, entry: StreamItem[str] | StreamRestart, got: str
@@ -163,6 +175,30 @@ class ReaderChecker:
                 is_wanted = cursor.has_restarts or entry.value is not None
                 if offset > cursor.offset and entry.stream == cursor.stream and is_wanted:
                     yield offset
+
+
+def _is_taken_back(
+    facts: Facts, workflow_id: str, item: StreamItem[bytes], ordinal: int
+) -> bool | None:
+    """Return whether the reset that begins a run voids an item, or None if either is allowed."""
+    runs = [f"{workflow_id}/{one}" for one in range(item.ordinal, ordinal + 1)]
+    if any(run not in facts.resets for run in runs[1:]):
+        return False
+    if (
+        facts.deleted.intersection(runs)
+        or facts.started[runs[0]].format_level < FormatLevel.VOID_ITEMS
+    ):
+        return None
+    if item.position is None:
+        records_before = facts.records_before[runs[0]][place_of(item.offset)[1] - 1]
+        return records_before >= facts.resets[runs[1]].cut if len(runs) == 2 else None
+    for source, run in pairwise(runs):
+        outcome = facts.completed.get(f"{source}/{item.position}")
+        if outcome is None or item.position >= facts.resets[run].position:
+            return True if run == runs[-1] else None
+        if outcome.outcome == Outcome.FAILURE:
+            return None  # It is kept if the code had received it before the cut.
+    return False
 
 
 def _short(entry: object) -> str:

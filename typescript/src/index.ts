@@ -20,6 +20,7 @@ export type {
   SentSignal,
   StreamEvent,
 } from "./client/run.js";
+export { voids } from "./client/run.js";
 export type { HttpOptions } from "./client/transport.js";
 export type {
   AnyStep,

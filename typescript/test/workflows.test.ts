@@ -515,6 +515,25 @@ test("a stream has the items of steps and of workflow code, and marks a restart"
   assert.equal(await run.latest(tokens), 299);
 });
 
+test("the restarts of a reset name the void items of steps and of workflow code", async () => {
+  let age = "old";
+  const run = await start(async (ctx) => {
+    for (const name of ["a", "b", "c"]) {
+      ctx.write(tokens, name);
+      await ctx.step(name, ({ write }) => write(tokens, age));
+    }
+  });
+  await run.result();
+  age = "new";
+  await run.reset({ to: 2, repeatEffects: true });
+  const events = await all(run.read(tokens));
+  const restarts = events.filter((event) => event.type === "restart");
+  const kept = events.flatMap((event) =>
+    event.type === "item" && !restarts.some((one) => fusee.voids(one, event)) ? [event.value] : [],
+  );
+  assert.deepEqual(kept, ["a", "old", "b", "new", "c", "new"]);
+});
+
 test("runs are found by their search attributes, and describe themselves", async () => {
   const run = await start(
     async (ctx) => {

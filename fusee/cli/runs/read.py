@@ -179,13 +179,21 @@ class _Printer:
             "ordinal": entry.ordinal,
         }
         if self._output == JSON:
-            print_json({**fields, "value": msgspec.Raw(value)} if value else fields, one_line=True)
+            if value:
+                fields["value"] = msgspec.Raw(value)
+            if entry.void_after:
+                fields["void_after"] = entry.void_after
+            if entry.code_void_after is not None:
+                fields["code_void_after"] = entry.code_void_after
+            print_json(fields, one_line=True)
         elif self._output == TSV:
             cells = ("" if cell is None else str(cell) for cell in fields.values())
             print_tsv((*cells, PayloadCell(value)), ())
         elif not value:
             self.end_line()
             print_note(f"the step at position {entry.position} has begun again")
+            if (after := entry.code_void_after) is not None:
+                print_note(f"the items of workflow code after offset {after} are void")
         elif not value.startswith('"'):
             self.end_line()
             click.echo(escape_json(value))

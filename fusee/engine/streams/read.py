@@ -8,18 +8,17 @@ another that has not ended by continue-as-new.
 from __future__ import annotations
 
 from bisect import bisect_right
-from itertools import chain
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.base.limits import KIB
 from fusee.engine.reports.page_types import ItemEntry, ItemPage
-from fusee.engine.run_state import records_of
-from fusee.journal.prefix import Prefix
+from fusee.engine.streams.reset_markers import reset_markers
 from fusee.record.encryption.turns import Unreadable
 from fusee.record.group import group_head
-from fusee.record.items import StreamTotals, decode_values, offset_of, place_of
+from fusee.record.items import ENTRIES_MAX, StreamTotals, decode_values, offset_of, place_of
 from fusee.record.kinds import ItemsWritten, Status
 
 if TYPE_CHECKING:
@@ -34,6 +33,8 @@ SCAN_BYTES = 128 * KIB
 """A page also ends when the groups of other streams reach this size."""
 RUNS_MAX = 32
 """How many runs of a chain one call visits."""
+MARKERS_MAX = 2_000
+"""How many markers of a reset a page has. Each such page reads the journals again."""
 _NO_ITEMS = StreamTotals()
 
 
@@ -52,10 +53,13 @@ def find_page(
     stream: str | None,
     after: int,
     last: int = 0,
+    *,
+    level: int = NEWEST_LEVEL,
 ) -> ItemPage:
     """Return the next entries of a chain; see `ReadItemsRequest` for the arguments.
 
-    Raises `MissingRun`, and `ValueError` for an offset that the chain has not given out.
+    `level` is the format level of the group. Raises `MissingRun`, and `ValueError` for an offset
+    that the chain has not given out.
     """
     if after:
         ordinal, number = _place_in_chain(table, workflow_id, ordinal, after)
@@ -70,7 +74,7 @@ def find_page(
         status = table.committed_status(workflow_id, ordinal)
         if status is None:
             raise MissingRun(ordinal)
-        if number > totals.count:
+        if number > totals.count and not _is_marker(table, workflow_id, ordinal, number):
             raise _bad_offset(workflow_id, after)
         if not status or page.has_more:
             return page
@@ -80,10 +84,12 @@ def find_page(
         if page.groups:
             return replace(page, has_more=True)
         ordinal, number, last = ordinal + 1, 0, 0
-        if status != Status.CONTINUED and (
-            markers := _restarts(table, workflow_id, ordinal, totals, stream)
-        ):
-            return ItemPage(ordinal, offset_of(ordinal, 0), has_more=True, entries=markers)
+        if status != Status.CONTINUED:
+            # An older primary would refuse the offsets of all markers but the last (K-4).
+            passed = after if level >= FormatLevel.VOID_ITEMS else offset_of(ordinal, -1)
+            markers = reset_markers(table, workflow_id, ordinal, stream)
+            if markers := [one for one in markers if one.offset > passed][:MARKERS_MAX]:
+                return ItemPage(ordinal, markers[-1].offset, has_more=True, entries=markers)
     return ItemPage(ordinal, offset_of(ordinal, 0), has_more=True)
 
 
@@ -132,8 +138,9 @@ def open_page(page: ItemPage, workflow_id: str, stream: str | None, codec: TurnC
             elif record.count:
                 values = decode_values(record.values)
             writer = ordinal, record.stream, record.position, record.attempt
+            void_after = 0 if record.count else offset_of(ordinal, 0)
             entries += [
-                ItemEntry(at, *writer, values[at - first])
+                ItemEntry(at, *writer, values[at - first], void_after)
                 for at in range(max(first, begin + 1), min(offset, end) + 1)
             ]
     if unreadable is not None:
@@ -234,6 +241,16 @@ def _place_in_chain(
     return ordinal, number
 
 
+def _is_marker(table: RunTable, workflow_id: str, ordinal: int, number: int) -> bool:
+    """Return whether a number beyond a run's entries may be that of a marker of its reset."""
+    status = table.committed_status(workflow_id, ordinal)
+    if number <= ENTRIES_MAX or not status or status == Status.CONTINUED:
+        return False
+    return table.may_go_on(workflow_id, ordinal, status) or _is_chain(
+        table, workflow_id, ordinal, ordinal + 1
+    )
+
+
 def _bad_offset(workflow_id: str, offset: int) -> ValueError:
     return ValueError(
         f"no item of {workflow_id!r} has the offset {offset}; pass the offset of an item that you"
@@ -272,22 +289,3 @@ def _last_run_with(table: RunTable, workflow_id: str, stream: str, newest: int) 
     while table.is_gone(workflow_id, below := stored.last_run_with(workflow_id, stream, below)):
         pass
     return max([below, *in_tail])
-
-
-def _restarts(
-    table: RunTable, workflow_id: str, ordinal: int, previous: StreamTotals, stream: str | None
-) -> list[ItemEntry]:
-    """Return the markers for the streams of steps that a reset or a retry runs again (IT-9)."""
-    streams = {name: info for name, info in previous.streams.items() if stream in (None, name)}
-    if not any(info.position_max for info in streams.values()):
-        return []
-    source, run = table.peek(workflow_id, ordinal - 1), table.peek(workflow_id, ordinal)
-    if source is None or run is None or (reset := run.reset) is None:
-        return []
-    unfinished = Prefix(list(chain.from_iterable(records_of(source))), reset).unfinished
-    position = min([reset.position, *(call.position for call in unfinished)])
-    return [
-        ItemEntry(offset_of(ordinal, 0), ordinal, name, position, 1, None)
-        for name, info in streams.items()
-        if info.position_max >= position
-    ]

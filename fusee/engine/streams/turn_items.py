@@ -9,7 +9,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 from zlib import crc32
 
-from fusee.engine.streams.append import append_with_record
+from msgspec.structs import replace
+
+from fusee.base.format_levels import FormatLevel
+from fusee.engine.streams.append import append_with_record, totals_of
 from fusee.engine.streams.writes import BATCH_BYTES, ITEM_OVERHEAD_BYTES, check_room, writes_of
 from fusee.record.kinds import TurnWritten
 
@@ -53,8 +56,13 @@ class TurnItems:
     def append(self) -> None:
         """Append the new items. The turn's records must have been appended."""
         self._end_batch()
-        for items, record in self._batches:
-            append_with_record(self._core, self._run, writes_of(items, 0, 0, 0), record)
+        core, run = self._core, self._run
+        for items, counted in self._batches:
+            record = counted
+            if core.log.format_level >= FormatLevel.VOID_ITEMS:
+                before = (run.streams or totals_of(core, run)).count
+                record = replace(counted, entries_before=before, streams=tuple(dict(items)))
+            append_with_record(core, run, writes_of(items, 0, 0, 0), record)
 
     def _end_batch(self) -> None:
         if self._items:

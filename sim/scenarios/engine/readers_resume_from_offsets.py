@@ -13,7 +13,9 @@ def play(play: StreamHarness) -> None:
     async def story() -> None:
         await play.start("a", burst, slow, ["continue", [["say", "again"], pages]])
         await play.start("b", ["say", "hello"], slow, slow)
+        await play.start("c", burst, ["continue", [burst, ["say", "between"], burst]])
         await play.sleep(4)
-        await play.workload.call("b", lambda run: run.reset(to=1, repeat_effects=True))
+        for name in "bc":
+            await play.workload.call(name, lambda run: run.reset(to=1, repeat_effects=True))
 
     play.run(story())

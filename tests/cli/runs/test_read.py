@@ -59,6 +59,26 @@ def test_json_and_tsv_have_a_line_for_each_event(fusee, engine, tmp_path):
     assert rows[1:] == ["restart\t2\t1\t2\t1\t", 'item\t3\t1\t2\t1\t"a\\\\n\\u2028"']
 
 
+def test_the_markers_of_resets_say_which_items_are_void(fusee, tmp_path):
+    @workflow
+    async def mixed(ctx: Context) -> None:
+        await talk.words.write("code")
+        await ctx.step("say", lambda: talk.words.write_sync("step"))
+
+    with Engine.open(tmp_path, workflows=[mixed]) as engine:
+        engine.sync.run(mixed, "a")
+        for _ in range(2):
+            engine.sync.get(mixed, "a").reset(to=1, repeat_effects=True).result()
+    read = "runs", "read", "a", "words", "--dir", tmp_path
+
+    events = map(json.loads, fusee(*read, "-o", "json").stdout.splitlines())
+
+    markers = [one for one in events if one["event"] == "restart"]
+    bounds = [(one.get("void_after"), one["code_void_after"]) for one in markers]
+    assert bounds == [(None, 0), (markers[0]["offset"],) * 2]
+    assert "the items of workflow code after offset 0 are void" in fusee(*read).stderr
+
+
 def test_mistakes_get_advice(fusee, engine, tmp_path):
     engine.run(talk.talk, workflow_id := new_id("a", DONE))
 

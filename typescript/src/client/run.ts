@@ -41,8 +41,35 @@ interface StreamPlace {
   ordinal: number;
 }
 
-/** An item of a stream, or a restart: the step at `position` has begun again, so drop its items. */
-export type StreamEvent<Item> = StreamPlace & ({ type: "item"; value: Item } | { type: "restart" });
+interface Restart {
+  type: "restart";
+  /** The items of `position` after this offset are void. Without it, all of them are. */
+  voidAfter?: number;
+  /** After a reset or a retry, the items of workflow code after this offset are void too. */
+  codeVoidAfter?: number;
+}
+
+/** An item of a stream, or a restart, at which a reader drops the items that it {@link voids}. */
+export type StreamEvent<Item> = StreamPlace & ({ type: "item"; value: Item } | Restart);
+
+/** Returns whether a restart takes an item of its stream back. */
+export function voids(restart: StreamPlace & Restart, item: StreamPlace): boolean {
+  if (item.offset >= restart.offset) return false;
+  if (item.position === null) return item.offset > (restart.codeVoidAfter ?? Infinity);
+  return item.position === restart.position && item.offset > (restart.voidAfter ?? 0);
+}
+
+function restartOf(
+  data: StreamPlace & { void_after?: number; code_void_after?: number },
+): StreamPlace & Restart {
+  const { void_after: voidAfter, code_void_after: codeVoidAfter, ...place } = data;
+  return {
+    type: "restart",
+    ...place,
+    ...(voidAfter !== undefined && { voidAfter }),
+    ...(codeVoidAfter !== undefined && { codeVoidAfter }),
+  };
+}
 
 /** What has become of a signal. */
 export interface SentSignal {
@@ -200,7 +227,7 @@ export class Run<Output = unknown> {
         const { value, ...place } = data as StreamPlace & { value: Json };
         after = place.offset;
         if (event === "item") yield { type: "item", value: decode(value) as Item, ...place };
-        else if (event === "restart") yield { type: "restart", ...place };
+        else if (event === "restart") yield restartOf(place);
       }
     }
   }

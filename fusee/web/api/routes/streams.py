@@ -36,8 +36,10 @@ async def read_stream(call: ApiCall[StreamParameters, None]) -> StreamEvents:
     """Send the items of a stream as server-sent events.
 
     The data of an event is one line of JSON. An event `item` has an `ItemEvent`. An event `restart`
-    has the same fields without `value`, and says that a step has begun again. The last event is
-    `end`, with the run's `status`. If a response ends without it, ask again with `Last-Event-ID`.
+    has the same fields without `value`, and says that earlier items are void: those of its
+    `position` with an offset above `void_after`, which is 0 if absent. If it has `code_void_after`,
+    so are the items without a position above that offset. The last event is `end`, with the run's
+    `status`. If a response ends without it, ask again with `Last-Event-ID`.
     """
     wanted = call.parameters
     request = ReadItemsRequest(call.workflow_id, wanted.run, call.name, wanted.after)
