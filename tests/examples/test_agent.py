@@ -6,12 +6,15 @@ import re
 import signal
 import socket
 import subprocess
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from uuid import uuid4
 
 import pytest
 
+from cluster.local.ports import free_ports
 from examples.agent.__main__ import KILL_AFTER_WORDS, QUESTION
 from examples.agent.demo.model import reply_to
+from examples.agent.demo.server import Server
 from examples.agent.demo.transcript import Transcript
 from tests.agents.model_server import ModelServer, Refusal, Reply, turns
 from tests.support import children
@@ -102,6 +105,30 @@ def test_the_page_goes_on_after_kills_without_a_duplicate_or_a_gap():
     assert len(re.findall(r"kill -9 \d+", output)) == 2
     assert "\x1b" not in output
     assert "Traceback" not in output
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@pytest.mark.skipif(find_chromium() is None, reason="there is no Chromium; run .ci/chromium")
+def test_the_page_drops_the_questions_and_answers_that_a_reset_takes_back(tmp_path):
+    expect = pytest.importorskip("playwright.sync_api").expect
+    expect.set_options(timeout=HANG_MS)
+    answers, chat_id, (port,) = iter(["a", "b", "c", "d"]), str(uuid4()), free_ports(1)
+    with ModelServer(lambda request: Reply(next(answers))) as model, chromium() as browser:
+        settings = NO_MODEL | {"AGENT_MODEL_URL": model.url, "AGENT_MODEL": "mine"}
+        with closing(Server(tmp_path, port, settings)) as server:
+            server.put(f"/chats/{chat_id}")
+            page = browser.new_page()
+            page.goto(f"http://127.0.0.1:{port}/#{chat_id}", timeout=HANG_MS)
+            for text in ("one", "two"):
+                server.put(f"/chats/{chat_id}/questions/{uuid4()}", text=text)
+            expect(page.locator("#chat li")).to_have_text(["one", "a", "two", "b"])
+
+            reset = "runs", "reset", chat_id, "--to", "1", "--repeat-effects"
+            done = children.run("fusee.cli", *reset, "--dir", str(tmp_path / "chats"))
+
+            assert done.returncode == 0, done.stderr
+            expect(page.locator("#chat li")).to_have_text(["one", "c", "two", "d"])
 
 
 @pytest.mark.real

@@ -65,12 +65,31 @@ function showItem(item) {
   $("form button").disabled = !isIdle;
 }
 
-// After a crash or a retry, the model answers anew. Its earlier words must go.
+let items = []; // What the page shows.
+
+function showAll(all) {
+  items = all;
+  $("#chat").replaceChildren();
+  $("#chat").classList.remove("working");
+  $("form button").disabled = false;
+  items.forEach(showItem);
+}
+
+function voids(restart, item) {
+  if (item.position === null) return item.offset > (restart.code_void_after ?? Infinity);
+  return item.position === restart.position && item.offset > (restart.void_after ?? 0);
+}
+
+// After a crash, the model answers anew. A reset also takes back later questions and approvals.
 function showRestart(restart) {
-  const partial = document.getElementById(stepId(restart));
-  if (!partial) return;
-  partial.remove();
-  add("note", "The answer was cut off, and began again. No finished step ran twice.");
+  const dropped = items.find((item) => voids(restart, item));
+  if (!dropped) return;
+  const kept = items.filter((item) => !voids(restart, item));
+  if (dropped.ordinal === restart.ordinal) {
+    const text = "The answer was cut off, and began again. No finished step ran twice.";
+    kept.push({ offset: restart.offset, position: null, value: { kind: "note", text } });
+  }
+  showAll(kept);
 }
 
 function showStatus(status, notice = "") {
@@ -81,10 +100,13 @@ function showStatus(status, notice = "") {
 
 async function follow() {
   if (!(await put(""))) return;
-  $("#chat").replaceChildren();
+  showAll([]);
   // The browser reconnects by itself, and tells the server the last event that it has.
   const source = new EventSource(`${chatUrl}/events`);
-  source.addEventListener("item", ({ data }) => showItem(JSON.parse(data)));
+  source.addEventListener("item", ({ data }) => {
+    items.push(JSON.parse(data));
+    showItem(items.at(-1));
+  });
   source.addEventListener("restart", ({ data }) => showRestart(JSON.parse(data)));
   source.addEventListener("end", () => {
     source.close();
