@@ -16,6 +16,7 @@ from fusee.base.version import __version__
 from fusee.engine.ops.message import stage
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.run_state import Hold
+from fusee.record.codec.signature import UNVALIDATED_RELEASE
 from fusee.record.kinds import Started
 from fusee.record.schedules import SCHEDULE_WORKFLOW
 from fusee.sdk.activation import Activation, LegacyActivation
@@ -155,7 +156,11 @@ class Loader:
         except PayloadMismatch:
             if code.version != version and self.is_worker():
                 return version
-            raise
+            # No record shows whether the call was accepted, so the run keeps its release's rule.
+            is_unvalidated = started.fusee == UNVALIDATED_RELEASE
+            if not (is_unvalidated and (data := code.signature.unvalidated_call(args, kwargs))):
+                raise
+            payload = data
         retention_s = self.remote_versions.retention_s(started.workflow, version)
         return lambda: Started(
             started.workflow,

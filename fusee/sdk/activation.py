@@ -295,7 +295,7 @@ class Activation:
         facts = self.machine.facts
         identity = RunIdentity(facts.workflow_id, facts.ordinal, facts.workflow, facts.version)
         try:
-            args, kwargs = self._workflow.signature.decode_call(input_payload)
+            args, kwargs = self._workflow.signature.decode_call(input_payload, facts.fusee)
         except DecodeError as error:
             self.machine.mismatch = error
             return

@@ -36,11 +36,14 @@ from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
 from fusee.record.codec.plan import NOTHING, JsonSource, PlanError, TypeMismatch, class_of
 from fusee.record.codec.scalars import write
+from fusee.record.codec.snapshots import Snapshotter
 from fusee.record.codec.tags import ANY
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
+UNVALIDATED_RELEASE = "0.3.0"
+"""The release that stored a workflow's simple arguments without running the validators of attrs."""
 _VAR_POSITIONAL = "*"
 _VAR_KEYWORD = "**"
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
@@ -204,6 +207,23 @@ class CallSignature:
             raise self._mismatch(str(exc)) from exc
         return data
 
+    def unvalidated_call(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> bytes | None:
+        """Return the payload of a call that `UNVALIDATED_RELEASE` did not validate, or else None.
+
+        That release validated all other calls, and a run may have caught the refusal.
+        """
+        if kwargs or not self._least <= len(args) <= self._most:
+            return None
+        lowered: dict[str, Any] = {}
+        for param, value in self._place(args, kwargs):
+            if type(value) in param.plain:
+                lowered[param.key] = value
+            elif taken := Snapshotter(param.codec.plan, skips_validators=True).take(value):
+                lowered[param.key] = msgspec.Raw(taken[0])
+            else:
+                return None
+        return self._write(lowered)
+
     def check_json(self, data: bytes) -> bytes:
         """Return the payload of a call whose arguments an operator has typed as a JSON object."""
         names = [param.key for param in self._params]
@@ -304,14 +324,18 @@ class CallSignature:
                 kwargs[param.name] = value
         return tuple(args), kwargs
 
-    def decode_call(self, data: bytes | memoryview) -> tuple[tuple[Any, ...], dict[str, Any]]:
-        """Return the arguments of a recorded call. Raises `DecodeError`."""
+    def decode_call(
+        self, data: bytes | memoryview, release: str = ""
+    ) -> tuple[tuple[Any, ...], dict[str, Any]]:
+        """Return the arguments of a call that a release has recorded. Raises `DecodeError`."""
         members = self._members(data)
         placed: _Placed = []
         for param in self._params:
             raw = members.get(param.key)
             if raw is not None:
-                placed.append((param, param.codec.decode(bytes(raw))))
+                codec = param.codec
+                decode = codec.decode_stored if release == UNVALIDATED_RELEASE else codec.decode
+                placed.append((param, decode(bytes(raw))))
             elif param.kind in (Parameter.VAR_POSITIONAL, Parameter.VAR_KEYWORD):
                 continue
             elif param.default is Parameter.empty:

@@ -48,8 +48,10 @@ if TYPE_CHECKING:
 class Snapshotter:
     """Takes the snapshots of one plan's values."""
 
-    def __init__(self, plan: Plan) -> None:
+    def __init__(self, plan: Plan, *, skips_validators: bool = False) -> None:
+        """With `skips_validators`, an attrs class is simple even if it has validators."""
         self._plan = plan
+        self._skips_validators = skips_validators
         self._is_built = self._has_models = False
         self._take: _Take | None = None
 
@@ -60,7 +62,7 @@ class Snapshotter:
         try:
             if not self._is_built:  # Not earlier, because many codecs never write a value.
                 self._is_built, self._has_models = True, _has_models(self._plan)
-                self._take = _build(self._plan)
+                self._take = _build(self._plan, skips_validators=self._skips_validators)
             if self._take is None:
                 return None
             lowered, copy = self._take(value)
@@ -75,14 +77,14 @@ def _has_models(plan: Plan) -> bool:
     return any(isinstance(node, ModelPlan) for node in reachable(plan))
 
 
-def _build(plan: Plan) -> _Take:
+def _build(plan: Plan, *, skips_validators: bool = False) -> _Take:
     """Return the function for a simple plan. Raises `NotSimple`."""
     require(not (plan.constrained or plan.hooked))
     if isinstance(plan, ModelPlan):
         require(plan.simple)
         return plan.snapshot
     if not _has_models(plan):
-        builder = _Builder()
+        builder = _Builder(skips_validators=skips_validators)
         return builder.source.compile(f"(copy := {builder.copy(plan)}), copy")
     # A model is not written as it is, so neither is a container of models.
     if isinstance(plan, ListPlan):
@@ -142,8 +144,9 @@ def _union_of_models(plan: UnionPlan) -> _Take:
 class _Builder:
     """Generates the function that copies values which msgspec can write as they are."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, skips_validators: bool) -> None:
         self.source = Source()
+        self._skips_validators = skips_validators
         self._functions: dict[Plan, str] = {}
         """The name of each container's function, since a class may refer to itself."""
 
@@ -229,7 +232,8 @@ class _Builder:
         """Return statements that make the copy as the reader does, without the constructor."""
         cls, name = plan.cls, self.source.name
         require(not (issubclass(cls, Collection) or hasattr(cls, "__attrs_pre_init__")))
-        require(not (plan.has_validators or any(field.startswith("_") for field in plan.names)))
+        require(self._skips_validators or not plan.has_validators)
+        require(not any(field.startswith("_") for field in plan.names))
         declared = [getattr_static(plan.cls, field, None) for field in plan.names]
         read, store = "value.{0}", f"{name(object.__setattr__)}(copy, {{0!r}}, {{1}})"
         if isinstance(plan, StructPlan):

@@ -5,12 +5,13 @@ Each call records everything that its delivery needs, so the engine delivers it 
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING, Any, Literal, TypeVar, cast, get_args, overload
 
 import msgspec
 
 from fusee.api.run_options import RunOptions
-from fusee.base.errors import WorkflowFailed
+from fusee.base.errors import PayloadMismatch, WorkflowFailed
 from fusee.base.format_levels import NEWEST_LEVEL, call_at_level
 from fusee.base.names import check_id, check_name
 from fusee.record.attributes import Attributes, changed
@@ -289,9 +290,26 @@ def call_child(
     check_id(workflow_id)
     encode: Callable[[Workflow[Any, Any] | None], bytes] | None = None
     if call is not None:
-        encode = lambda registered: (registered or workflow).signature.check(*call)  # noqa: E731
+        encode = partial(_child_input, activation.machine, workflow, call)
     handle_type: type[Child[R]] = Child
     return record_child(activation, handle_type, workflow, workflow_id, encode, options)
+
+
+def _child_input(
+    machine: Machine,
+    passed: Workflow[Any, Any],
+    call: tuple[tuple[Any, ...], dict[str, Any]],
+    registered: Workflow[Any, Any] | None,
+) -> bytes:
+    """Return the checked input of a child. A validator does not refuse a recorded start."""
+    signature = (registered or passed).signature
+    try:
+        return signature.check(*call)
+    except PayloadMismatch:
+        recorded = _recorded_call(machine)
+        if recorded is None or recorded.input != signature.unvalidated_call(*call):
+            raise
+        return recorded.input
 
 
 def record_child(

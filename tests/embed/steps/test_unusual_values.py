@@ -71,9 +71,20 @@ VALUES = {
     "digits as a key": (dict[Literal[1, "2"], int], {1: 5, "2": 6}),
     "large choice": (dict[Literal[2**70], Literal[2**70]], {2**70: 2**70}),
 }
+SINCE_LEVEL_3 = {
+    "member in a literal": "a `Literal` can hold enum members",
+    "fails its validator": "validators do not run on a step's values",
+    "1 beside True": "a model is not validated again",
+    "1.0 beside 1": "a model is not validated again",
+}
 
 
-@pytest.mark.parametrize(("annotation", "value"), VALUES.values(), ids=list(VALUES))
+def case(name):
+    marks = [pytest.mark.since_level(3, SINCE_LEVEL_3[name])] if name in SINCE_LEVEL_3 else []
+    return pytest.param(*VALUES[name], id=name, marks=marks)
+
+
+@pytest.mark.parametrize(("annotation", "value"), [case(name) for name in VALUES])
 @in_loop
 async def test_a_step_a_replay_and_the_caller_get_the_value(tmp_path, annotation, value):
     seen = []
@@ -126,6 +137,29 @@ async def test_a_start_is_refused_if_its_argument_fails_a_validator():
     async with Engine.open(":memory:", workflows=[count]) as engine:
         with pytest.raises(PayloadMismatch, match="Length of 'items'"):
             await engine.start(count, "a", EMPTIED)
+
+
+@in_loop
+async def test_a_replay_refuses_the_same_child_although_another_has_its_position(tmp_path):
+    @workflow
+    async def count(ctx: Context, basket: Basket) -> int:
+        return len(basket.items)
+
+    @workflow
+    async def parent(ctx: Context) -> int:
+        with pytest.raises(PayloadMismatch):
+            await ctx.child(count, "child", EMPTIED)
+        items = await ctx.child(count, "child", Basket(["tea"]))
+        await ctx.wait_for("go")
+        return items
+
+    async with Engine.open(tmp_path, workflows=[parent, count]) as engine:
+        run = await engine.start(parent, "a")
+        await until(run.describe, lambda info: [op.name for op in info.pending] == ["go"])
+    async with Engine.open(tmp_path, workflows=[parent, count]) as engine:
+        await engine.get(parent, "a").signal("go", None)
+
+        assert await engine.get(parent, "a").result() == 1
 
 
 @pytest.mark.parametrize(
