@@ -1,6 +1,6 @@
 """A replay skips the middle of a growing history, and still repeats no call (J-16)."""
 
-from contextlib import asynccontextmanager, contextmanager, suppress
+from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from hashlib import shake_128
 
@@ -14,7 +14,7 @@ from tests.support.aio import in_loop, until
 
 TURNS = 30
 script = []
-"""The length of the history in each call that the code makes; None for a call that is refused."""
+"""The length of the history in each call; negative if a refused call comes first."""
 asked, errors = [], []
 
 
@@ -41,8 +41,10 @@ async def chat(ctx: Context) -> list[int]:
         return await ctx.step(ask, MESSAGES[:length])
 
     for length in tuple(script):
-        with suppress(EncodeError):
-            answers.append(await ctx.step(ask, [object()] if length is None else MESSAGES[:length]))
+        try:
+            answers.append(await ctx.step(ask, [object()] if length < 0 else MESSAGES[:length]))
+        except EncodeError:
+            answers.append(-await ctx.step(ask, MESSAGES[:-length]))
     async for length in ctx.signals("ask"):
         answers.append(await ctx.step(ask, MESSAGES[:length]))
         answers.append(await ctx.step(ask, MESSAGES[: length - 10]))
@@ -97,9 +99,9 @@ async def test_a_replay_encodes_only_both_ends_and_the_next_input_is_a_delta(mon
 
 @in_loop
 async def test_a_refused_call_does_not_take_the_position_of_a_skipped_one():
-    calls = [*range(15), None, *range(15, 20), None, None, *range(20, TURNS)]
+    calls = changed(at_15=-15, at_20=-20)
     async with replayed(calls, calls) as run:
-        assert await run.query("answers") == [*range(TURNS)]
+        assert await run.query("answers") == calls
 
 
 @pytest.mark.parametrize("turn", ["update", "signal", "step"])
