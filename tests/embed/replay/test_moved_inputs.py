@@ -5,11 +5,12 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from fusee import Context, Engine, UpgradeRequired, WorkflowFailed, workflow
+from fusee import Context, Engine, UpgradeRequired, WorkflowCancelled, WorkflowFailed, workflow
 from fusee.base.format_levels import FormatLevel
 from fusee.engine.input_warnings import WARNINGS_PER_HOUR_MAX, InputWarnings
 from fusee.engine.lifecycle import reload
 from fusee.node.memory_log import MemoryLog
+from fusee.testing import Simulator
 from tests.support.aio import in_loop, until
 from tests.support.memory_worlds import opened
 
@@ -49,6 +50,9 @@ async def payroll(ctx: Context, call: str) -> list[str | None]:
     for account in tuple(order):
         if account == ".":
             await ctx.wait_for("go")
+        elif account == ">":
+            order[:] = order[order.index(">") + 1 :]
+            return ctx.continue_as_new(call)
         elif account == "!":
             raise ValueError("the code has a bug")
         else:
@@ -243,6 +247,43 @@ async def test_before_an_upgrade_is_finalized_only_a_repeated_call_is_held(caplo
         await held(run)
         with pytest.raises(UpgradeRequired, match="level 6"):
             await run.retry(accept_inputs=True)
+
+
+@in_loop
+async def test_a_held_run_gets_its_cancellation_once_the_order_is_restored():
+    async with reordered("a.b", "b.a") as (_, run):
+        await run.signal("go")
+        await held(run)
+
+        await run.cancel()
+        order[:] = "a.b"
+        await run.retry()
+
+        with pytest.raises(WorkflowCancelled):
+            await run.result()
+        assert paid.count("a") == 1
+
+
+@in_loop
+async def test_the_next_run_of_a_chain_has_inputs_of_its_own():
+    async with reordered("a.>a", "b.>a") as (_, run):
+        await run.signal("go")
+
+        assert await run.result() == ["a"]
+
+
+def test_a_moved_input_fails_a_simulation():
+    async def scenario(sim):
+        order[:] = "a.b"
+        run = await sim.engine.start(payroll, "june", "step 'pay'")
+        await sim.advance("1s")
+        order[:] = "b.a"
+        await sim.crash()
+        await run.signal("go")
+        await sim.advance("1s")
+
+    with pytest.raises(AssertionError, match="recorded an input of step 'pay' at position 1"):
+        Simulator(seed=1, workflows=WORKFLOWS).run(scenario)
 
 
 def test_a_deploy_that_changes_every_run_neither_floods_the_log_nor_hides_a_move():
