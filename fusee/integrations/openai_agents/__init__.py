@@ -12,9 +12,29 @@ module installs a default runner, which leaves runs outside workflow code to the
 
 from __future__ import annotations
 
-from fusee.integrations.frameworks import check_version
+from fusee.integrations.frameworks import check_private_names, check_version
 
 check_version("openai-agents")
+check_private_names(
+    "openai-agents",
+    "agents:FunctionTool._agent_instance",
+    "agents:FunctionTool._output_type_adapter",
+    "agents:Handoff._agent_ref",
+    "agents:Model._get_request_settings",
+    "agents:OpenAIResponsesModel._supports_default_prompt_cache_key",
+    "agents:RunState._current_agent",
+    "agents.exceptions:_HandoffGuardrailConfigError",
+    "agents.mcp.util:_MCPPolicyInvoker._invoke",
+    "agents.models._openai_retry:get_openai_retry_advice",
+    "agents.tool:_FailureHandlingFunctionToolInvoker._invoke_tool_impl",
+    "agents.tool_context:ToolContext._custom_data",
+    "agents.tool_context:ToolContext._function_tool_arguments",
+    "agents.tracing.provider:DefaultTraceProvider._multi_processor",
+    "agents.usage:_RAW_USAGE_ATTRIBUTE",
+    "agents.usage:_REQUEST_WITHOUT_USAGE_ATTR",
+    "agents.usage:_attach_normalized_usage",
+    "agents.usage:_response_usage_to_usage",
+)
 
 from fusee.integrations.openai_agents.runner import durable  # noqa: E402
 from fusee.integrations.openai_agents.scope import DurabilityError  # noqa: E402

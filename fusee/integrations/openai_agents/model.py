@@ -34,7 +34,6 @@ from agents import (
 )
 from agents import usage as sdk_usage
 from agents.models._openai_retry import get_openai_retry_advice
-from openai._models import construct_type
 from openai.types.responses import ResponseOutputItem, ResponseStreamEvent
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
@@ -44,7 +43,7 @@ from fusee.integrations.frameworks import is_transient_status, own_error, retry_
 from fusee.integrations.openai_agents.order import Batch, workflow_context
 from fusee.integrations.openai_agents.scope import DurabilityError, Scope
 from fusee.integrations.openai_agents.tools import prepare_tools
-from fusee.integrations.openai_agents.values import adapter_for
+from fusee.integrations.openai_agents.values import adapter_for, too_large
 
 _LAST_EVENTS = ("response.completed", "response.incomplete", "response.failed", "error")
 _DETAILS = ("request_id", "raw_usage", "checkpoint_reason", "end_turn")
@@ -141,12 +140,20 @@ class StepModel(Model):
         if scope.prompt is not None:
             given[_ASKED] = scope.prompt
         try:
-            operation = step(name, request.send, system_instructions, input, given)
-        except fusee.EncodeError:  # The client also accepts its own classes in place of dicts.
-            input, given = to_jsonable_python((input, given), fallback=list, exclude_none=True)
-            operation = step(name, request.send, system_instructions, input, given)
+            try:
+                operation = step(name, request.send, system_instructions, input, given)
+            except fusee.EncodeError:  # The client also accepts its own classes in place of dicts.
+                input, given = to_jsonable_python((input, given), fallback=list, exclude_none=True)
+                operation = step(name, request.send, system_instructions, input, given)
+        except fusee.PayloadTooLarge as error:
+            what = f"the request of agent '{scope.agent.name}' to its model{_largest_item(input)}"
+            raise too_large(what, error) from None
         try:
             record: dict[str, Any] = await operation
+        except fusee.PayloadTooLarge as error:
+            if "_Request" not in error.where:
+                raise
+            raise too_large(f"the model's answer to agent '{scope.agent.name}'", error) from None
         except (fusee.RetriesExhausted, fusee.NonRetryable) as error:
             own = own_error(error)
             if type(own) is fusee.NonRetryable and own.__cause__ is not None:
@@ -250,6 +257,16 @@ class _Request:
         return is_transient_status(status) if isinstance(status, int) else _broke_off(error), delay
 
 
+def _largest_item(input: Any) -> str:
+    """Return a clause that names the tool whose result is the largest item of a history, if any."""
+    items: list[Any] = [item for item in input if type(item) is dict]
+    call_id = max(items, key=lambda item: len(str(item))).get("call_id") if items else None
+    for item in items:
+        if call_id and item.get("call_id") == call_id and "name" in item:
+            return f", whose largest item is from tool '{item['name']}',"
+    return ""
+
+
 def _broke_off(error: BaseException | None) -> bool:
     """Return whether a connection failed, or the provider reported an error within a stream."""
     for _ in range(_CAUSES_MAX):
@@ -283,7 +300,7 @@ def _response_of(events: list[Any], settings: ModelSettings) -> ModelResponse:
     if last.type != "response.completed" and not decision.get("checkpoint_reason"):
         raise ModelBehaviorError(f"the model's stream ended with {last.type}")
     response = last.response
-    raw_usage = sdk_usage._extract_raw_usage_snapshot(response)
+    raw_usage = getattr(response, sdk_usage._RAW_USAGE_ATTRIBUTE, None)
     return _new_response(
         output=_output_of(events),
         usage=_usage_of(response),
@@ -309,7 +326,7 @@ def _decision_of(event: Any) -> dict[str, Any]:
 def _usage_of(response: Any) -> Usage:
     if response.usage:
         return sdk_usage._response_usage_to_usage(response.usage)
-    return Usage(requests=sdk_usage._requests_for_response_without_usage(response))
+    return Usage(requests=int(getattr(response, sdk_usage._REQUEST_WITHOUT_USAGE_ATTR, 0)))
 
 
 def _present(value: Any, names: Iterable[str]) -> dict[str, Any]:
@@ -337,9 +354,15 @@ def _dump_response(response: ModelResponse) -> dict[str, Any]:
     }
 
 
+class _Reader(openai.BaseModel):
+    """Its `construct` is the client's own reader, which accepts unknown fields and kinds."""
+
+    item: ResponseOutputItem
+    event: ResponseStreamEvent
+
+
 def _load_response(record: dict[str, Any]) -> ModelResponse:
-    # This is the client's own reader, which accepts fields and kinds that it does not know.
-    output = [construct_type(type_=ResponseOutputItem, value=item) for item in record["output"]]
+    output = [_Reader.construct(item=item).item for item in record["output"]]
     usage = _USAGE.validate_python(record["usage"])
     return _new_response(**record | {"output": output, "usage": usage})
 
@@ -356,7 +379,7 @@ def _dump_events(events: list[Any]) -> dict[str, Any]:
 
 def _load_events(record: dict[str, Any]) -> Iterable[Any]:
     for data in record["events"]:
-        event: Any = construct_type(type_=ResponseStreamEvent, value=data)
+        event: Any = _Reader.construct(event=data).event
         if data["type"] in _LAST_EVENTS and "response" in data:
             for name, value in record["hidden"].items():
                 object.__setattr__(event.response, name, value)

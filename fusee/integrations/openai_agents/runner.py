@@ -30,13 +30,13 @@ from agents.sandbox import SandboxAgent
 
 import fusee
 from fusee.integrations.frameworks import MODEL_RETRY
+from fusee.integrations.openai_agents.mcp_servers import adapt_server_classes, prepare_server
 from fusee.integrations.openai_agents.model import StepModel, StepProvider, build_schemas
 from fusee.integrations.openai_agents.order import current_order
 from fusee.integrations.openai_agents.scope import CURRENT, DurabilityError, Options, Scope
 from fusee.integrations.openai_agents.session import StepSession
 from fusee.integrations.openai_agents.tools import (
     loud_errors,
-    prepare_server,
     prepare_tool,
     prepare_tools,
 )
@@ -274,4 +274,5 @@ def _given_config(value: Any) -> RunConfig:
 
 
 set_default_agent_runner(_Runner(get_default_agent_runner()))
+adapt_server_classes()
 build_schemas()

@@ -54,6 +54,8 @@ class Scope:
     """The digest of its input in the batch."""
     calls: dict[str, int] = field(default_factory=dict[str, int])
     """The index of each tool call in the model's last answer, by its ID."""
+    serialized: dict[int, Any] = field(default_factory=dict[int, Any])
+    """The outputs of tools that already have the form in which the model gets them, by `id`."""
     model_timeout: float | None = None
     """The value of `ModelSettings.timeout`, if the step enforces it in place of the SDK."""
     listings: dict[int, tuple[str, list[Any]]] = field(default_factory=dict[int, Any])

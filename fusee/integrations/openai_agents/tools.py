@@ -1,4 +1,4 @@
-"""Runs function tools, and the calls of MCP servers, as steps.
+"""Runs function tools, including those of MCP servers, as steps.
 
 The SDK identifies tools and servers by their objects, so this module replaces one function inside
 each. Outside workflow code, the replacement calls the original. For a tool it sits inside the SDK's
@@ -12,18 +12,15 @@ from __future__ import annotations
 import copy
 import dataclasses
 import functools
-import hashlib
 import inspect
-import json
 from collections.abc import Awaitable, Callable, Generator, Iterable
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import Any, NoReturn
 
 import agents
 from agents import FunctionTool, RunContextWrapper, Usage
 from agents.function_schema import function_schema
-from agents.mcp._logging import get_mcp_server_log_name
 from agents.tool_context import ToolContext
 
 import fusee
@@ -46,19 +43,14 @@ from fusee.integrations.openai_agents.usage import (
     copy_usage,
 )
 from fusee.integrations.openai_agents.values import (
-    ANY,
+    Outputs,
     adapter_for,
-    dump_output,
-    load_output,
+    too_large,
 )
-
-if TYPE_CHECKING:
-    from agents.mcp import MCPServer
-    from mcp.types import Tool as MCPTool
 
 Invoke = Callable[[Any, str], Awaitable[Any]]
 
-_ORIGINAL = "_fusee_original"
+ORIGINAL = "_fusee_original"
 _STEP_ATTRIBUTES = frozenset(vars(fusee.step(lambda: None)))
 """What `@fusee.step` adds to a function."""
 _HOSTED_TOOLS = (
@@ -95,13 +87,13 @@ def workflow_tool(tool: FunctionTool) -> FunctionTool:
     ):
         raise TypeError("place @workflow_tool above @function_tool, on an `async def`")
     owner, name = _place_of_function(tool)
-    invoke: Invoke = getattr(getattr(owner, name), _ORIGINAL, getattr(owner, name))
+    invoke: Invoke = getattr(getattr(owner, name), ORIGINAL, getattr(owner, name))
 
     async def call(context: Any, arguments: str) -> Any:
         with loud_errors(f"tool '{tool.name}'"):
             return await invoke(context, arguments)
 
-    _replace(owner, name, invoke, call)
+    replace_function(owner, name, invoke, call)
     return tool
 
 
@@ -134,46 +126,8 @@ def prepare_tool(tool: FunctionTool) -> None:
     """Make a step of a tool. An agent that serves as a tool stays workflow code."""
     owner, name = _place_of_function(tool)
     invoke = getattr(owner, name)
-    if not tool._is_agent_tool and not hasattr(invoke, _ORIGINAL):
-        _replace(owner, name, invoke, _ToolStep(tool, invoke).call)
-
-
-def prepare_server(server: MCPServer) -> None:
-    """Make a step of listing a server's tools. The SDK calls them as function tools."""
-    list_tools = server.list_tools
-    if hasattr(list_tools, _ORIGINAL):
-        return
-    from mcp.types import Tool  # The SDK too imports this package only when it is used.
-
-    async def call(run_context: Any = None, agent: Any = None) -> list[MCPTool]:
-        scope = current_scope()
-        await scope.wait_in_order()
-        digest, tools = scope.listings.get(id(server), ("", []))
-        # The server's name can differ between machines, so it is not a part of the step's name.
-        step, name = f"{scope.agent.name}.list_mcp_tools", get_mcp_server_log_name(server.name)
-        listing = _Listing(list_tools, run_context, agent)
-        if changed := await workflow_context().step(step, listing.run, name, digest):
-            _, tools = scope.listings[id(server)] = changed
-        return [Tool.model_validate(tool) for tool in tools]
-
-    _replace(server, "list_tools", list_tools, call)
-
-
-@dataclasses.dataclass
-class _Listing:
-    """What a server's filter of tools needs, and the journal cannot hold."""
-
-    list_tools: Callable[[Any, Any], Awaitable[list[MCPTool]]]
-    run_context: Any
-    agent: Any
-
-    @fusee.step(read_only=True)
-    async def run(self, server: str, known: str) -> tuple[str, list[Any]] | None:
-        """Return the digest and the tools, or None if the digest is the `known` one."""
-        listed = await self.list_tools(self.run_context, self.agent)
-        tools = [tool.model_dump(mode="json", by_alias=True, exclude_unset=True) for tool in listed]
-        digest = hashlib.sha256(json.dumps(tools).encode()).hexdigest()
-        return None if digest == known else (digest, tools)
+    if tool._agent_instance is None and not hasattr(invoke, ORIGINAL):
+        replace_function(owner, name, invoke, _ToolStep(tool, invoke).call)
 
 
 def _place_of_function(tool: FunctionTool) -> tuple[Any, str]:
@@ -186,14 +140,16 @@ def _place_of_function(tool: FunctionTool) -> tuple[Any, str]:
     return tool, "on_invoke_tool"
 
 
-def _replace(
+def replace_function(
     owner: Any, name: str, original: Callable[..., Any], in_workflow: Callable[..., Any]
 ) -> None:
+    """Replace a function by one that calls `in_workflow` if workflow code calls it."""
+
     @functools.wraps(original)
     async def dispatch(*args: Any, **kwargs: Any) -> Any:
         return await (in_workflow if fusee.current_context() else original)(*args, **kwargs)
 
-    setattr(dispatch, _ORIGINAL, original)
+    setattr(dispatch, ORIGINAL, original)
     setattr(owner, name, dispatch)
 
 
@@ -223,8 +179,7 @@ class _ToolStep:
 
     def __init__(self, tool: FunctionTool, invoke: Invoke) -> None:
         self._name, self._invoke = tool.name, invoke
-        self._as_json = tool.output_json_schema is not None
-        self._takes_context, self._adapter = True, ANY
+        self._takes_context, self._outputs = True, Outputs(tool)
         self._step: Callable[..., Awaitable[dict[str, Any]]] = _run_tool
         self._watched_function: object = None
         if (function := getattr(tool, "__wrapped__", None)) is None:
@@ -233,7 +188,7 @@ class _ToolStep:
             schema = function_schema(function, use_docstring_info=False, strict_json_schema=False)
             self._takes_context = schema.takes_context
             if schema.return_annotation is not inspect.Signature.empty:
-                self._adapter = adapter_for(schema.return_annotation)
+                self._outputs.adapter = adapter_for(schema.return_annotation)
         if fusee.current_context() and captured(function):
             # The tool may have been defined in workflow code, and see its variables.
             self._watched_function = function
@@ -242,6 +197,7 @@ class _ToolStep:
             async def step(arguments: str, context: dict[str, Any]) -> dict[str, Any]:
                 return await _run_tool(arguments, context)
 
+            step.__name__ = step.__qualname__ = _run_tool.__name__
             vars(step).update({name: getattr(function, name) for name in _STEP_ATTRIBUTES})
             self._step = functools.partial(step)  # A pool refuses a partial.
 
@@ -268,6 +224,9 @@ class _ToolStep:
         token = _CALL.set(_Call(self, context, usage, state))
         try:
             operation = ctx.step(step, self._step, arguments, state.recorded)
+        except fusee.PayloadTooLarge as error:
+            what = f"the input of tool '{name}', with its context,"
+            raise DurabilityError(str(too_large(what, error))) from None
         except (TypeError, ValueError, fusee.PayloadError) as error:
             raise DurabilityError(
                 f"tool '{name}' cannot be a step: {error}. For a step in a process or a pool, "
@@ -281,12 +240,14 @@ class _ToolStep:
             except Exception as error:
                 last = error.last if isinstance(error, fusee.RetriesExhausted) else error
                 add_usage(context.usage, attached_usage(last))
+                if isinstance(error, fusee.PayloadTooLarge) and "_run_tool" in error.where:
+                    raise too_large("its result", error) from None
                 if last is error:
                     raise
                 raise (own := own_error(error)) from own.__cause__
         try:
             state.apply(record.get("context", {}))
-            output = load_output(self._adapter, record, scope.agent)
+            output = self._outputs.load(record, scope.agent)
         except ValueError as error:
             raise DurabilityError(
                 f"the recorded result of tool '{name}' no longer fits its types: {error}"
@@ -304,7 +265,7 @@ class _ToolStep:
         context._function_tool_arguments = None
         if not self._takes_context and self._watched_function is None:
             output = await self._invoke(context, arguments)
-            return dump_output(self._adapter, output, agent, as_json=self._as_json)
+            return self._outputs.dump(output, context, agent)
         context.run_config = scope.config
         context.turn_input = list(context.turn_input)
         context.approve_tool = context.reject_tool = self._refuse_decision
@@ -319,7 +280,7 @@ class _ToolStep:
                 attach_usage(error, call.added)
             raise
 
-        record = dump_output(self._adapter, output, agent, as_json=self._as_json)
+        record = self._outputs.dump(output, context, agent)
         if changes := call.state.changes(context.context, fields):
             record["context"] = changes
         if added := call.added + usage.records():

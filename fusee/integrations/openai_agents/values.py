@@ -13,11 +13,16 @@ from contextlib import suppress
 from functools import lru_cache
 from typing import Any
 
-from agents import Agent, ItemHelpers
+from agents import Agent, FunctionTool, ItemHelpers
+from openai.types.responses import ResponseFunctionToolCall
 from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
+import fusee
+from fusee.integrations.openai_agents.scope import CURRENT, current_scope
+
 _ADAPTERS_MAX = 1024
+_DIRECT_CALL = ResponseFunctionToolCall(type="function_call", call_id="", name="", arguments="")
 
 ANY: TypeAdapter[Any] = TypeAdapter(Any)
 
@@ -55,40 +60,96 @@ def load(adapter: TypeAdapter[Any], data: Any) -> Any:
     return adapter.validate_json(json.dumps(data))
 
 
-def dump_output(
-    adapter: TypeAdapter[Any], output: Any, agent: Agent[Any], *, as_json: bool
-) -> dict[str, Any]:
-    """Return the record of a tool's output.
+def too_large(what: str, error: fusee.PayloadTooLarge) -> fusee.PayloadTooLarge:
+    """Return an error that names a request or a tool, and not the function of its step."""
+    return fusee.PayloadTooLarge(
+        f"{what} has {error.size:,} bytes, over the limit of {error.limit:,}; keep images and "
+        'files outside the journal and pass references, as "Images and files" in '
+        "docs/openai-agents.md shows",
+        error.size,
+        error.limit,
+        what,
+    )
 
-    Args:
+
+class Outputs:
+    """Converts the outputs of one tool to records and back.
+
+    Attributes:
         adapter: The adapter of the tool's return annotation.
-        output: What the tool returned.
-        agent: The agent that called the tool. The output may become its final output.
-        as_json: Whether the SDK sends the output to the model as JSON, and not as its `str`.
     """
-    if type(output) is str:
-        return {"output": output}
-    adapters = {"value": adapter}
-    if agent.tool_use_behavior != "run_llm_again":
-        adapters["final"] = _final_adapter(agent)
-    for key, candidate in adapters.items():
-        with suppress(ValueError):
-            data = dump(candidate, output)
-            if str(load(candidate, data)) == str(output):
-                return {key: data}
-    if as_json:
-        return {"output": to_jsonable_python(output, by_alias=True, serialize_unknown=True)}
-    if isinstance(sent := ItemHelpers._convert_tool_output(output), str):
-        return {"output": sent}
-    # These are texts, images or files, and the SDK takes the dict of one for the object itself.
-    return {"output": to_jsonable_python(output, exclude_none=True)}
+
+    def __init__(self, tool: FunctionTool) -> None:
+        self.adapter = ANY
+        self._schema, self._declared = tool.output_json_schema, tool._output_type_adapter
+        if self._declared is not None:
+            vars(tool)["_output_type_adapter"] = _DeclaredAdapter(self._declared)
+
+    def dump(self, output: Any, context: object, agent: Agent[Any]) -> dict[str, Any]:
+        """Return the record of an output, which may become the final output of `agent`."""
+        if type(output) is str:
+            return {"output": output}
+        sent = self._sent(output, context)
+        adapters = {"value": self.adapter}
+        if agent.tool_use_behavior != "run_llm_again":
+            adapters["final"] = _final_adapter(agent)
+        for key, candidate in adapters.items():
+            with suppress(ValueError):
+                data = dump(candidate, output)
+                copy = load(candidate, data)
+                if str(copy) == str(output) and self._sent(copy, context) == sent:
+                    return {key: data}
+        if sent is None:
+            return {"output": to_jsonable_python(output, by_alias=True, serialize_unknown=True)}
+        if self._schema is not None:
+            return {"output": json.loads(sent), "is_serialized": True}
+        if isinstance(sent, str):
+            return {"output": sent}
+        # These are texts, images or files, and the SDK takes the dict of one for the object itself.
+        return {"output": to_jsonable_python(output, exclude_none=True)}
+
+    def load(self, record: dict[str, Any], agent: Agent[Any]) -> Any:
+        """Return the output of a record."""
+        if "final" in record:
+            return load(_final_adapter(agent), record["final"])
+        if "value" in record:
+            return load(self.adapter, record["value"])
+        if record.get("is_serialized"):
+            current_scope().serialized[id(record["output"])] = record["output"]
+        return record["output"]
+
+    def _sent(self, output: Any, context: object) -> Any:
+        """Return what the SDK would send to the model, or None if it would refuse the output."""
+        with suppress(Exception):
+            return ItemHelpers.tool_call_output_item(
+                getattr(context, "tool_call", None) or _DIRECT_CALL,
+                output,
+                output_json_schema=self._schema,
+                output_type_adapter=self._declared,
+            )["output"]
+        return None
 
 
-def load_output(adapter: TypeAdapter[Any], record: dict[str, Any], agent: Agent[Any]) -> Any:
-    """Return the output of a tool from its record."""
-    if "final" in record:
-        return load(_final_adapter(agent), record["final"])
-    return load(adapter, record["value"]) if "value" in record else record["output"]
+class _DeclaredAdapter:
+    """The adapter of a tool's `output_type`. It leaves alone what a step has serialized.
+
+    With aliases, serializers or excluded fields, a second pass would fail or give another result.
+    """
+
+    def __init__(self, adapter: TypeAdapter[Any]) -> None:
+        self._adapter = adapter
+        self.validate_json = adapter.validate_json
+
+    def validate_python(self, value: Any, **options: Any) -> Any:
+        return value if _is_serialized(value) else self._adapter.validate_python(value, **options)
+
+    def dump_python(self, value: Any, **options: Any) -> Any:
+        return value if _is_serialized(value) else self._adapter.dump_python(value, **options)
+
+
+def _is_serialized(value: Any) -> bool:
+    scope = CURRENT.get()
+    return scope is not None and id(value) in scope.serialized
 
 
 def _final_adapter(agent: Agent[Any]) -> TypeAdapter[Any]:

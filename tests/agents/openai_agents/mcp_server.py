@@ -33,6 +33,10 @@ def create(on_call=lambda label: None):
     def hidden() -> None:
         """A test filters this tool out."""
 
+    @server.prompt()
+    def greeting(name: str) -> str:
+        return f"Greet {name}."
+
     return server
 
 

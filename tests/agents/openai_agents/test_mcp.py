@@ -4,11 +4,22 @@ import asyncio
 import sys
 
 import pytest
-from agents import Runner
-from agents.mcp import MCPServerStdio
+from agents import Runner, UserError
+from agents.mcp import MCPServerStdio, MCPServerStreamableHttp
 
-from tests.agents.openai_agents.support import assistant, call, finished, results, started
+import fusee
+from fusee.integrations.openai_agents import durable
+from tests.agents.openai_agents.support import (
+    AT_ONCE,
+    assistant,
+    call,
+    converse,
+    finished,
+    results,
+    started,
+)
 from tests.support import children
+from tests.support.waiting import until
 
 
 @pytest.mark.real
@@ -53,3 +64,70 @@ def test_listing_and_calling_are_steps_that_a_replay_does_without_the_server():
     assert [tool.name for tool in agent.model.last_call.tools] == ["stock", "count"]
     assert [part["text"] for (part,) in results(agent.model)] == ["1", "3 of tea"]
     assert [part["text"] for (part,) in results(outside.model)] == ["2"]
+
+
+def stock_server(command=sys.executable):
+    arguments = ["-m", "tests.agents.openai_agents.mcp_server"]
+    parameters = {"command": command, "args": arguments, "env": children.environment()}
+    return MCPServerStdio(parameters, client_session_timeout_seconds=120)
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@pytest.mark.stays("a connection lasts while its run is in memory")
+@pytest.mark.parametrize("origin", ["workflow", "module", "connected"])
+def test_workflow_code_may_enter_a_server(origin, tmp_path):
+    shared, used = stock_server(), []
+    first = assistant(call("count"), call("count"), "Two.")
+
+    async def code():
+        async with stock_server() if origin == "workflow" else shared as server:
+            used.append(server)
+            prompt = await server.get_prompt("greeting", {"name": "Ada"})
+            await fusee.current_context().wait_for("go")
+            await Runner.run(durable(first.clone(mcp_servers=[server])), "hi")
+        return prompt.messages[0].content.text
+
+    async def main():
+        if origin == "connected":
+            await shared.connect()
+        async with started(code, tmp_path) as run:
+            await until(run.journal, lambda journal: len(journal) == 2, every_s=0.01)
+        async with started(code, tmp_path) as run:
+            await run.signal("go")
+            chat = await finished(run)
+        if origin == "connected":
+            assert shared.session is not None
+            await shared.cleanup()
+        await until(lambda: all(server.session is None for server in used), every_s=0.01)
+        return chat
+
+    assert asyncio.run(main()).result == "Greet Ada."
+    assert [part["text"] for (part,) in results(first.model)] == ["1", "2"]
+
+
+@pytest.mark.real
+def test_connecting_and_listing_are_retried_like_a_tool(tmp_path):
+    server = stock_server(str(tmp_path / "missing"))
+    agent = durable(assistant("Never.", mcp_servers=[server]), tool_retry=AT_ONCE)
+
+    async def code():
+        async with server:
+            with pytest.raises(FileNotFoundError):
+                await Runner.run(agent, "hi")
+
+    (listing,) = converse(code).journal
+
+    assert (listing.name, listing.attempts) == ("Assistant.list_mcp_tools", 3)
+
+
+def test_the_credentials_in_the_address_of_a_server_are_not_recorded():
+    server = MCPServerStreamableHttp({"url": "http://ada:canary@127.0.0.1:9/mcp?key=canary"})
+
+    async def code():
+        with pytest.raises(UserError, match="connect"):  # It sends nothing without a connection.
+            await server.list_prompts()
+
+    recorded = converse(code).input("mcp.list_prompts")["server"]
+
+    assert recorded == "streamable_http: http://127.0.0.1:9/mcp"

@@ -301,6 +301,23 @@ def test_an_approval_survives_a_restart(decision, through_json, tmp_path):
     assert paid == ([5] if decision else [])
 
 
+def test_a_run_asks_again_about_a_call_without_a_decision():
+    paid = []
+    agent = paying_agent(paid)
+    agent.model = scripted([call("pay", amount=1), call("pay", amount=2)], "Done.")
+
+    async def code():
+        result, waiting = await Runner.run(agent, "pay"), []
+        while result.interruptions:
+            waiting.append(len(result.interruptions))
+            state = result.to_state()
+            state.approve(result.interruptions[0])
+            result = await Runner.run(agent, state)
+        return [*waiting, result.final_output]
+
+    assert (converse(code).result, paid) == ([2, 1, "Done."], [1, 2])
+
+
 async def has_entries(run, count):
     return len(await run.journal()) >= count
 

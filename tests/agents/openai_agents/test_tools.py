@@ -19,7 +19,7 @@ from agents import (
     UserError,
     function_tool,
 )
-from pydantic import BaseModel, Field, PrivateAttr, SecretStr
+from pydantic import BaseModel, Field, PrivateAttr, SecretStr, field_serializer
 
 import fusee
 from fusee.integrations.openai_agents import DurabilityError, durable, workflow_tool
@@ -118,13 +118,67 @@ def test_the_model_sees_the_same_result_as_without_a_workflow(annotation, value,
     assert results(agent.model) == results(plain.model)
 
 
-def test_a_result_that_is_too_large_is_an_error_and_not_text():
+class Renamed(BaseModel):
+    order_id: int = Field(serialization_alias="orderId")
+
+
+class InCents(BaseModel):
+    price: int
+    margin: int = Field(0, exclude=True)
+
+    @field_serializer("price")
+    def in_cents(self, price) -> int:
+        return price * 100
+
+
+@pytest.mark.parametrize("value", [Renamed(order_id=1), InCents(price=2, margin=1)], ids=repr)
+@pytest.mark.parametrize("declared", ["nothing", "output_type", "output_json_schema"])
+def test_the_model_sees_the_same_fields_as_without_a_workflow(value, declared):
+    async def get() -> type(value):
+        return value
+
+    schema = {"type": "object", "properties": {}}
+    options = {"output_type": type(value), "output_json_schema": schema}
+    given = {name: option for name, option in options.items() if name == declared}
+    plain, agent = (
+        Agent("Assistant", model=scripted(call("get"), "Got."), tools=[function_tool(get, **given)])
+        for _ in "12"
+    )
+
+    asyncio.run(Runner.run(plain, "hi"))
+    ask(durable(agent))
+
+    assert results(agent.model) == results(plain.model)
+
+
+@pytest.mark.parametrize("decorate", [fusee.step, lambda function: function])
+def test_a_result_that_is_too_large_is_an_error_and_not_text(decorate):
     @function_tool
+    @decorate
     async def dump() -> str:
         return "x" * 5 * 2**20
 
-    with pytest.raises(DurabilityError, match="tool 'dump'"):
+    with pytest.raises(DurabilityError, match=r"tool 'dump': its result has 5,.*Images and files"):
         ask(assistant(call("dump"), "Sorry.", tools=[dump]))
+
+
+def test_a_request_that_is_too_large_names_the_agent_and_the_tool():
+    @function_tool
+    async def photo() -> ToolOutputImage:
+        return ToolOutputImage(image_url="data:image/png;base64," + "A" * 1_400_000)
+
+    with pytest.raises(fusee.PayloadTooLarge, match=r"agent 'Assistant'.*tool 'photo'.*Images"):
+        ask(assistant(*(call("photo") for _ in range(3)), "Seen.", tools=[photo]))
+
+
+def test_an_answer_that_is_too_large_names_the_agent():
+    with pytest.raises(fusee.PayloadTooLarge, match="the model's answer to agent 'Assistant'"):
+        ask(assistant("x" * 5 * 2**20))
+
+
+def test_a_context_that_is_too_large_names_the_tool():
+    with pytest.raises(DurabilityError, match="the input of tool 'edit', with its context, has"):
+        changing(fill, lambda: {"photo": "x" * 5 * 2**20})
 
 
 def test_a_tool_without_the_decorator_is_a_step():
