@@ -62,7 +62,16 @@ async def test_each_request_and_call_is_a_step_with_its_real_input():
     first, call, last = (json.loads(step.input)["input"] for step in steps)
     assert first["messages"]["newest"][0]["parts"][0]["content"] == "go"
     assert call == {"tool_args": {"a": 1, "b": 2}}
-    assert [json.loads(text) for text in last["messages"]["earlier"]] == first["messages"]["newest"]
+    (earlier,), (newest,) = (
+        map(json.loads, last["messages"]["earlier"]),
+        first["messages"]["newest"],
+    )
+    for fields, stamps in [
+        (earlier, "run_id conversation_id timestamp"),
+        (earlier["parts"][0], "timestamp"),
+    ]:
+        assert all(map(fields.pop, stamps.split()))
+    assert earlier == newest
     assert [part["content"] for part in last["messages"]["newest"][1]["parts"]] == [3]
 
 
@@ -462,7 +471,14 @@ async def test_a_toolset_whose_calls_would_not_be_recorded_is_refused():
 
 @pytest.mark.parametrize(
     "options",
-    [{"tokens": "tokens"}, {"shared": [Handle()]}, {"retry": 3}, {"limit": 5}, {"tool_retry": 3}],
+    [
+        {"tokens": "tokens"},
+        {"shared": [Handle()]},
+        {"retry": 3},
+        {"limit": 5},
+        {"tool_retry": 3},
+        {"strict_context": "no"},
+    ],
 )
 def test_a_wrong_option_is_refused_at_once(options):
     with pytest.raises(TypeError, match=next(iter(options)).removeprefix("tool_")):

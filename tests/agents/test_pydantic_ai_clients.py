@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from fastmcp.client.transports import StdioTransport
-from pydantic_ai import Agent, RunContext
+from pydantic_ai import Agent, RequestUsage, RunContext, UsageLimits
 from pydantic_ai.capabilities import ModelFallback, RetryOnModelErrors
 from pydantic_ai.exceptions import (
     ModelConnectionError,
@@ -18,10 +18,14 @@ from pydantic_ai.exceptions import (
     ModelRequestRejectedError,
 )
 from pydantic_ai.mcp import MCPToolset
+from pydantic_ai.models.fallback import FallbackModel
+from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
+from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_ai.providers.openai import OpenAIProvider
 
 import fusee
+from fusee.testing import Simulator
 from tests.agents.kills import MODES, Killer
 from tests.agents.model_server import ModelServer, Refusal, Reply, turns
 from tests.agents.pydantic_ai_worlds import (
@@ -141,6 +145,78 @@ async def test_a_fallback_follows_the_last_attempt_also_on_replay():
         assert await result_after_every_crash(agent) == "got ['done']"
 
 
+@pytest.mark.parametrize("kind", ["capability", "model"])
+@in_loop
+async def test_a_fallback_follows_a_broken_stream_of_tokens_with_the_plain_usage(kind):
+    async with (
+        served(script=lambda _: Reply(TEXT, break_after=2)) as (_, model),
+        served() as (_, spare),
+    ):
+        options = {"tokens": tokens, "retry": fusee.Retry(2), "models": {"spare": spare}}
+        parts = [FallbackModel(model, spare)] if kind == "model" else [model, ModelFallback(spare)]
+        agent = durable(*parts, options=options, model_settings={"max_retries": 0})
+
+        async def converse(ctx):
+            result = await agent.run("go")
+            return result.output, repr(result.usage)
+
+        async with started(converse) as (world, run):
+            assert await world.finish(run.result()) == await converse(None)
+            read = [getattr(item, "value", "<again>") async for item in run.read(tokens)]
+
+    assert "".join(read).endswith(TEXT)
+
+
+@in_loop
+async def test_a_fallback_leaves_the_providers_client_open_for_other_runs():
+    async with served(Refusal(400), Reply(TEXT), Refusal(400)) as (_, model):
+        spare = OpenAIChatModel("spare", provider=model.provider)
+        agent = durable(model, ModelFallback(spare), options={"models": {"spare": spare}})
+        await agent.run("go")
+        assert model.client.is_closed()
+
+        assert (await outcome_of(agent))[0] == TEXT
+
+        assert not model.client.is_closed()
+
+
+def test_a_fallback_follows_the_timeout_of_a_request():
+    async def hang(messages, info):
+        await asyncio.Event().wait()
+
+    model, spare = FunctionModel(hang), scripted()
+    options = {"timeout": "1h", "retry": fusee.Retry(2), "models": {"spare": spare}}
+    alone, backed = (durable(model, *one, options=options) for one in ([], [ModelFallback(spare)]))
+
+    async def converse(ctx):
+        with pytest.raises(fusee.StepTimeout):
+            await alone.run("go")
+        return (await backed.run("go")).output
+
+    async def scenario(sim):
+        return await sim.engine.run(chat, "chat")
+
+    chat = workflow_of(converse)
+
+    assert Simulator([chat]).run(scenario) == "got []"
+
+
+@in_loop
+async def test_a_count_of_tokens_is_retried_also_if_the_agent_retries_its_requests():
+    class Counting(WrapperModel):
+        async def count_tokens(self, *request):
+            if fusee.current_step().attempt == 1:
+                raise ModelHTTPError(503, "test")
+            return RequestUsage()
+
+    agent = durable(Counting(scripted()), RetryOnModelErrors())
+
+    async def converse(ctx):
+        await agent.run("go", usage_limits=UsageLimits(count_tokens_before_request=True))
+
+    assert [step.attempts for step in (await outcome_of(converse))[1]] == [2, 1]
+
+
 async def act() -> str:
     return "done"
 
@@ -198,6 +274,38 @@ async def test_each_call_of_an_mcp_server_is_a_step_that_a_replay_does_not_repea
     assert {step.name.removeprefix("helper.") for step in steps} == {
         "list_tools.stock", "instructions.stock", "model", "mcp.stock.count",
     }  # fmt: skip
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@in_loop
+async def test_workflow_code_may_enter_the_agent_and_each_mcp_step_is_retried(tmp_path):
+    class Unsteady(MCPToolset):
+        async def __aenter__(self):
+            if fusee.current_step().attempt == 1:
+                raise ConnectionError("not yet")
+            return await super().__aenter__()
+
+    program = Path(__file__).with_name("mcp_server_for_pydantic_ai.py")
+    arguments = [str(program), str(tmp_path / "calls")]
+    transport = StdioTransport(sys.executable, arguments, log_file=tmp_path / "log")
+    agent = durable(
+        scripted([("count", {"item": "tea"})]),
+        toolsets=[Unsteady(transport, id="stock", include_instructions=True, init_timeout=240)],
+        options={"tool_retry": fusee.Retry(2)},
+    )
+
+    async def converse(ctx):
+        async with agent:
+            return (await agent.run("go")).output
+
+    try:
+        result, steps = await outcome_of(converse)
+    finally:
+        await transport.close()
+
+    assert result == "got [3]"
+    assert {step.attempts for step in steps if ".stock" in step.name} == {2}
 
 
 @pytest.mark.parametrize("key", [None, bytes(range(32))], ids=["plain", "encrypted"])

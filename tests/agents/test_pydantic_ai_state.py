@@ -440,3 +440,136 @@ async def test_the_failure_of_an_agent_that_is_not_durable_names_the_capability(
         failed.value
     )
     assert "give the agent FuseeDurability()" in str(failed.value)
+
+
+class Diary:
+    def __init__(self):
+        self._pages = []
+
+    def act(self, page: str = "") -> None:
+        self._pages.append(page)
+
+
+@pytest.mark.parametrize("is_strict", [False, True])
+@pytest.mark.parametrize("kind", ["builtin", "method", "closure", "tool", "failure"])
+@in_loop
+async def test_any_other_lost_change_gets_a_warning_or_an_error(kind, is_strict, caplog):
+    async def report(ctx: RunContext) -> None:
+        if kind == "failure":
+            ctx.deps["tried"] = True
+            raise OSError("no connection")
+        ctx.deps[kind]("tea")
+
+    async def converse(ctx):
+        notes = []
+        deps = {
+            "builtin": [].append,
+            "method": Diary().act,
+            "closure": lambda x: notes.insert(0, x),
+        }
+        tool = Tool(Diary().act if kind == "tool" else report, name="act")
+        options = {"strict_context": is_strict}
+        await durable(scripted(ACT), tools=[tool], options=options, name=kind).run("go", deps=deps)
+
+    outcome, _ = await outcome_of(converse)
+
+    assert isinstance(outcome, UserError) == is_strict
+    assert f"step '{kind}.tool.act' changed" in (str(outcome) if is_strict else caplog.text)
+    caplog.clear()
+
+
+@in_loop
+async def test_the_methods_of_clients_and_of_shared_objects_pass_the_strict_check():
+    class Pool(Diary):
+        async def aclose(self):
+            self._pages.clear()
+
+    async def act(ctx: RunContext) -> None:
+        for method in ctx.deps:
+            method()
+
+    agent = durable(
+        scripted(ACT), tools=[act], options={"strict_context": True, "shared": [Notebook]}
+    )
+
+    async def converse(ctx):
+        return (await agent.run("go", deps=[Pool().act, Notebook().note])).output
+
+    assert (await outcome_of(converse))[0] == "got [None]"
+
+
+@has_state
+@pytest.mark.parametrize("turns", ["tool", "run", None])
+@in_loop
+async def test_tools_that_change_one_state_take_turns_or_conflict(turns):
+    @dataclass
+    class Desk(AbstractCapability):
+        refunds = CapabilityState(Count, tool_access="copy")
+        id: str = "desk"
+
+        def get_toolset(self):
+            async def act(ctx: RunContext) -> str:
+                if self.refunds(ctx).calls:
+                    return "already"
+                self.refunds(ctx).calls = 1
+                return "refunded"
+
+            return FunctionToolset([Tool(act, sequential=turns == "tool")], id="desk")
+
+    agent = durable(scripted(ACT * 2), Desk())
+
+    async def converse(ctx):
+        with agent.parallel_tool_call_execution_mode(
+            "sequential" if turns == "run" else "parallel"
+        ):
+            return (await agent.run("go")).output
+
+    if turns:
+        assert await result_after_every_crash(converse) == "got ['refunded', 'already']"
+    else:
+        error, _ = await outcome_of(converse)
+        assert isinstance(error, UserError)
+        assert "sequential" in str(error)
+
+
+@in_loop
+async def test_a_decision_that_would_leave_a_call_open_is_refused_before_any_effect():
+    tokens = asyncio.Queue()
+
+    async def ask(ctx, requests, token):
+        tokens.put_nowait(token)
+
+    tools = [Tool(act, requires_approval=True)]
+    agent = durable(scripted(ACT * 2), HandleDeferredToolCalls(ask), tools=tools)
+    async with started(agent) as (world, run):
+        token = await tokens.get()
+
+        with pytest.raises(fusee.DecodeError, match="each of these IDs"):
+            await world.engine.complete(token, {"approvals": {"call-0-0": True}})
+
+        assert "helper.tool.act" not in [entry.name for entry in await run.journal()]
+        await world.engine.complete(token, {"approvals": {"call-0-0": True, "call-0-1": False}})
+        assert await world.finish(run.result()) == "got ['done', 'The tool call was denied.']"
+
+
+@pytest.mark.parametrize(("rest", "effects"), [("agent", 1), ("run", 1), ("handler", 2), (None, 0)])
+@in_loop
+async def test_a_partial_decision_counts_if_the_output_or_a_handler_takes_the_rest(rest, effects):
+    async def approve_one(ctx, requests, token):
+        return DeferredToolResults(approvals={requests.approvals[0].tool_call_id: True})
+
+    names = ["clerk", "manager"] if rest == "handler" else ["clerk"]
+    agent = durable(
+        scripted(ACT * 2),
+        *(HandleDeferredToolCalls(approve_one, name=name) for name in names),
+        tools=[Tool(act, requires_approval=True)],
+        output_type=[str, DeferredToolRequests] if rest == "agent" else str,
+    )
+
+    async def converse(ctx):
+        await agent.run("go", output_type=str | DeferredToolRequests if rest == "run" else None)
+
+    error, steps = await outcome_of(converse)
+
+    assert error is None if rest else "each of these IDs" in str(error)
+    assert [step.name for step in steps].count("helper.tool.act") == effects

@@ -1,8 +1,23 @@
 """Durable agents with Pydantic AI (docs/pydantic-ai.md)."""
 
-from fusee.integrations.frameworks import check_version
+from fusee.integrations.frameworks import check_private_names, check_version
 
 check_version("pydantic-ai")
+check_private_names(
+    "pydantic-ai",
+    "pydantic_ai:Agent._concurrency_limiter",
+    "pydantic_ai:Agent._max_tool_concurrency",
+    "pydantic_ai:ConcurrencyLimiter._max_queued",
+    "pydantic_ai._enqueue:_UNIT_BODIES_RUN_HERE",
+    "pydantic_ai._event_registry:event_registry_version",
+    "pydantic_ai._utils:_disable_threads",
+    "pydantic_ai._utils:_now_utc_clock",
+    "pydantic_ai.durable_exec:BaseDurabilityCapability._model_stream_event_handler",
+    "pydantic_ai.durable_exec:BaseDurabilityCapability._records_wrapper_toolset_leaves",
+    "pydantic_ai.durable_exec:DurabilityEngineSpec._records_unit_failures",
+    "pydantic_ai.durable_exec._toolset:guard_run_context",
+    "pydantic_ai.models:Model._refresh_http_client",
+)
 
 from fusee.integrations.pydantic_ai.capability import FuseeDurability  # noqa: E402
 

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import inspect
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, cast, get_args
 
-from pydantic_ai import DeferredToolRequests, DeferredToolResults
+from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext
+from pydantic_ai.capabilities import AbstractCapability, WrapperCapability
 from pydantic_ai.durable_exec import ExternalEventError, ExternalEventWaiter
 
 import fusee
-from fusee.integrations.pydantic_ai.deps import Classes, check_unchanged, describe
-from fusee.integrations.pydantic_ai.steps import workflow_context
+from fusee.integrations.pydantic_ai.agent import OUTPUT_TYPE
+from fusee.integrations.pydantic_ai.changes import ContextRules, Watch
+from fusee.integrations.pydantic_ai.deps import check_unchanged, describe
+from fusee.integrations.pydantic_ai.order import wait_in_order
 from fusee.integrations.pydantic_ai.values import CODEC
+from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable
@@ -20,7 +24,16 @@ if TYPE_CHECKING:
 
     from pydantic import JsonValue
 
-_PENDING: dict[int, list[DeferredToolRequests | None]] = {}
+
+@dataclass(eq=False)
+class _Wait:
+    requests: DeferredToolRequests
+    is_legacy: bool
+    needs_all: bool
+    """Whether a call without a decision would fail the agent's run, after the others have run."""
+
+
+_PENDING: dict[int, list[_Wait | None]] = {}
 """The requests for which each run in memory waits, by the `id` of its context."""
 
 
@@ -35,20 +48,31 @@ class Decision:
 
     def __post_init__(self) -> None:
         waits = [one for one in _PENDING.get(id(fusee.current_context()), ()) if one is not None]
-        if waits and not any(map(self._answers, waits)):
-            approvals = [call.tool_call_id for one in waits for call in one.approvals]
-            calls = [call.tool_call_id for one in waits for call in one.calls]
+        # A legacy run may have recorded a partial decision.
+        self.check(
+            waits,
+            is_recorded=any(wait.is_legacy for wait in waits) and workflow_context().is_replaying,
+        )
+
+    def check(self, waits: list[_Wait], *, is_recorded: bool = False) -> None:
+        """Raise `ValueError` unless the decision is valid, and answers one of the waits if any."""
+        if waits and not any(self._answers(wait, is_recorded) for wait in waits):
+            approvals = [call.tool_call_id for one in waits for call in one.requests.approvals]
+            calls = [call.tool_call_id for one in waits for call in one.requests.calls]
             raise ValueError(
-                f"the run waits for the approvals {approvals} and the calls {calls}; answer by "
-                'these IDs, as in {"approvals": {ID: true}}'
+                f"the run waits for the approvals {approvals} and the calls {calls}; answer "
+                'each of these IDs, as in {"approvals": {ID: true}}'
             )
         CODEC.load(DeferredToolResults, vars(self))
 
-    def _answers(self, requests: DeferredToolRequests) -> bool:
+    def _answers(self, wait: _Wait, is_recorded: bool) -> bool:
+        requests = wait.requests
         approvals = {call.tool_call_id for call in requests.approvals}
         calls = {call.tool_call_id for call in requests.calls}
+        answered = self.approvals.keys() | self.calls.keys()
         return (
-            bool(self.approvals or self.calls)
+            bool(answered)
+            and (answered == approvals | calls or not wait.needs_all or is_recorded)
             and self.approvals.keys() <= approvals
             and self.calls.keys() <= calls
             and self.metadata.keys() | self.answered_by.keys() <= approvals | calls
@@ -66,11 +90,37 @@ def _arguments_of(ask: Callable[..., Any]) -> tuple[Any, ...]:
     return arguments if is_handler else ()
 
 
-class Waiter(ExternalEventWaiter):
-    """The waiter of one agent."""
+def _admits_requests(output_type: Any) -> bool:
+    """Return whether a run with this output type can end with calls that have no decision."""
+    output_type = getattr(output_type, "__value__", output_type)  # An alias.
+    is_list = type(output_type) in (list, tuple)
+    members: Any = output_type if is_list else get_args(output_type)
+    return output_type is DeferredToolRequests or any(map(_admits_requests, members))
 
-    def __init__(self, agent: str, shared: Classes) -> None:
-        self._agent, self._shared = agent, shared
+
+def _is_last_handler(run: RunContext[Any], name: str) -> bool:
+    """Return whether no other capability gets the calls that the wait `name` leaves open."""
+    names: list[str | None] = []
+
+    def note(capability: Any) -> None:
+        while isinstance(capability, WrapperCapability):
+            capability = cast("Any", capability).wrapped
+        handle = type(capability).handle_deferred_tool_calls
+        if handle is not AbstractCapability[Any].handle_deferred_tool_calls:
+            # A handler that takes a token has an ordering, which puts it after the others.
+            names.append(capability.get_ordering() and getattr(capability, "name", None))
+
+    assert run.root_capability is not None
+    run.root_capability.apply(note)
+    return names[-1:] == [name] and names.count(name) == 1
+
+
+class Waiter(ExternalEventWaiter):
+    """The waiter of one run of an agent."""
+
+    def __init__(self, agent: str, rules: ContextRules) -> None:
+        self._agent, self._rules = agent, rules
+        self._output_type = OUTPUT_TYPE.get()
 
     async def wait(
         self, name: str, *, ask: Callable[[str], Awaitable[JsonValue]], timeout: timedelta | None
@@ -79,26 +129,39 @@ class Waiter(ExternalEventWaiter):
         ctx, step = workflow_context(), f"{self._agent}.{name}"
         run, requests = _arguments_of(ask) or (None, None)
 
-        def describe_deps() -> Any:
-            return None if run is None else describe(run.deps, "deps", self._shared, {})
+        def describe_deps(found: dict[int, Any]) -> Any:
+            return None if run is None else describe(run.deps, "deps", self._rules.shared, found)
 
         async def start(completion: fusee.Completion[Any]) -> fusee.Answer[Any] | None:
-            before = describe_deps()
+            found: dict[int, Any] = {}
+            before, watch = describe_deps(found), Watch(self._rules, None, found.values())
             answer: Any = await ask(completion.token)
-            check_unchanged(step, "deps", before, describe_deps())
+            check_unchanged(step, "deps", before, describe_deps({}))
+            watch.check(step)
             if answer is None:
                 return None
-            return fusee.Answer(answer if requests is None else Decision(**answer))
+            if wait is not None:
+                answer = Decision(**answer)
+                if wait.needs_all:
+                    answer.check([wait])
+            return fusee.Answer(answer)
 
         value_type = Any if requests is None else Decision
+        wait: _Wait | None = None
+        if run is not None and requests is not None:
+            may_end = _admits_requests(self._output_type or run.agent.output_type)
+            wait = _Wait(
+                requests, is_legacy(), needs_all=not may_end and _is_last_handler(run, name)
+            )
+        await wait_in_order()
         waits = _PENDING.setdefault(id(ctx), [])
-        waits.append(requests)
+        waits.append(wait)
         try:
             value: Any = await ctx.await_completion(step, value_type, start, timeout=timeout)
         except (TimeoutError, fusee.CompletionFailed) as error:
             raise ExternalEventError(str(error)) from error
         finally:
-            waits.remove(requests)
+            waits.remove(wait)
             if not waits:
                 del _PENDING[id(ctx)]
         return cast("JsonValue", value if requests is None else vars(value))

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import asyncio
 import copy
+import sys
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, TypeVar, cast
@@ -13,15 +14,20 @@ from pydantic_ai import UserError, _utils, durable_exec
 from pydantic_ai.capabilities import AbstractCapability, RetryOnModelErrors
 from pydantic_ai.messages import PartDeltaEvent, PartStartEvent, TextPart, TextPartDelta
 from pydantic_ai.models import infer_model
+from pydantic_ai.toolsets import DynamicToolset, ExternalToolset, FunctionToolset
 
 import fusee
 from fusee.integrations.frameworks import MODEL_RETRY
+from fusee.integrations.pydantic_ai.agent import adapt_agent, adapt_providers
 from fusee.integrations.pydantic_ai.approvals import Waiter
+from fusee.integrations.pydantic_ai.changes import ContextRules
 from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED
 from fusee.integrations.pydantic_ai.history import History
 from fusee.integrations.pydantic_ai.inputs import FIELD_TYPES
-from fusee.integrations.pydantic_ai.steps import HISTORIES, SPEC, Backend, workflow_context
+from fusee.integrations.pydantic_ai.order import rank_run, wait_in_order
+from fusee.integrations.pydantic_ai.steps import HISTORIES, SPEC, Backend
 from fusee.integrations.pydantic_ai.values import CODEC, register_types
+from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
 
 if TYPE_CHECKING:
     from collections.abc import AsyncIterable, AsyncIterator, Callable, Mapping, Sequence
@@ -57,6 +63,8 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         tool_timeout: The time limit of one attempt of those steps.
         shared: The classes of the clients and connections in `deps`. A step gets their instances
             themselves, and a copy of everything else.
+        strict_context: Raise `UserError` instead of logging a warning when a step changes state
+            that the journal does not record, such as a list behind a function in `deps`.
         models: Further model instances that a run may select, by name.
         event_stream_handler: A handler of the agent's events, which is called in steps.
 
@@ -83,6 +91,7 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         tool_retry: fusee.Retry | None = None,
         tool_timeout: str | timedelta | float | None = None,
         shared: Sequence[type] = (),
+        strict_context: bool = False,
         models: Mapping[str, Model] | None = None,
         event_stream_handler: EventStreamHandler[Deps] | None = None,
     ) -> None:
@@ -92,11 +101,30 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         classes = (shared,) if isinstance(shared, type) else tuple(shared)
         if not all(isinstance(cast("object", cls), type) for cls in classes):
             raise TypeError("shared= takes classes, as in shared=[httpx.AsyncClient]")
+        if not isinstance(cast("object", strict_context), bool):
+            raise TypeError(f"strict_context={strict_context!r}: give True or False")
         self._tokens = tokens
-        self._shared = (*ALWAYS_SHARED, *classes)
+        self._named_models: dict[str, Model] = dict(models or {})
+        self._rules = ContextRules((*ALWAYS_SHARED, *classes), strict_context)
         self._model_options: dict[str, Any] = {"retry": retry, "timeout": timeout, "limit": limit}
         self._tool_options: dict[str, Any] = {"retry": tool_retry, "timeout": tool_timeout}
-        self._backend = Backend(self.name, self._model_options, self._tool_options, self._shared)
+        self._backend = self._new_backend(self._model_options)
+
+    def _new_backend(self, model_options: dict[str, Any]) -> Backend:
+        return Backend(
+            self.name,
+            model_options,
+            self._tool_options,
+            self._rules,
+            tokens=self._tokens,
+            models=self._named_models,
+        )
+
+    def register_model(self, model_id: str, model: Model) -> None:
+        """Add a model instance to those of the option `models`."""
+        super().register_model(model_id, model)
+        self._named_models[model_id] = model
+        adapt_providers(model)
 
     def for_agent(self, agent: AbstractAgent[Deps, Any]) -> AbstractCapability[Deps]:
         """Bind a copy to an agent, and prepare what would block the loop in a workflow."""
@@ -106,12 +134,15 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         options = dict(self._model_options)
         if options["retry"] is None and not any(isinstance(c, RetryOnModelErrors) for c in others):
             options["retry"] = MODEL_RETRY
-        bound._backend = Backend(bound.name, options, self._tool_options, self._shared)
+        bound._backend = bound._new_backend(options)
+        adapt_agent(agent)
+        for one in (agent.model, *self._named_models.values()):
+            adapt_providers(one)
         is_resolved = any(c.has_resolve_model_id and not isinstance(c, type(self)) for c in others)
         if isinstance(agent.model, str) and not is_resolved:
             # Otherwise workflow code would import the provider, and each step make a client.
             with suppress(Exception):  # The run reports it, unless it selects another model.
-                model = self._extra_models.get(agent.model) or infer_model(agent.model)
+                model = self._named_models.get(agent.model) or infer_model(agent.model)
                 self.register_model(agent.model, model)
         return super(FuseeDurability, bound).for_agent(agent)
 
@@ -126,7 +157,10 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
 
     def get_default_run_id(self) -> str | None:
         """Return a recorded ID in a workflow."""
-        return str(workflow_context().uuid4()) if self.in_durable_context else None
+        if not self.in_durable_context:
+            return None
+        rank_run()  # Here too, because another capability may supply the clock.
+        return str(workflow_context().uuid4())
 
     def get_default_conversation_id(self, run_id: str) -> str | None:
         """Return an ID that follows from the run's, in a workflow."""
@@ -141,7 +175,14 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         _utils._disable_threads.set(cast("bool", _InWorkflowCode()))
         _utils._now_utc_clock.set(_now)
         HISTORIES.set((History(), History()))
+        rank_run()
         return _now
+
+    async def for_run(self, ctx: RunContext[Deps]) -> AbstractCapability[Deps]:
+        """Let parallel runs begin one by one, since their hooks may call steps and set timers."""
+        if self.in_durable_context:
+            await wait_in_order()
+        return self
 
     async def wrap_run(
         self, ctx: RunContext[Deps], *, handler: WrapRunHandler
@@ -155,27 +196,20 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
 
     def external_event_waiter(self) -> Waiter:
         """Return the waiter that turns an approval into a completion."""
-        return Waiter(self.name, self._shared)
+        return Waiter(self.name, self._rules)
 
     def get_wrapper_toolset(self, toolset: AbstractToolset[Deps]) -> AbstractToolset[Deps] | None:
         """Replace the toolsets with durable ones, and refuse those that have no such form."""
         wrapped = super().get_wrapper_toolset(toolset)
         if self.in_durable_context:
-            toolset.apply(self._check_recorded)
+            toolset.apply(_check_recorded)
         return wrapped
-
-    def _check_recorded(self, leaf: AbstractToolset[Deps]) -> None:
-        is_custom = not type(leaf).__module__.startswith("pydantic_ai.")
-        if is_custom and leaf._executes_tools and leaf.id not in self._toolsets_by_id:
-            raise UserError(
-                f"Fusee cannot record the calls of the toolset {type(leaf).__name__}. Give the "
-                "agent DynamicToolset(lambda ctx: toolset, id='...') in its place."
-            )
 
     @property
     def has_wrap_run_event_stream(self) -> bool:
-        """Whether the model's answers are streamed."""
-        return super().has_wrap_run_event_stream or bool(self._tokens and self.in_durable_context)
+        """Whether the agent streams its requests. Otherwise only the step does, for `tokens`."""
+        for_tokens = self._tokens is not None and self.in_durable_context and is_legacy()
+        return super().has_wrap_run_event_stream or for_tokens
 
     def _model_stream_event_handler(self) -> EventStreamHandler[Deps] | None:
         handler, tokens = super()._model_stream_event_handler(), self._tokens
@@ -190,6 +224,18 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
                 pass
 
         return handle
+
+
+def _check_recorded(leaf: AbstractToolset[Any]) -> None:
+    """Refuse a toolset of the application, unless it extends a kind that Pydantic AI records."""
+    mcp = getattr(sys.modules.get("pydantic_ai.mcp"), "MCPToolset", ())  # It needs an extra.
+    cls = type(leaf)
+    is_known = issubclass(cls, (FunctionToolset, DynamicToolset, ExternalToolset, mcp))
+    if not is_known and not cls.__module__.startswith("pydantic_ai."):
+        raise UserError(
+            f"Fusee cannot record the calls of the toolset {cls.__name__}. Give the agent "
+            "DynamicToolset(lambda ctx: toolset, id='...') in its place."
+        )
 
 
 async def _write_text(

@@ -46,15 +46,23 @@ _NEWEST_MESSAGES = 2
 _UNRECORDED_SETTINGS = ("extra_headers", "timeout")
 """Headers may hold credentials, and a timeout may be an object of the HTTP client."""
 
+_STAMPS = ("run_id", "conversation_id", "timestamp")
+"""These follow from a run's position in the workflow. The first request is recorded without them,
+so that the engine recognises a prompt that a replay passes at another position."""
+
 _to_json = partial(
     to_jsonable_python, bytes_mode="base64", inf_nan_mode="strings", serialize_unknown=True
 )
 
 
+def _unstamped(fields: dict[str, Any]) -> dict[str, Any]:
+    return {name: value for name, value in fields.items() if name not in _STAMPS}
+
+
 class Input:
     """The input of one call of an operation. `data` is its JSON data, for the journal."""
 
-    def __init__(self, params: Any, history: History) -> None:
+    def __init__(self, params: Any, history: History, *, is_unstamped: bool) -> None:
         args: dict[str, Any] = getattr(params, "tool_args", {})
         # An `Iterable` argument could be read only once.
         if lists := {k: list(cast("Any", v)) for k, v in args.items() if isinstance(v, Iterator)}:
@@ -70,6 +78,10 @@ class Input:
         for name in _FIELDS:
             if name in fields:
                 self.data[name] = self._dump(name, fields[name])
+        self._is_unstamped = is_unstamped and bool(self._messages)
+        if self._is_unstamped:
+            newest = self.data["messages"]["newest"]
+            newest[-1] = _unstamped(newest[-1]) | {"parts": [*map(_unstamped, newest[-1]["parts"])]}
 
     def _dump(self, name: str, value: Any) -> Any:
         if name == "messages":
@@ -100,6 +112,9 @@ class Input:
             elif given != first:
                 if name == "messages":
                     first = [*map(from_json, first["earlier"]), *first["newest"]]
+                    if self._is_unstamped:
+                        now = self._messages[-1].data
+                        first[-1] = first[-1] | {k: now[k] for k in _STAMPS if k in now}
                 value = CODEC.load(FIELD_TYPES[name], first)
             elif name == "messages":
                 value = [message.twin().message for message in self._messages]

@@ -2,7 +2,7 @@
 
 A replay does not call the step, so nothing that the step does to its context may reach the run
 unrecorded. Pydantic AI records events, enqueued messages and capability state in the step's result.
-`ContextCopy` adds the usage to those, and refuses every other change.
+`usage` adds the usage to those, and `ContextCopy` refuses every other change.
 """
 
 from __future__ import annotations
@@ -39,19 +39,20 @@ class ContextCopy:
         recorded_deps: Any,
         shared: Classes,
         messages: list[Watched] | None,
+        usage: RunUsage,
     ) -> None:
         self._shared = shared
-        self._usage = copy.copy(live.usage)
         self._messages = [message.twin() for message in messages or ()]
         found: dict[int, Any] = {}
         described = describe(live.deps, "deps", shared, found, for_journal=True)
         describe(live.metadata, "metadata", shared, found)
+        self.shared_objects = list(found.values())
         deps = copy.deepcopy(live.deps, found)
         if described != recorded_deps:
             deps = as_recorded(deps, recorded_deps, shared)
         copies: dict[str, Any] = {
             "deps": deps,
-            "usage": copy.copy(live.usage),
+            "usage": usage,
             "messages": [one.message for one in self._messages],
             "metadata": copy.deepcopy(live.metadata, found),
             "model_settings": copy.copy(live.model_settings),
@@ -78,11 +79,9 @@ class ContextCopy:
             "metadata": describe(self.context.metadata, "metadata", self._shared, {}),
         }
 
-    def finish(self, step: str) -> RunUsage | None:
-        """Return the usage that the attempt has added, if any. Raises `Unrecordable`."""
+    def check(self, step: str) -> None:
+        """Raise `Unrecordable` if the attempt has changed its copy."""
         for path, after in self._describe().items():
             check_unchanged(step, path, self._before[path], after)
         intact = [one.message for one in self._messages if one.is_unchanged()]
         check_unchanged(step, "messages", intact, self._given_messages)
-        usage = self.context.usage
-        return None if vars(usage) == vars(self._usage) else usage - self._usage

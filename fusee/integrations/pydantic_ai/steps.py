@@ -10,28 +10,34 @@ from __future__ import annotations
 
 import dataclasses
 import inspect
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, get_type_hints
 
 from pydantic import PydanticSchemaGenerationError, ValidationError
-from pydantic_ai import RunContext, RunUsage, Tool, UserError, durable_exec
+from pydantic_ai import RunContext, Tool, UserError, durable_exec
 from pydantic_ai._enqueue import _UNIT_BODIES_RUN_HERE
 from pydantic_ai.durable_exec import DurabilityEngineSpec, DurableOperation
 from pydantic_ai.toolsets import FunctionToolset
 
 import fusee
-from fusee.integrations.fingerprints import captured, fingerprints, first_change
-from fusee.integrations.frameworks import own_error
+from fusee.integrations.frameworks import MODEL_RETRY, own_error
 from fusee.integrations.pydantic_ai import model_errors
-from fusee.integrations.pydantic_ai.deps import Classes, Unrecordable, describe
+from fusee.integrations.pydantic_ai.changes import ContextRules, Watch
+from fusee.integrations.pydantic_ai.deps import Unrecordable, describe
 from fusee.integrations.pydantic_ai.history import History, Watched
 from fusee.integrations.pydantic_ai.inputs import Input
+from fusee.integrations.pydantic_ai.limiters import OF_RUNS, OF_TOOLS, slot_of
+from fusee.integrations.pydantic_ai.order import wait_in_order
 from fusee.integrations.pydantic_ai.state import ContextCopy
+from fusee.integrations.pydantic_ai.usage import StepUsage
 from fusee.integrations.pydantic_ai.values import CODEC
+from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
 
 if TYPE_CHECKING:
-    from collections.abc import Awaitable, Callable, Sequence
+    from collections.abc import Awaitable, Callable, Mapping, Sequence
+
+    from pydantic_ai.models import Model
 
     StepFunction = Callable[[dict[str, Any], dict[str, Any]], Awaitable[dict[str, Any]]]
 
@@ -59,13 +65,6 @@ SPEC = DurabilityEngineSpec(
 _CALL: ContextVar[_Call] = ContextVar("fusee_agent_call")
 HISTORIES: ContextVar[tuple[History, History]] = ContextVar("fusee_agent_histories")
 """Of the agent's current run: the messages of its requests, and those of its context."""
-
-
-def workflow_context() -> fusee.Context:
-    """Return the context of the workflow that runs the agent."""
-    ctx = fusee.current_context()
-    assert ctx is not None, "Pydantic AI dispatches operations only in workflow code"
-    return ctx
 
 
 def step_function(**options: Any) -> StepFunction:
@@ -122,14 +121,24 @@ class Backend(durable_exec.RegisteredOperationBackend[Any]):
 
     parameter_transports = _StepTransports()
 
+    streamed_request: Operation
+
     def __init__(
-        self, agent: str, model: dict[str, Any], tools: dict[str, Any], shared: Classes
+        self,
+        agent: str,
+        model: dict[str, Any],
+        tools: dict[str, Any],
+        rules: ContextRules,
+        *,
+        tokens: fusee.Stream[str] | None,
+        models: Mapping[str, Model],
     ) -> None:
-        self.agent = agent
-        self.shared = shared
+        self.agent, self.rules, self.tokens, self.models = agent, rules, tokens, models
         self.is_local = fusee.current_context() is not None
         """Whether workflow code has built the agent, whose tools may then see its variables."""
-        self.model_step = step_function(**model)
+        self.request_step = step_function(**model)
+        # `RetryOnModelErrors` repeats neither a count of tokens nor a compaction.
+        self.model_step = step_function(**model | {"retry": model["retry"] or MODEL_RETRY})
         self.other_step = step_function(**tools)
         self._tool_options = tools
         self._tool_steps: dict[int, tuple[object, StepFunction]] = {}
@@ -144,6 +153,9 @@ class Backend(durable_exec.RegisteredOperationBackend[Any]):
         """Return the caller of an operation, and build the schema of its result."""
         with suppress(ValidationError):
             operation.result_codec.load(None)
+        kind = operation.operation_id
+        if isinstance(kind, durable_exec.ModelRequestId) and kind.streaming:
+            self.streamed_request = operation
         return _BoundOperation(self, operation), ()
 
     def execution_attempt(self) -> int:
@@ -203,17 +215,30 @@ class _BoundOperation:
 class _Call:
     """One call of an operation. `run` is workflow code, and `attempt` is its step."""
 
+    _usage: StepUsage
+
     def __init__(self, backend: Backend, operation: Operation, params: Any) -> None:
-        self._backend, self._operation = backend, operation
+        self._backend, self._operation, self._rules = backend, operation, backend.rules
+        self._is_legacy = is_legacy()
         self._name = step_name(backend.agent, operation.operation_id, getattr(params, "name", None))
         self._is_model = operation.config_role == "model"
         self._context_field = "ctx" if hasattr(params, "ctx") else "run_context"
         self._context: RunContext[Any] = getattr(params, self._context_field)
         sent, seen = HISTORIES.get((History(), History()))
-        self._input = Input(params, sent)
+        live = self._context
+        is_request = isinstance(operation.operation_id, durable_exec.ModelRequestId)
+        is_first = is_request and live.run_step <= 1
+        self._input = Input(params, sent, is_unstamped=is_first and not self._is_legacy)
+        self._model: Any = backend.models.get(getattr(params, "model_id", ""), live.model)
         tool = _function_tool(params)
-        is_call = isinstance(operation.operation_id, durable_exec.ToolsetCallToolId)
+        self._is_call = is_call = isinstance(operation.operation_id, durable_exec.ToolsetCallToolId)
+        self._run_slot = slot_of(live.agent, OF_RUNS, live.run_id, f"agent:{backend.agent}")
+        self._call_slot = (
+            slot_of(live.agent, OF_TOOLS, id(self), f"tool:{params.name}") if is_call else None
+        )
         self._step = backend.model_step if self._is_model else backend.other_step
+        if is_request:
+            self._step = backend.request_step
         self._messages: list[Watched] | None = None
         self._watched_function: object = None
         if backend.is_local and tool is not None:
@@ -227,60 +252,114 @@ class _Call:
             self._messages = seen.watch(self._context.messages)
 
     async def run(self) -> Any:
-        backend, live = self._backend, self._context
-        context = {"deps": describe(live.deps, "deps", backend.shared, {}, for_journal=True)}
+        ctx, live = workflow_context(), self._context
+        context = {"deps": describe(live.deps, "deps", self._rules.shared, {}, for_journal=True)}
         if live.tool_call_id is not None:
             context["tool_call_id"] = live.tool_call_id
+        await wait_in_order()
         token = _CALL.set(self)
         try:
-            step = workflow_context().step(self._name, self._step, self._input.data, context)
+            step = ctx.step(self._name, self._step, self._input.data, context)
+        except fusee.PayloadTooLarge as error:
+            raise self._too_large("input", error) from None
         finally:
             _CALL.reset(token)
+        self._usage = StepUsage(ctx, step.position, live.usage)
         try:
             result = await step
+            self._usage.recorded = result.get("usage")
         except Exception as error:
-            own = model_errors.model_error(error) if self._is_model else own_error(error)
-            raise model_errors.with_http_class(own) from own.__cause__
-        if "usage" in result:
-            live.usage.incr(CODEC.load(RunUsage, result["usage"]))
+            last = error.last if isinstance(error, fusee.RetriesExhausted) else None
+            self._usage.read_from(last or error)
+            own = self._agents_error(error)
+            raise own from own.__cause__
+        finally:
+            self._usage.close()
         return self._operation.result_codec.load(result["value"])
+
+    def _agents_error(self, error: BaseException) -> BaseException:
+        """Return the error that Pydantic AI gets for a step that has failed."""
+        error = model_errors.model_error(error) if self._is_model else own_error(error)
+        if isinstance(error, fusee.PayloadTooLarge) and self._step.__name__ in error.where:
+            return self._too_large("result", error)
+        if self._is_model and not self._is_legacy and isinstance(error, fusee.StepTimeout):
+            return model_errors.ModelStepTimeout(self._model.model_name, str(error))
+        return model_errors.with_http_class(error)
+
+    def _too_large(self, part: str, error: fusee.PayloadTooLarge) -> fusee.PayloadTooLarge:
+        where = f"the {part} of step {self._name!r} in turn {self._context.run_step} of the agent"
+        is_request = self._is_model and part == "input"
+        reason = "A request holds the whole conversation. " if is_request else ""
+        return fusee.PayloadTooLarge(
+            f"{where} is {error.size:,} bytes, over the limit of {error.limit:,}. {reason}Store "
+            "files elsewhere and pass their URLs; see 'Large files' in docs/pydantic-ai.md",
+            error.size,
+            error.limit,
+            where,
+        )
 
     async def attempt(self, recorded: dict[str, Any], context: dict[str, Any]) -> dict[str, Any]:
         # Otherwise an event would go from this step straight into the workflow's loop.
         _UNIT_BODIES_RUN_HERE.set(None)
-        copied = ContextCopy(self._context, context["deps"], self._backend.shared, self._messages)
+        try:
+            value = self._operation.result_codec.dump(await self._call_on_copy(recorded, context))
+        except Exception as error:
+            if not self._is_legacy:
+                self._usage.note_in(error)
+            raise
+        # A capability's result has its usage too. Pydantic AI adds that only to an unchanged total.
+        usage = self._usage.dump()
+        return {"value": value} if usage is None else {"value": value, "usage": usage}
+
+    async def _call_on_copy(self, recorded: dict[str, Any], context: dict[str, Any]) -> Any:
         params = await self._input.for_attempt(recorded, SPEC)
+        usage = self._usage.for_attempt(is_shared=self._is_call and self._messages is not None)
+        rules = self._rules
+        copied = ContextCopy(self._context, context["deps"], rules.shared, self._messages, usage)
         changes: dict[str, Any] = {self._context_field: copied.context}
         if isinstance(params, durable_exec.ModelRequestParams):
             copied.context.messages = params.messages
-            if model_errors.has_own_retries(copied.context.model):
+            if model_errors.has_own_retries(self._model):
                 changes["model_settings"] = {**(params.model_settings or {}), "max_retries": 0}
-        before = self._captured()
+        in_context = [] if self._messages is None else copied.shared_objects
+        watch = Watch(rules, self._watched_function, in_context)
         try:
-            with durable_exec.durable_unit_scope():
-                value = await self._operation.handler(dataclasses.replace(params, **changes))
+            value = await self._call_handler(dataclasses.replace(params, **changes))
         except Exception as error:
+            try:
+                copied.check(self._name)
+            except Unrecordable:
+                rules.report(self._name, "its context before it failed")
             if self._is_model:
                 model_errors.fail_attempt(error)
             raise
         finally:
-            if before and (changed := first_change(before, self._captured())):
-                raise Unrecordable(
-                    f"The step {self._name!r} changed {changed}. A replay does not call the step "
-                    "again, so the change would be lost after a restart. Return the value instead, "
-                    "or make the change in an async tool with durable=False."
-                )
-        usage = copied.finish(self._name)
-        result = {"value": self._operation.result_codec.dump(value)}
-        # The result of a capability's operation carries its usage already.
-        if usage is not None and not isinstance(params, durable_exec.CapabilityOperationParams):
-            result["usage"] = CODEC.dump(RunUsage, usage)
-        return result
+            watch.check(self._name)
+        copied.check(self._name)
+        return value
 
-    def _captured(self) -> dict[str, Any]:
-        if self._watched_function is None:
-            return {}
-        held, shared = captured(self._watched_function), self._backend.shared
-        return fingerprints(
-            {name: one for name, one in held.items() if not isinstance(one, shared)}
-        )
+    async def _call_handler(self, params: Any) -> Any:
+        async with AsyncExitStack() as stack:
+            if self._run_slot is not None:
+                is_first = self._is_model and self._context.run_step <= 1
+                await stack.enter_async_context(self._run_slot.held(may_refuse=is_first))
+            if self._call_slot is not None:
+                await stack.enter_async_context(self._call_slot.held(may_refuse=True))
+            if self._is_model:  # As a plain run does: an earlier one may have closed the client.
+                self._model._refresh_http_client()
+            stack.enter_context(durable_exec.durable_unit_scope())
+            match self._operation.operation_id, self._backend.tokens:
+                case durable_exec.ModelRequestId(streaming=False), fusee.Stream() as tokens:
+                    return await self._request_with_tokens(params, tokens)
+                case _:
+                    return await self._operation.handler(params)
+
+    async def _request_with_tokens(self, params: Any, tokens: fusee.Stream[str]) -> Any:
+        """Stream an answer within the step. For the agent, the request is an ordinary one."""
+        if fusee.current_step().attempt > 1 and model_errors.has_fallback(self._model):
+            response = await self._operation.handler(params)
+            if response.text:
+                await tokens.write(response.text)
+            return response
+        streamed = await self._backend.streamed_request.handler(params)
+        return getattr(streamed, "response", streamed)

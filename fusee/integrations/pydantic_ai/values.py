@@ -5,13 +5,21 @@ from __future__ import annotations
 
 import dataclasses
 from contextlib import suppress
-from functools import lru_cache, partial
+from functools import lru_cache, partial, reduce
+from operator import getitem
 from typing import Any, Literal, Required, TypedDict
 
 from pydantic import TypeAdapter, ValidationError
-from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunUsage
+from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunUsage, ToolReturn
 from pydantic_ai._event_registry import event_registry_version
-from pydantic_ai.messages import ModelMessage, ModelMessagesTypeAdapter, ModelRequest, ModelResponse
+from pydantic_ai.durable_exec import CallToolResult
+from pydantic_ai.messages import (
+    ModelMessage,
+    ModelMessagesTypeAdapter,
+    ModelRequest,
+    ModelResponse,
+    ToolReturnPart,
+)
 from pydantic_ai.models import ModelRequestParameters
 
 import fusee
@@ -26,12 +34,43 @@ def _adapter(annotation: Any, registry_version: int) -> TypeAdapter[Any]:
     return ModelMessagesTypeAdapter if annotation == Messages else TypeAdapter(annotation)
 
 
+@lru_cache(maxsize=1)
+def _result_adapter(registry_version: int) -> TypeAdapter[Any]:
+    return TypeAdapter(CallToolResult, config={"ser_json_bytes": "base64"})
+
+
+def _tool_results_in(tp: Any, value: Any) -> list[tuple[Any, ...]]:
+    """Return where the JSON of a value has results of tools that are not plain text."""
+    if tp is Messages:
+        return [
+            (index, "parts", number, "content")
+            for index, message in enumerate(value)
+            for number, part in enumerate(message.parts)
+            if isinstance(part, ToolReturnPart) and not isinstance(part.content, str)
+        ]
+    if tp is CallToolResult and not isinstance(getattr(value, "result", ""), str):
+        return [("result", "return_value") if isinstance(value.result, ToolReturn) else ("result",)]
+    return [("calls",)] if tp is DeferredToolResults else []
+
+
 class JsonCodec:
     """Converts a value to plain JSON data and back. Implements `DurabilityCodec`."""
 
     def dump(self, tp: Any, value: Any) -> Any:
         """Return the JSON data of a value of the type `tp`."""
-        return _adapter(tp, event_registry_version()).dump_python(value, mode="json")
+        version, paths = event_registry_version(), _tool_results_in(tp, value)
+        adapter = _adapter(tp, version)
+        if not paths:
+            return adapter.dump_python(value, mode="json")
+        # The model sees a tool's result with the aliases of its fields, and with bytes as base64.
+        for_model = _result_adapter(version) if tp is CallToolResult else adapter
+        shown = for_model.dump_python(value, mode="json", by_alias=True)
+        data = adapter.dump_python(value, mode="json", warnings=False)
+        for *parents, name in paths:
+            reduce(getitem, parents, data)[name] = reduce(getitem, parents, shown)[name]
+        if tp is CallToolResult and isinstance(value.result, float) and data["result"] is None:
+            data["result"] = "null"  # The model's text for NaN or infinity. That for None is empty.
+        return data
 
     def load(self, tp: Any, payload: Any) -> Any:
         """Return the value of the type `tp` that JSON data stands for."""

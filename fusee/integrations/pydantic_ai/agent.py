@@ -1,0 +1,88 @@
+"""What a durable agent does differently in workflow code, where a capability has no hook for it."""
+
+from __future__ import annotations
+
+import asyncio
+from contextvars import ContextVar
+from functools import cache, wraps
+from typing import Any
+
+from pydantic_ai import Agent
+from pydantic_ai.models.fallback import FallbackModel
+from pydantic_ai.models.wrapper import WrapperModel
+from pydantic_ai.providers import Provider
+
+import fusee
+from fusee.integrations.pydantic_ai.limiters import OF_RUNS, OF_TOOLS, limiter_property
+from fusee.integrations.pydantic_ai.workflow import ENTER_PATCH, is_legacy
+
+OUTPUT_TYPE: ContextVar[Any] = ContextVar("fusee_agent_output_type", default=None)
+"""The `output_type` that workflow code has passed to the current run, if any."""
+
+
+def adapt_agent(agent: object) -> None:
+    """Give an agent a subclass of its class, which differs only in workflow code."""
+    cls: Any = type(agent)
+    if issubclass(cls, Agent) and not isinstance(getattr(cls, OF_RUNS, None), property):
+        agent.__class__ = _agent_class(cls)
+
+
+def adapt_providers(model: Any) -> None:
+    """Keep workflow code from closing the HTTP clients of a model, which all steps share.
+
+    Pydantic AI enters a fallback or a selected model, and closes its client when the run ends.
+    """
+    if isinstance(model, WrapperModel):
+        adapt_providers(model.wrapped)
+    elif isinstance(model, FallbackModel):
+        for candidate in model.models:
+            adapt_providers(candidate)
+    elif isinstance(getattr(model, "provider", None), Provider):
+        cls: Any = model.provider.__class__
+        if cls.__aenter__.__module__ != __name__:
+            model.provider.__class__ = _provider_class(cls)
+
+
+@cache
+def _provider_class(base: Any) -> type:
+    # In workflow code each yields once, as the provider's lock has in the journals of legacy runs.
+    async def enter(provider: Any) -> Any:
+        is_outside = fusee.current_context() is None
+        return await (base.__aenter__(provider) if is_outside else asyncio.sleep(0, provider))
+
+    async def leave(provider: Any, *error: object) -> Any:
+        is_outside = fusee.current_context() is None
+        return await (base.__aexit__(provider, *error) if is_outside else asyncio.sleep(0))
+
+    members = {"__module__": base.__module__, "__aenter__": enter, "__aexit__": leave}
+    return type(base.__name__, (base,), members)
+
+
+def _leaves_connections_to_steps() -> bool:
+    """A session or a client that workflow code opened would belong to that workflow's loop."""
+    return fusee.current_context() is not None and not is_legacy(ENTER_PATCH)
+
+
+@cache
+def _agent_class(base: Any) -> type:
+    async def enter(agent: Any) -> Any:
+        return agent if _leaves_connections_to_steps() else await base.__aenter__(agent)
+
+    async def leave(agent: Any, *error: object) -> Any:
+        return None if _leaves_connections_to_steps() else await base.__aexit__(agent, *error)
+
+    @wraps(base.iter)
+    def iterate(agent: Any, *args: Any, **kwargs: Any) -> Any:
+        if fusee.current_context() is not None:
+            OUTPUT_TYPE.set(kwargs.get("output_type"))
+        return base.iter(agent, *args, **kwargs)
+
+    members = {
+        "__module__": __name__,
+        "__aenter__": enter,
+        "__aexit__": leave,
+        "iter": iterate,
+        OF_RUNS: limiter_property(OF_RUNS),
+        OF_TOOLS: limiter_property(OF_TOOLS),
+    }
+    return type(base.__name__, (base,), members)
