@@ -3,7 +3,7 @@
 
 .DEFAULT_GOAL := help
 .PHONY: help demo demo-cluster demo-server demo-agent demo-typescript soak test test-all lint types unit test-slow test-evict test-pythons \
-	test-server test-levels levels test-floors test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
+	test-server test-levels levels test-floors test-newest-agents test-loops test-traced test-s3 test-postgresql evict check-quick sim sim-fresh sim-fixed sim-groups sim-model sim-files tla tla-nightly \
 	alerts dashboards bench bench-costs bench-features bench-server bench-engines clean wheels docs test-ansible demo-ansible test-typescript \
 	tools unit-pure unit-io test-real test-slow-engine test-slow-system test-compat test-sim test-sim-slow test-bugs sim-all sim-quick sim-fixed-groups sim-fixed-features
 
@@ -169,6 +169,9 @@ test-pythons: $(DEV) ## run the interpreter-dependent tests on each other suppor
 test-floors: $(DEV) ## test with the lowest supported version of each dependency and agent framework, and with SQLite 3.34
 	@.ci/floors $(BIN)/python $(PYTEST_OPTIONS)
 	@.ci/agent-floors $(BIN)/python $(PYTEST_OPTIONS)
+
+test-newest-agents: $(DEV) ## replay the stored agent runs on the newest version of each framework
+	@.ci/newest-agents $(BIN)/python $(PYTEST_OPTIONS)
 
 # If test-pythons has set up 3.14, use it: test-pythons leaves tests/embed and tests/compat to this run.
 LOOPS_PYTHON = $(shell test -x .venv-3.14/bin/python && echo .venv-3.14/bin || echo $(BIN))/python

@@ -80,7 +80,7 @@ def test_all_runs_every_stage_once_and_alone(checkout):
     done = checkout.run("all")
 
     assert done.returncode == 0
-    assert started(done) == ALWAYS + ROTATING
+    assert started(done) == [*ALWAYS, *ROTATING, "newest-agents"]
     assert "FAILED" not in done.stdout
     assert "at once" not in done.stdout
     for target in ("test", "docs", "tla", "sim-quick", "sim-fresh", "test-ansible", "test-s3"):
@@ -95,8 +95,9 @@ def test_a_plain_run_has_the_checks_of_every_change_and_the_share_that_it_lists(
         assert f"make {target}" in [STAGES[name].command for name in ALWAYS]
 
 
-def test_a_named_stage_runs_after_the_setup_alone(checkout):
-    assert started(checkout.run("s3")) == ["setup", "s3"]
+@pytest.mark.parametrize("name", ["s3", "newest-agents"])
+def test_a_named_stage_runs_after_the_setup_alone(checkout, name):
+    assert started(checkout.run(name)) == ["setup", name]
 
 
 @pytest.mark.parametrize(

@@ -8,9 +8,9 @@ import sys
 from ci.changes import LATEST_HOURS, GitError, changed_paths, count_commits
 from ci.execution import run_stages
 from ci.plan import choose_share
-from ci.stages import ALWAYS, ROTATING, SETUP, SHARE_MINUTES, Stage
+from ci.stages import ALWAYS, ON_REQUEST, ROTATING, SETUP, SHARE_MINUTES, Stage
 
-STAGES = {stage.name: stage for stage in (SETUP, *ALWAYS, *ROTATING)}
+STAGES = {stage.name: stage for stage in (SETUP, *ALWAYS, *ROTATING, *ON_REQUEST)}
 
 
 def main() -> int:

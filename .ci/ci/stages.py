@@ -105,3 +105,6 @@ ROTATING = (
         "tla fusee/log fusee/vr",
     ),
 )
+
+ON_REQUEST = (Stage("newest-agents", 1.5, "make test-newest-agents"),)
+"""A new release of another project can fail these, so only `all` or their names run them."""
