@@ -27,6 +27,7 @@ from fusee.loop.ordered_set import OrderedSet
 from fusee.loop.workflow_loop import WorkflowLoop
 
 if TYPE_CHECKING:
+    from collections import deque
     from collections.abc import Callable, Sequence
     from importlib.machinery import ModuleSpec
 
@@ -122,9 +123,10 @@ def _forget_evicted(lock_class: Any, future_of: Callable[[Any], Any]) -> None:
 
     @wraps(release)
     def release_to_live_waiter(lock: Any) -> None:
-        for waiter in list(takewhile(lambda one: future_of(one).done(), lock._waiters)):
+        waiters: deque[Any] = lock._waiters
+        for waiter in list(takewhile(lambda one: future_of(one).done(), waiters)):
             if isinstance(future_of(waiter)._exception, Evicted):
-                lock._waiters.remove(waiter)
+                waiters.remove(waiter)
         release(lock)
 
     lock_class.release = release_to_live_waiter

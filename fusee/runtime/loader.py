@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import Context
-from functools import partial
 from threading import get_ident
 from typing import TYPE_CHECKING, Any
 
@@ -130,8 +129,10 @@ class Loader:
             if is_own_thread:
                 loop.call_soon(self._queue_if_woken, run, context=Context())
             else:
-                later = partial(loop.call_later, _THREAD_WAKEUP_S, self._queue_if_woken, run)
-                loop.call_soon_threadsafe(later, context=Context())
+                loop.call_soon_threadsafe(
+                    lambda: loop.call_later(_THREAD_WAKEUP_S, self._queue_if_woken, run),
+                    context=Context(),
+                )
 
     def _queue_if_woken(self, run: RunState) -> None:
         if run.program is not None and run.program.woken:
