@@ -61,7 +61,8 @@ def count_refunds(directory: Path) -> int:
 def check(server: Server, chat: str, stand_in: StandIn | None) -> int:
     """Hold the conversation without a user, print the checks, and return the exit code."""
     server.put(f"{chat}/questions/{uuid4()}", text=QUESTION)
-    checks = watch(server, chat, stand_in, is_unattended=True).checks()
+    transcript = watch(server, chat, stand_in, is_unattended=True)
+    checks = transcript.checks()
     checks["the order is refunded"] = count_refunds(server.directory) == 1
     if stand_in is not None:
         checks["of the model's 3 requests, only the one that was cut off ran again"] = (
@@ -70,6 +71,8 @@ def check(server: Server, chat: str, stand_in: StandIn | None) -> int:
     print()
     for claim, holds in checks.items():
         say("ok" if holds else "FAILED", claim)
+    if "done" in transcript.kinds and "tool" not in transcript.kinds:
+        say("note", "The model called no tool. Choose one whose chat template supports tools.")
     return 0 if all(checks.values()) else 1
 
 

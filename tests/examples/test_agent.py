@@ -148,6 +148,15 @@ def test_another_model_may_answer_differently_after_the_kill():
 
 @pytest.mark.real
 @pytest.mark.slow
+def test_a_model_that_calls_no_tool_is_named_as_the_cause():
+    with ModelServer(lambda request: Reply("Please write to us.")) as server:
+        done = with_model(server)
+
+    assert (done.returncode, "The model called no tool." in done.stdout) == (1, True)
+
+
+@pytest.mark.real
+@pytest.mark.slow
 def test_a_model_that_refuses_is_reported_and_fails_the_checks():
     with ModelServer(turns(Refusal(401, message="wrong key"))) as server:
         done = with_model(server)
