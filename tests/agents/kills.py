@@ -56,6 +56,11 @@ def note_call(label, directory=None):
                 os.kill(int((directory / "pid").read_text()), signal.SIGKILL)
 
 
+def model_label(request):
+    """Return the label under which a model request is noted."""
+    return f"model {request.turn} {request.instructions[:40]!r} {request.prompts[-1][:40]!r}"
+
+
 def check_calls(expected, seen, parallel=()):
     """Assert that each call was interrupted once and repeated, and that no earlier call was.
 
@@ -114,13 +119,18 @@ class Killer:
         assert outcome == expected, f"the kills changed {expected} into {outcome}"
         return outcome
 
+    def run(self, mode, spared):
+        """Kill in each call whose label is not `spared`; return the outcome and the calls."""
+        outcome, calls = self._converse(mode, armed=True, spared=spared)
+        return outcome, calls[len(spared) :]
+
     @cached_property
     def _undisturbed(self):
         return self._converse("standalone", armed=False)
 
-    def _converse(self, mode, armed):
+    def _converse(self, mode, armed, spared=()):
         self._bodies.clear()
-        (self._directory / "calls").write_text("")
+        (self._directory / "calls").write_text("".join(f"{label}\n" for label in spared))
         (self._directory / "armed").unlink(missing_ok=True)
         if armed:
             (self._directory / "armed").touch()
@@ -130,7 +140,7 @@ class Killer:
         return json.loads(line), (self._directory / "calls").read_text().splitlines()
 
     def _answer(self, request):
-        label = f"model {request.turn} {request.instructions[:40]!r} {request.prompts[-1][:40]!r}"
+        label = model_label(request)
         self._bodies.setdefault(label, []).append(request.body)
         note_call(label, self._directory)
         return self._script(request)

@@ -259,7 +259,7 @@ def _durable_run(agent: Agent[Any], input: Any, arguments: dict[str, Any]) -> Ge
 
 def _given_config(value: Any) -> RunConfig:
     """Return a run's configuration without steps. An agent's tools get the one with steps."""
-    config = value if isinstance(value, RunConfig) else RunConfig(**(value or {}))
+    config = value if isinstance(value, RunConfig) else RunConfig(**dict[str, Any](value or ()))
     if not isinstance(config.model_provider, StepProvider):
         return config
     outer = config.model_provider.scope.config
