@@ -217,6 +217,41 @@ async def test_a_tool_takes_the_options_of_its_own_decorator_or_those_of_the_age
     assert [step.attempts for step in steps if ".tool." in step.name] == [4, 2]
 
 
+@pytest.mark.parametrize(
+    ("mebibytes", "named"),
+    [
+        (1, "input of step 'helper.model' in turn 4"),
+        (4, "result of step 'helper.tool.draw' in turn 1"),
+    ],
+)
+@in_loop
+async def test_the_error_for_large_images_names_the_request_or_the_tool(mebibytes, named, caplog):
+    async def draw() -> BinaryContent:
+        return BinaryContent(bytes(mebibytes * 2**20), media_type="image/png")
+
+    error, _ = await outcome_of(durable(scripted(*[[("draw", {})]] * 3), tools=[draw]))
+
+    assert isinstance(error, fusee.PayloadTooLarge)
+    assert named in str(error)
+    assert "run_operation" not in str(error) + caplog.text
+    caplog.clear()
+
+
+@in_loop
+async def test_a_result_from_workflow_code_keeps_its_aliases_in_the_recorded_request():
+    class Order(BaseModel):
+        order_id: int = Field(7, alias="orderId")
+
+    async def find() -> Order:
+        return Order()
+
+    agent = durable(scripted([("find", {})]), tools=[Tool(find, durable=False)])
+
+    _, steps = await outcome_of(agent)
+
+    assert '"content":{"orderId":7}' in steps[-1].input
+
+
 class Handle:
     pass
 
