@@ -20,12 +20,13 @@ import fusee
 from fusee.integrations.frameworks import MODEL_RETRY
 from fusee.integrations.pydantic_ai.agent import adapt_agent, adapt_providers
 from fusee.integrations.pydantic_ai.approvals import Waiter
+from fusee.integrations.pydantic_ai.backend import Backend
 from fusee.integrations.pydantic_ai.changes import ContextRules
 from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED
 from fusee.integrations.pydantic_ai.history import History
 from fusee.integrations.pydantic_ai.inputs import FIELD_TYPES
 from fusee.integrations.pydantic_ai.order import rank_run, wait_in_order
-from fusee.integrations.pydantic_ai.steps import HISTORIES, SPEC, Backend
+from fusee.integrations.pydantic_ai.steps import HISTORIES, SPEC
 from fusee.integrations.pydantic_ai.values import CODEC, register_types
 from fusee.integrations.pydantic_ai.workflow import is_legacy, workflow_context
 
