@@ -23,7 +23,7 @@ OUTPUT_TYPE: ContextVar[Any] = ContextVar("fusee_agent_output_type", default=Non
 def adapt_agent(agent: object) -> None:
     """Give an agent a subclass of its class, which differs only in workflow code."""
     cls: Any = type(agent)
-    if issubclass(cls, Agent) and not isinstance(getattr(cls, OF_RUNS, None), property):
+    if isinstance(agent, Agent) and not isinstance(getattr(cls, OF_RUNS, None), property):
         agent.__class__ = _agent_class(cls)
 
 

@@ -105,7 +105,7 @@ def _is_last_handler(run: RunContext[Any], name: str) -> bool:
     def note(capability: Any) -> None:
         while isinstance(capability, WrapperCapability):
             capability = cast("Any", capability).wrapped
-        handle = type(capability).handle_deferred_tool_calls
+        handle = capability.__class__.handle_deferred_tool_calls
         if handle is not AbstractCapability[Any].handle_deferred_tool_calls:
             # A handler that takes a token has an ordering, which puts it after the others.
             names.append(capability.get_ordering() and getattr(capability, "name", None))

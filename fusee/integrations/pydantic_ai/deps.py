@@ -134,7 +134,7 @@ def describe(
     if path != "deps" or not hasattr(value, "__dict__"):
         raise refusal
     try:  # `deps` itself may be any object whose attributes are data.
-        return fields(vars(value))
+        return fields(value.__dict__)
     except Unrecordable as inner:
         raise refusal from inner
 
@@ -173,7 +173,7 @@ def as_recorded(value: Any, recorded: Any, shared: Classes, annotation: Any = No
         hints = _hints(cls)
         for name, member in list(members.items()):
             if str(name) in now and str(name) in recorded:
-                hint = hints.get(name, type(member))
+                hint = hints.get(name, member.__class__)
                 earlier = as_recorded(member, recorded[str(name)], shared, hint)
                 if isinstance(value, dict):
                     value[name] = earlier

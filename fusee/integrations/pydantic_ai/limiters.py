@@ -43,7 +43,10 @@ def limiter_property(attribute: str) -> property:
             return limiter
         return _copy_for_loop(limiter) if isinstance(limiter, ConcurrencyLimiter) else None
 
-    return property(get, lambda agent, limiter: vars(agent).update({attribute: limiter}))
+    def assign(agent: object, limiter: object) -> None:
+        vars(agent)[attribute] = limiter
+
+    return property(get, assign)
 
 
 def _is_for_steps(limiter: object) -> bool:

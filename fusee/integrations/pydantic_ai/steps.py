@@ -152,6 +152,7 @@ class Call:
             self._messages = seen.watch(self._context.messages)
 
     async def run(self) -> Any:
+        """Call the step, add its usage to the run's, and return its result."""
         ctx, live = workflow_context(), self._context
         context = {"deps": describe(live.deps, "deps", self._rules.shared, {}, for_journal=True)}
         if live.tool_call_id is not None:
@@ -199,6 +200,7 @@ class Call:
         )
 
     async def attempt(self, recorded: dict[str, Any], context: dict[str, Any]) -> dict[str, Any]:
+        """Run the operation on its recorded input, and return what the journal gets."""
         # Otherwise an event would go from this step straight into the workflow's loop.
         _UNIT_BODIES_RUN_HERE.set(None)
         try:
