@@ -189,12 +189,12 @@ SCHEDULES = ("begun-at-4", "begun-at-5")
 async def record_runs(engine):
     """Bring the runs into their states, and return what a later engine needs to know."""
     log = engine.runtime.core.log
-    log.format_level = 3
+    newest, log.format_level = log.format_level, 3
     upgraded = await engine.start(late_parent, "late-parent")
     log.format_level = 4
     await engine.schedules.put("begun-at-4", CALENDAR, report)
     await engine.schedules.pause("begun-at-4")
-    log.format_level = 5
+    log.format_level = newest
     await upgraded.signal(app.go, "go")
     await engine.schedules.put("begun-at-5", CALENDAR, report)
     await engine.schedules.pause("begun-at-5")  # So that a later 29 February starts nothing.

@@ -1,23 +1,28 @@
 """Write the fixture of a format version with the package of the commit that introduced it.
 
-    python -m tests.compat.record_fixture VERSION COMMIT
+    python -m tests.compat.record_fixture VERSION COMMIT [--replace]
 
 If the version has a fixture already, as for a later release, the new one is named after the commit.
+`--replace` overwrites it instead, which is right only until the version is released. It also puts
+the commit into the table of docs/internals/formats.md.
 
 A fixture holds a standalone directory that was closed, one that was killed, the directories of a
-group that was killed, an export, and what that commit said of each run. It is never rewritten.
+group that was killed, an export, and what that commit said of each run.
 From format version 4 on, it also holds the runs of `level_4_runs`: in a killed directory, in an
 encrypted one, and in the backup of the latter. From version 5 on, it holds the runs of
 `level_5_runs`: in a killed directory, in its backup, and in an encrypted one that was closed. It
-also holds a server's directory with stored calls.
+also holds a server's directory with stored calls. From version 6 on, it holds the runs of
+`level_6_runs`: in a killed directory, and in an encrypted one that was closed.
 """
 
 from __future__ import annotations
 
+import argparse
 import asyncio
 import json
 import logging
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -31,7 +36,7 @@ import msgspec
 
 from fusee import Cluster, Engine
 from fusee.server import Server
-from tests.compat import level_4_runs, level_5_runs
+from tests.compat import level_4_runs, level_5_runs, level_6_runs
 from tests.compat import workflows as app
 from tests.support.waiting import until
 
@@ -51,6 +56,8 @@ STORED_LATE = {"waiting": "wait", "sleeping": "sleep", "retrying": "retry", "in-
 """These begin just before the end, so a kill leaves them in the log and not in the run store."""
 WORKFLOW_OF = {"mixed": app.mixed, "continued": app.counter, "chat": app.chat, "exact": app.exact}
 """The runs that are not of `checkout`. Fixtures have the last two from format version 3 on."""
+CLOSED = ("closed", "encrypted", "encrypted-5", "server-5", "encrypted-6")
+KILLED = ("killed", "group", "level-4", "level-5", "level-6")
 PARKED_AFTER_S = 12
 UPLOADED_AFTER_S = 5
 """By then a backup has the newest segments, and its head does not name them yet."""
@@ -116,8 +123,19 @@ async def write_level_5(kind, place):
             os.kill(os.getpid(), signal.SIGKILL)
 
 
+async def write_level_6(kind, place):
+    key = level_4_runs.KEY if kind == "encrypted-6" else None
+    async with Engine.open(place / kind, workflows=level_6_runs.WORKFLOWS, key=key) as engine:
+        await level_6_runs.record_runs(engine)
+        if key is None:
+            os.kill(os.getpid(), signal.SIGKILL)
+
+
 async def write(kind, place):
     app.is_recording = True
+    if kind in ("level-6", "encrypted-6"):
+        await write_level_6(kind, place)
+        return
     if kind in ("level-5", "encrypted-5"):
         await write_level_5(kind, place)
         return
@@ -158,43 +176,42 @@ def without_machine(member):
     return member
 
 
-def record(version, commit):
-    from tests.support.release import unpack_release
+def record(version, commit, replace):
+    from tests.support.release import ROOT, unpack_release
 
+    command = ["git", "-C", ROOT, "rev-parse", "--short=8", commit]
+    commit = subprocess.check_output(command, text=True).strip()
     target = FIXTURES / f"format-{version}.tar.xz"
-    if target.exists():
+    if target.exists() and not replace:
         target = FIXTURES / f"format-{version}-{commit}.tar.xz"
-    assert not target.exists(), f"{target} is released and must not change"
+        assert not target.exists(), f"{target} is released and must not change"
     with tempfile.TemporaryDirectory() as folder:
         code, place = unpack_release(Path(folder, "code"), commit), Path(folder, "fixture")
         for part in ("compat", "support"):
             shutil.copytree(Path(__file__).parents[1] / part, code / "tests" / part)
         (code / "tests" / "__init__.py").touch()
         place.mkdir()
-        writers = [
-            subprocess.Popen([sys.executable, "-m", __spec__.name, "write", kind, place], cwd=code)
-            for kind in (
-                "closed",
-                "encrypted",
-                "encrypted-5",
-                "server-5",
-                "killed",
-                "group",
-                "level-4",
-                "level-5",
-            )
-        ]
-        assert [writer.wait() for writer in writers] == [0] * 4 + [-signal.SIGKILL] * 4
+        for kinds, exit_code in (CLOSED, 0), (KILLED, -signal.SIGKILL):
+            command = [sys.executable, "-m", __spec__.name, "write"]
+            writers = [subprocess.Popen([*command, kind, place], cwd=code) for kind in kinds]
+            assert [writer.wait() for writer in writers] == [exit_code] * len(kinds)
         export = ["export", place / "export", "--dir", place / "closed"]
         subprocess.run([sys.executable, "-m", "fusee.cli", *export], cwd=code, check=True)
         FIXTURES.mkdir(exist_ok=True)
         with tarfile.open(target, "w:xz") as archive:
             archive.add(place, ".", filter=without_machine)
+    if replace:
+        page = ROOT / "docs/internals/formats.md"
+        page.write_text(re.sub(rf"(?m)(?<=^\| {version} \| `)\w+", commit, page.read_text()))
 
 
 if __name__ == "__main__":
-    if sys.argv[1] == "write":
+    if sys.argv[1:2] == ["write"]:
         logging.disable()
         asyncio.run(write(sys.argv[2], Path(sys.argv[3])))
     else:
-        record(*sys.argv[1:])
+        parser = argparse.ArgumentParser()
+        parser.add_argument("version", type=int)
+        parser.add_argument("commit")
+        parser.add_argument("--replace", action="store_true")
+        record(**vars(parser.parse_args()))

@@ -19,7 +19,7 @@ from fusee.base.addresses import split_address
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.server import Server
 from fusee.testing import Replayer
-from tests.compat import level_4_runs, level_5_runs
+from tests.compat import level_4_runs, level_5_runs, level_6_runs
 from tests.compat import workflows as app
 from tests.compat.record_fixture import ADDRESSES, FIXTURES, WORKFLOW_OF, fusee_command
 from tests.support.aio import in_loop
@@ -140,7 +140,7 @@ async def test_a_group_opens_and_its_runs_finish(stored):
 
 def from_version(first):
     """Run a test on the fixtures of a format version and of the later ones."""
-    paths = sorted(FIXTURES.glob("format-*"))[first - 1 :]
+    paths = sorted(FIXTURES.glob(f"format-[{first}-9]*"))
     names = [path.name.split(".")[0] for path in paths]
     return pytest.mark.parametrize("stored", paths, ids=names, indirect=True)
 
@@ -183,7 +183,7 @@ async def test_the_runs_of_level_5_finish(stored, kind):
 
 @pytest.mark.parametrize(
     "stored",
-    [FIXTURES / "format-5.tar.xz", FIXTURES / f"format-5-{TYPESCRIPT_RELEASE}.tar.xz"],
+    [FIXTURES / f"format-{name}.tar.xz" for name in ("5", f"5-{TYPESCRIPT_RELEASE}", "6")],
     indirect=True,
     ids=lambda path: path.name.split(".")[0],
 )
@@ -192,6 +192,15 @@ async def test_the_stored_calls_of_level_5_are_executed(stored):
     async with Server.open(stored / "server-5"):
         url = f"fusee+unix://{stored}/server-5/server.sock"
         await level_5_runs.check_stored_calls_finish(url, level_4_runs.KEY)
+
+
+@from_version(6)
+@pytest.mark.parametrize("kind", ["level-6", "encrypted-6"])
+@in_loop
+async def test_the_runs_of_level_6_finish(stored, kind):
+    key = level_4_runs.KEY if kind == "encrypted-6" else None
+    async with Engine.open(stored / kind, workflows=level_6_runs.WORKFLOWS, key=key) as engine:
+        await level_6_runs.check_runs_finish(engine)
 
 
 def test_an_export_replays_with_its_code_and_with_no_other(stored):

@@ -1,0 +1,140 @@
+"""Runs that use the additions of format level 6: how a fixture records them, and how they finish.
+
+The writing commit runs `record_runs`, and today's code runs `check_runs_finish` on what it stored.
+Like the fixture, the workflows never change.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+import pytest
+
+import fusee
+from fusee import Context, workflow
+from tests.compat import workflows as app
+from tests.support.waiting import until
+
+TURNS = 12
+words = fusee.Stream[str]("words")
+accounts = ["south", "north"]
+"""The runs of `payroll` have recorded the opposite order."""
+
+
+async def stamp(text: str) -> str:
+    return f"{text} {'then' if app.is_recording else 'now'}"
+
+
+async def count(history: list[str]) -> str:
+    return await stamp(str(len(history)))
+
+
+async def say(text: str) -> None:
+    await words.write(text)
+
+
+@workflow(retention=app.KEPT)
+async def payment(ctx: Context) -> None:
+    if await ctx.wait_for(app.go) == "decline":
+        raise ValueError("declined")
+
+
+@workflow(retention=app.KEPT)
+async def payroll(ctx: Context) -> list[str]:
+    paid = [await ctx.step(stamp, account) for account in accounts]
+    await ctx.wait_for(app.go)
+    return paid
+
+
+@workflow(retention=app.KEPT)
+async def growing(ctx: Context) -> list[str]:
+    """Pass a history that grows until a replay may skip it."""
+    history = [app.message(number) for number in range(TURNS + 1)]
+    counts = [await ctx.step(count, history[: turn + 1]) for turn in range(TURNS)]
+    await ctx.wait_for(app.go)
+    return [*counts, await ctx.step(count, history)]
+
+
+@workflow(retention=app.KEPT)
+async def speaker(ctx: Context) -> None:
+    await ctx.step(say, "kept")
+    await words.write("by the code")
+    await ctx.step(say, "second")
+    await ctx.step(say, "third")
+    await ctx.wait_for(app.go)
+
+
+WORKFLOWS = [payment, payroll, growing, speaker]
+
+
+async def at_rest(run):
+    """Return the run's description once it waits for its signal or is held."""
+    return await until(
+        run.describe,
+        lambda info: info.held or any(op.kind == "wait" for op in info.pending),
+        every_s=0.01,
+    )
+
+
+async def record_runs(engine):
+    accounts.reverse()
+    for definition, names in (
+        (payroll, ["moved", "accepted", "accepted-and-reset"]),
+        (growing, ["growing"]),
+        (speaker, ["reset-then", "reset-now"]),
+    ):
+        for name in names:
+            await at_rest(await engine.start(definition, name))
+    accounts.reverse()
+
+    for name in ("accepted", "accepted-and-reset"):
+        replayed = await engine.get(payroll, name).reset(to=3)
+        assert (await at_rest(replayed)).held == "moved-input"
+        await at_rest(await replayed.retry(accept_inputs=True))
+    await at_rest(await replayed.reset(to=3))
+    await at_rest(await engine.get(speaker, "reset-then").reset(to=2, repeat_effects=True))
+
+    superseded = await engine.start(payment, "superseded")
+    await superseded.signal(app.go, "decline")
+    with suppress(fusee.WorkflowFailed):
+        await superseded.result()
+    await superseded.reset(to=1, reapply="none")
+    await finish(superseded)
+    await engine.delete("superseded")
+
+
+async def finish(run):
+    await run.signal(app.go, "go")
+    return await run.result()
+
+
+def first_run(engine, definition, name):
+    run = engine.get(definition, name)
+    run.ordinal = 1
+    return run
+
+
+async def check_runs_finish(engine):
+    with pytest.raises(fusee.RunNotFound, match="superseded/2 is gone"):
+        await first_run(engine, payment, "superseded").result()
+
+    moved = engine.get(payroll, "moved")
+    await moved.signal(app.go, "go")
+    info = await until(moved.describe, lambda info: info.held or info.closed_at, every_s=0.01)
+    assert info.held == "moved-input"
+    for name in ("accepted", "accepted-and-reset"):
+        assert await finish(engine.get(payroll, name)) == ["north then", "south then"]
+
+    counts = [f"{turn + 1} then" for turn in range(TURNS)]
+    assert await finish(engine.get(growing, "growing")) == [*counts, f"{TURNS + 1} now"]
+
+    await engine.get(speaker, "reset-now").reset(to=2, repeat_effects=True)
+    for name in ("reset-then", "reset-now"):
+        run, items = first_run(engine, speaker, name), []
+        await finish(run)
+        async for entry in run.read(words):
+            is_restart = isinstance(entry, fusee.StreamRestart)
+            items = (
+                [one for one in items if not entry.voids(one)] if is_restart else [*items, entry]
+            )
+        assert [item.value for item in items] == ["kept", "by the code", "second", "third"]
