@@ -108,7 +108,7 @@ def describe(
     if len(path) > _PATH_CHARS_MAX:
         raise Unrecordable(f"Fusee cannot record ctx.{path[:80]}..., because it contains itself.")
     part = functools.partial(describe, shared=shared, found=found, for_journal=for_journal)
-    cls = type(cast("object", value))
+    cls: type = type(cast("object", value))
 
     def fields(members: dict[Any, Any]) -> dict[str, Any]:
         data = {str(key): part(item, f"{path}.{key!s:.40}") for key, item in members.items()}
@@ -163,7 +163,7 @@ def as_recorded(value: Any, recorded: Any, shared: Classes, annotation: Any = No
     now = describe(value, "deps", shared, found, for_journal=True)
     if now == recorded or isinstance(value, shared):
         return value
-    cls = type(cast("object", value))
+    cls: type = type(cast("object", value))
     members = _members(value) or getattr(value, "__dict__", None)
     is_whole = not found and now == describe(value, "deps", shared, {})
     if is_whole and (annotation is not None or not members or not isinstance(recorded, dict)):
