@@ -135,7 +135,7 @@ class _Connection:
 
 
 async def _hold(
-    server: MCPServer,
+    server: Any,
     previous: asyncio.Task[None] | None,
     opened: asyncio.Future[Exception | None],
     unused: asyncio.Event,
