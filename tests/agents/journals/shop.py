@@ -58,6 +58,7 @@ async def stop_if_asked(request=None):
 client = AsyncOpenAI(
     base_url="http://127.0.0.1:9/v1",
     api_key="dummy",
+    timeout=None,  # The default limit of a connect would depend on the speed of the machine.
     http_client=DefaultAsyncHttpxClient(event_hooks={"request": [stop_if_asked]}),
 )
 
