@@ -11,6 +11,7 @@ model, so an answer that is lost differs from its replacement.
 
 import json
 import re
+import socket
 import threading
 from collections import deque
 from collections.abc import Sequence
@@ -112,9 +113,13 @@ def turns(*answers):
 
 
 class ModelServer:
-    """The server, as a context manager. `requests` lists every request that it has received."""
+    """The server, as a context manager. `requests` lists every request that it has received.
 
-    def __init__(self, script):
+    The IDs in its answers count from `first_number`.
+    """
+
+    def __init__(self, script, first_number=1):
+        self._first_number = first_number
         self.script = script
         self.faults = deque()
         self.requests = []
@@ -122,6 +127,7 @@ class ModelServer:
         self._lock = threading.Lock()
         self._server = _Server(("127.0.0.1", 0), _Handler)
         self._server.model = self
+        self._server.connections = []
         self.url = f"http://127.0.0.1:{self._server.server_port}/v1"
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.01,))
 
@@ -134,13 +140,17 @@ class ModelServer:
             reply.resume.set()
         self._server.shutdown()
         self._thread.join()
+        # A client that was cancelled while it connected leaves a handler waiting for its request.
+        for connection in self._server.connections:
+            with suppress(OSError):
+                connection.shutdown(socket.SHUT_RD)
         self._server.server_close()
 
     def answer(self, request):
         """Count the request, and return its number and its answer."""
         with self._lock:
+            number = self._first_number + len(self.requests)
             self.requests.append(request)
-            number = len(self.requests)
             answer = self.faults.popleft() if self.faults else None
         try:
             answer = answer or self.script(request)
@@ -154,6 +164,10 @@ class ModelServer:
 class _Server(ThreadingHTTPServer):
     daemon_threads = False
     request_queue_size = 128
+
+    def process_request(self, request, client_address):
+        self.connections.append(request)
+        super().process_request(request, client_address)
 
 
 class _Handler(BaseHTTPRequestHandler):

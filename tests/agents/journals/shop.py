@@ -74,8 +74,8 @@ def _answer(request):
 
 
 @contextmanager
-def serve_model():
-    with ModelServer(_answer) as server:
+def serve_model(first_number=1):
+    with ModelServer(_answer, first_number) as server:
         client.base_url = server.url
         yield
 

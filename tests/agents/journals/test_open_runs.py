@@ -24,7 +24,7 @@ async def test_each_open_run_ends_like_the_uninterrupted_one(fixture, tmp_path):
     shop.approvals.update(recorded["approvals"])
 
     outcomes, steps = {}, {}
-    with shop.serve_model():
+    with shop.serve_model(first_number=100_000):  # A model never repeats a recorded call ID.
         async with fusee.Engine.open(tmp_path / "data", workflows=[app.converse]) as engine:
             for workflow_id in recorded["outcomes"]:
                 run = engine.get(app.converse, workflow_id)
