@@ -21,12 +21,13 @@ from functools import lru_cache
 from fusee.base.format_levels import FormatLevel, write_level
 from fusee.base.patterns import lazy_pattern
 
+HOUR_US = 3_600_000_000
 _UNITS_US = {
     "us": 1,
     "ms": 1_000,
     "s": 1_000_000,
     "m": 60_000_000,
-    "h": 3_600_000_000,
+    "h": HOUR_US,
     "d": 86_400_000_000,
     "w": 604_800_000_000,
 }

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections import OrderedDict
 from typing import Final
 
+from fusee.base.durations import HOUR_US
+
 RUNS_REMEMBERED_MAX: Final = 10_000
 WARNINGS_PER_HOUR_MAX: Final = 100
 """A deploy can change an input of every open run."""
-_HOUR_US: Final = 3_600_000_000
 
 
 class InputWarnings:
@@ -24,7 +25,7 @@ class InputWarnings:
     def line(self, run_key: str, text: str, now_us: int, *, is_move: bool) -> str:
         """Return the line to log, or "". Moves count apart, so harmless changes hide none."""
         if now_us >= self._until_us:
-            self._counts, self._until_us = [0, 0], now_us + _HOUR_US
+            self._counts, self._until_us = [0, 0], now_us + HOUR_US
         if (run_key, is_move) in self._warned or self._counts[is_move] >= WARNINGS_PER_HOUR_MAX:
             return ""
         self._warned[run_key, is_move] = None

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from fusee.base.durations import HOUR_US
 from fusee.base.errors import CodeError, DecodeError, NonDeterminism, RunHeld
 from fusee.engine.control import keep_deadline
 from fusee.engine.core import WARNING
@@ -29,9 +30,6 @@ if TYPE_CHECKING:
 
 HOLDS_LOGGED_MAX = 20
 """How many held runs are logged by name in one hour. A bad deploy can hold every run."""
-
-
-HOUR_US = 3_600_000_000
 
 
 def unload(core: Core, run: RunState) -> None:

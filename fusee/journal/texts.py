@@ -46,6 +46,11 @@ class RunFacts(msgspec.Struct, frozen=True, gc=False):
     format_level: int = NEWEST_LEVEL
     """See `Started.format_level`."""
 
+    @property
+    def label(self) -> str:
+        """The run's key, workflow and version."""
+        return f"{self.workflow_id}/{self.ordinal} ({self.workflow}@{self.version})"
+
 
 class CodeAction(msgspec.Struct, frozen=True):
     """What the code did instead of what the journal holds. `source` is "file:line in function"."""
@@ -122,10 +127,9 @@ def without_handler(facts: RunFacts, recorded: Scheduled) -> NonDeterminism:
 
 def woken_from_outside(facts: RunFacts, position: int, source: str) -> NonDeterminism:
     """Return the error for code that something outside its journal woke between two turns."""
-    run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
     return NonDeterminism(
         "the code was woken by something that its journal does not know\n"
-        f"  run {run}, position {position}{f', at {source}' if source else ''}\n"
+        f"  run {facts.label}, position {position}{f', at {source}' if source else ''}\n"
         "  held: a replay would wait there for ever\n"
         "  hint: a step's function, or the application, has set an event of the workflow, filled a "
         "queue or ended a future; let the step return the value, or send the run a signal",
@@ -136,10 +140,9 @@ def woken_from_outside(facts: RunFacts, position: int, source: str) -> NonDeterm
 
 def missing_patch(facts: RunFacts, position: int, patch_id: str, source: str) -> NonDeterminism:
     """Return the error for a run that needs the old branch of a patch that the code has retired."""
-    run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
     return NonDeterminism(
         f"the journal has no marker of patch {patch_id!r} here but the code has retired it\n"
-        f"  run {run}, position {position}{f', at {source}' if source else ''}\n"
+        f"  run {facts.label}, position {position}{f', at {source}' if source else ''}\n"
         "  held: the run waits for code that matches; nothing was run\n"
         f"  hint: the run needs the old branch; restore it under ctx.patched({patch_id!r})",
         position,
@@ -149,12 +152,11 @@ def missing_patch(facts: RunFacts, position: int, patch_id: str, source: str) ->
 
 def moved_input(facts: RunFacts, move: Move, source: str, *, is_new: bool) -> MovedInput:
     """Return the error for a moved input. `is_new` says that the call is beyond the journal."""
-    run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
     position, what = max(move.recorded_at, move.passed_at), operation_text(*move.callee)
     harm = "repeat that call under a new key" if is_new else "get the result of another call"
     return MovedInput(
         f"{_move_text(move)}\n"
-        f"  run {run}, position {position}{f', at {source}' if source else ''}\n"
+        f"  run {facts.label}, position {position}{f', at {source}' if source else ''}\n"
         f"  held: the code would {harm}\n"
         f"  usual causes: {_MOVE_CAUSES}\n"
         "  hint: deploy code that makes the recorded calls in their recorded order; if the"
@@ -244,11 +246,10 @@ def _text(
 ) -> str:
     at = datetime.fromtimestamp(at_us / 1e6, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     what = "it" if called.verb == "cancelled" else called.what.partition("\n")[0]
-    run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
     where = f", at {called.source}" if called.source else ""
     lines = [
         f"the journal recorded {recorded} here but the code {called.verb} {what}".rstrip(),
-        f"  run {run}, position {position}{where}",
+        f"  run {facts.label}, position {position}{where}",
         f"  recorded: {recorded}   (python {facts.python}, fusee {facts.fusee}, {at})",
         f"  called:   {called.what or called.verb}",
         "  held: the run waits for code that matches; nothing was run",
