@@ -123,6 +123,10 @@ class FormatLevel(IntEnum):
     """A run is held when its replay shows that calls of one name have changed places."""
     SKIPPED_INPUTS = 6
     """A step's record says whether a replay may skip its large input."""
+    RENAMED_PARAMETERS = 6
+    """A run is held if a parameter's default would replace a recorded argument of another name."""
+    AGENT_PATCHES = 6
+    """The agent integrations record patches of their own, which earlier releases would ignore."""
     DELETED_SUCCESSORS = 6
     """The deletion of a run that a reset or a retry has started marks its source as superseded."""
     VOID_ITEMS = 6

@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 
     from fusee.sdk.activation import Activation
 
+_OWN_PREFIX = "fusee."
+"""Begins the IDs of the agent integrations' patches (PA-3)."""
+
 
 def is_past_journal(activation: Activation) -> bool:
     """Return whether nothing that the journal holds can have followed from the code's next choice.
@@ -74,6 +77,8 @@ class Patches:
         if history is None or not history.has_patch(position, patch_id):
             if not is_past_journal(activation):
                 return self._take_old_branch(patch_id)
+            if patch_id.startswith(_OWN_PREFIX) and self._group_level() < FormatLevel.AGENT_PATCHES:
+                return False
             # The group's level counts, not the run's, so a run of an earlier release is patched.
             if self._group_level() < FormatLevel.RESETS:
                 if is_first_call:
@@ -89,7 +94,7 @@ class Patches:
         return True
 
     def _take_old_branch(self, patch_id: str) -> bool:
-        if patch_id not in self._old_places:
+        if patch_id not in self._old_places and not patch_id.startswith(_OWN_PREFIX):
             self._old_places[patch_id] = call_places()
         return False
 

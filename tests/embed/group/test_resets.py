@@ -65,6 +65,29 @@ async def test_a_failover_in_the_middle_of_a_copy_loses_nothing(surviving):
 
 
 @in_loop
+async def test_an_integration_takes_its_new_branch_only_when_every_replica_has_it(caplog):
+    @workflow
+    async def ask(ctx: Context) -> list[bool]:
+        before = [ctx.patched("fee"), ctx.patched("fusee.order")]
+        await ctx.wait_for(review)
+        return [*before, ctx.patched("fusee.order")]
+
+    async with three(ask) as (group, replicas):
+        for replica in replicas:
+            replica.format_level = 5
+        run = await replicas[2].engine.start(ask, "o")
+        await group.settle()
+
+        for replica in replicas:
+            replica.format_level = NEWEST_LEVEL
+        group.elect(replicas[1])
+        await run.signal(review, True)
+
+        assert await run.result() == [True, False, True]
+        assert "old branch" not in caplog.text
+
+
+@in_loop
 async def test_a_run_of_an_earlier_level_is_patched_and_reset_once_the_group_is_upgraded(caplog):
     @workflow
     async def bill(ctx: Context) -> list[bool]:
