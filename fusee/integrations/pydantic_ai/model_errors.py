@@ -27,8 +27,17 @@ _TRANSIENT = (
 )
 
 
-class ModelStepTimeout(ModelAPIError, fusee.StepTimeout):
-    """The `timeout` of a request's last attempt, as an error for which a fallback applies."""
+class ModelStepTimeout(fusee.StepTimeout, ModelAPIError):
+    """The `timeout` of a request's last attempt, as an error for which a fallback applies.
+
+    The base that is an `OSError` comes first, because only its `__new__` can allocate the class.
+    """
+
+    def __init__(self, model_name: str, message: str) -> None:
+        ModelAPIError.__init__(self, model_name, message)
+
+    def __reduce__(self) -> tuple[type, tuple[str, str]]:
+        return type(self), (self.model_name, self.message)
 
 
 def has_own_retries(model: Any) -> bool:
