@@ -11,6 +11,7 @@ import pytest
 from fusee import Context, Engine, RunNotFound, workflow
 from fusee.offline.directory import NoFuseeDirectory
 from fusee.testing import Replayer
+from fusee.testing.replay.worker import replay_directory
 from tests.support.waiting import until
 from tests.testing import journal_flows
 from tests.testing.journal_flows import chain, leaves_a_generator, unordered, waits
@@ -141,3 +142,43 @@ def test_one_id_replays_in_this_process_where_a_debugger_sees_it(journals: Path)
     assert (replays.same, replays.different, inputs) == (1, {}, {2})
     with pytest.raises(RunNotFound, match="has no run with the ID 'c-9'"):
         Replayer([chain]).replay_id(journals, "c-9")
+
+
+def test_code_that_raises_after_the_last_operation_differs_unless_the_run_had_failed(tmp_path):
+    prices = {"completed": 1, "waiting": 1}
+
+    async def slow() -> None:
+        await asyncio.Event().wait()
+
+    @workflow
+    async def buy(ctx: Context) -> int:
+        await ctx.step(abs, 1)
+        approval = ctx.wait_for("go") if ctx.info.id == "waiting" else None
+        if ctx.info.id == "failing":
+            ctx.step(slow)
+        price = prices[ctx.info.id]
+        return price if approval is None else await approval
+
+    names = ("completed", "waiting", "failed", "failing")
+
+    async def write():
+        async with Engine.open(tmp_path, workflows=[buy], drain=0) as engine:
+            for name in names:
+                run = await engine.start(buy, name)
+                await until(
+                    run.describe,
+                    lambda info: info.closed_at or [op.position for op in info.pending] == [2],
+                )
+
+    def differences():
+        return [replay_directory(tmp_path, [buy], [], name).different for name in names]
+
+    asyncio.run(write())
+    assert not any(differences())
+    prices.clear()
+
+    completed, waiting, *failed = differences()
+
+    assert "but the code raised KeyError('completed') at" in completed["completed/1"]
+    assert "did not fail after operation 2" in waiting["waiting/1"]
+    assert not any(failed)

@@ -21,6 +21,7 @@ from fusee.engine.commands.query import view_of
 from fusee.engine.core import Core
 from fusee.engine.encryption import KEY_MISSING
 from fusee.engine.lifecycle import unload
+from fusee.engine.ops.continue_as_new import read_signals
 from fusee.engine.reports.list_types import NO_CODE
 from fusee.engine.run_state import FinishedRun, Hold, RunState
 from fusee.engine.scheduler import RunScheduler
@@ -31,7 +32,7 @@ from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.install import install_run_semantics
 from fusee.offline.runs import OfflineDirectory
-from fusee.record.kinds import Status
+from fusee.record.kinds import Stage, Status
 from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.loader import Loader
 from fusee.sdk.registry import Registry
@@ -162,6 +163,9 @@ class Replay:
         run = found if isinstance(found, RunState) and found.is_open else view_of(core, found)
         run.viewing = True  # Replay it even if it is paused, and ignore its deadline.
         run.skips_inputs = False
+        # The code of an open run may have failed already, while its last steps are running.
+        is_running = run is found and read_signals(run)[2] == Stage.RUNNING
+        must_not_fail = is_running or run.closed_status in (Status.COMPLETED, Status.CONTINUED)
         core.queue(run)
         while core.ready:
             self._scheduler.run_turns(1)
@@ -169,11 +173,23 @@ class Replay:
                 break  # The journal is exhausted; further turns would be new work.
         if run.held is not None:
             return run.held.reason, run.held.text
-        text = self._goes_on(run)
+        text = self._goes_on(run) or (self._failure(run) if must_not_fail else "")
         unload(core, run)
         core.ready.clear()
         run.queued = False
         return "", text
+
+    def _failure(self, run: RunState) -> str:
+        """Return a message if this code has failed after the run's last recorded operation."""
+        program = self._program
+        if program is None or program.ending is None or program.ending.status != Status.FAILED:
+            return ""
+        if not program.machine.position:
+            return ""  # The run may never have begun, so the old code might fail too.
+        return (
+            f"run {run.key} did not fail after operation {program.machine.position} of its journal,"
+            f" but the code {program.ending.text}"
+        )
 
     def _goes_on(self, run: RunState) -> str:
         """Return a message if the recorded run had ended where this code continues."""
