@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from fusee.base.checksum import hash128
 from fusee.base.limits import DELTA_BASE_BYTES_MAX, DELTA_BASES_MAX, DELTA_INPUT_BYTES_MIN, KIB, MIB
 from fusee.journal.history import DamagedJournal
 from fusee.record.delta import (
@@ -67,7 +66,13 @@ class InputCache:
         self._add(position, data, None)
         return None
 
-    def read(self, record: Scheduled, records: Mapping[int, Scheduled | Immediate]) -> bytes:
+    def read(
+        self,
+        record: Scheduled,
+        records: Mapping[int, Scheduled | Immediate],
+        *,
+        verifies: bool = True,
+    ) -> bytes:
         """Return the whole input of a record, and remember it. Raises `DamagedJournal`.
 
         `records` has the run's earlier operations by position. Reading them in order is fastest.
@@ -91,17 +96,11 @@ class InputCache:
             record = base
         for position, delta in reversed(chain):
             try:
-                data = apply_delta(delta, data)
+                data = apply_delta(delta, data, verifies=verifies)
             except BadDelta as error:
                 raise _damaged(position, str(error)) from None
             self._add(position, data, delta)
         return data
-
-    def offer(self, record: Scheduled, data: bytes) -> None:
-        """Remember `data` if it is the input of a delta, so that `read` needs no skipped base."""
-        delta = delta_of(record)
-        if delta.base not in self._inputs and hash128(data) == delta.checksum:
-            self._add(record.position, data, None)
 
     def _add(self, position: int, data: bytes, delta: Delta | None) -> None:
         inputs = self._inputs

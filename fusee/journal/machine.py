@@ -190,7 +190,7 @@ class Machine:
             recorded = history.scheduled[position]
             assert isinstance(recorded, Scheduled), "the kinds have matched"
             self.size_bytes += len(recorded.input)  # The code of today may give another one (J-2).
-            whole = self._replay_input(recorded, data)
+            whole = self._replay_input(recorded)
             if whole is None or (whole != data and self._has_moved(op, name, target, whole, data)):
                 return None
             self._pass_thresholds(position, self.size_bytes)
@@ -244,11 +244,14 @@ class Machine:
             self.inputs = InputCache()
         return self.inputs.compress(position, name, data)
 
-    def _replay_input(self, recorded: Scheduled, passed: bytes) -> bytes | None:
-        """Return a whole recorded input, and cache it if it is large; None if it is damaged.
+    def skipped_input(self, name: str) -> bytes | None:
+        """Return the recorded input of the next step, if the replay skips its large arguments."""
+        assert self.skipped is not None
+        record = self.skipped.records.get(self.next_position)
+        return self._replay_input(record) if record is not None and record.name == name else None
 
-        A skipped input counts as the one that was passed.
-        """
+    def _replay_input(self, recorded: Scheduled) -> bytes | None:
+        """Return a whole recorded input, and cache it if it is large; None if it is damaged."""
         data = recorded.input
         if recorded.op != _STEP:
             return data
@@ -257,12 +260,9 @@ class Machine:
             assert self.history is not None
             if self.inputs is None:
                 self.inputs = InputCache()
-            if self.skipped is not None and recorded.flags & SCHEDULED_INPUT_DELTA:
-                if recorded.position in self.skipped.names:
-                    return passed
-                self.inputs.offer(recorded, passed)
+            verifies = self.skipped is None or recorded.position not in self.skipped.records
             try:
-                data = self.inputs.read(recorded, self.history.scheduled)
+                data = self.inputs.read(recorded, self.history.scheduled, verifies=verifies)
             except DamagedJournal as error:
                 self.mismatch = error.with_traceback(None)
                 return None

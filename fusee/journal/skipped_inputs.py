@@ -1,4 +1,4 @@
-"""Choose the large inputs that a replay neither encodes nor rebuilds (J-16).
+"""Choose the steps whose large arguments a replay does not encode (J-16).
 
 A loop that passes a growing history to its steps would need quadratic time to compare them all.
 So a replay skips the middle of such a chain of deltas. It compares the last input, which contains
@@ -29,16 +29,16 @@ class FullReplayNeeded(Exception):
 class SkippedInputs:
     """The finished steps whose inputs one replay skips."""
 
-    __slots__ = ("_digests", "names")
+    __slots__ = ("_digests", "records")
 
     def __init__(self) -> None:
-        self.names: dict[int, str] = {}
-        """The name of each such step, by position."""
+        self.records: dict[int, Scheduled] = {}
+        """The record of each such step, by position."""
         self._digests: dict[tuple[str, int], set[bytes]] = {}
 
     def add(self, record: Scheduled, size_bytes: int, digest: bytes) -> None:
         """Skip the input of a step."""
-        self.names[record.position] = record.name
+        self.records[record.position] = record
         self._digests.setdefault((record.name, size_bytes), set()).add(digest)
 
     def has(self, name: str, data: bytes) -> bool:
@@ -50,6 +50,7 @@ class SkippedInputs:
 def choose_skipped(history: History) -> SkippedInputs | None:
     """Return the inputs to skip, or None if there are none. Call it before the replay."""
     first_bytes: dict[int, int] = {}
+    whole_bytes: dict[int, int] = {}
     grown: list[tuple[Scheduled, int, bytes]] = []
     bases: set[int] = set()
     for position, record in history.scheduled.items():
@@ -62,7 +63,12 @@ def choose_skipped(history: History) -> SkippedInputs | None:
             return None  # The replay reports the damage at its position.
         bases.add(delta.base)
         first = first_bytes[position] = first_bytes.get(delta.base, base.size_bytes)
-        if record.flags & SCHEDULED_SKIPPABLE and delta.size_bytes >= first + GROWTH_BYTES_MIN:
+        whole_bytes[position] = delta.size_bytes
+        base_bytes = whole_bytes.get(delta.base, base.size_bytes)
+        # An input that mostly replaces a part of its base could change places with it.
+        grows = delta.size_bytes - base_bytes > max(0, base_bytes - delta.copied_bytes)
+        is_long = delta.size_bytes >= first + GROWTH_BYTES_MIN
+        if record.flags & SCHEDULED_SKIPPABLE and grows and is_long:
             grown.append((record, delta.size_bytes, delta.checksum))
     if not grown:
         return None

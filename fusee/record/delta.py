@@ -74,8 +74,11 @@ def decode_delta(stored: bytes) -> Delta:
         raise BadDelta(f"it is not a delta: {error}") from None
 
 
-def apply_delta(delta: Delta, base: bytes) -> bytes:
-    """Return exactly the input that the delta was made from, or raise `BadDelta`."""
+def apply_delta(delta: Delta, base: bytes, *, verifies: bool = True) -> bytes:
+    """Return exactly the input that the delta was made from, or raise `BadDelta`.
+
+    The checksum takes most of the time. Without `verifies`, only the size is checked.
+    """
     view = memoryview(base)
     parts = [
         piece if isinstance(piece, bytes) else view[piece[0] : piece[0] + piece[1]]
@@ -83,7 +86,7 @@ def apply_delta(delta: Delta, base: bytes) -> bytes:
     ]
     if sum(map(len, parts)) == delta.size_bytes:
         data = b"".join(parts)
-        if hash128(data) == delta.checksum:
+        if not verifies or hash128(data) == delta.checksum:
             return data
     raise BadDelta(f"it does not fit its base, the input at position {delta.base}")
 

@@ -27,6 +27,7 @@ from fusee.base.errors import (
 )
 from fusee.base.format_levels import FormatLevel, call_at_level
 from fusee.engine.commands.complete import CHECK_QUERY
+from fusee.engine.core import WARNING
 from fusee.engine.program import UNDECODED, OpResult, PendingOp, RunOutcome
 from fusee.journal.texts import CodeAction, operation_text
 from fusee.loop.evict import Evicted
@@ -295,7 +296,9 @@ class Activation:
         facts = self.machine.facts
         identity = RunIdentity(facts.workflow_id, facts.ordinal, facts.workflow, facts.version)
         try:
-            args, kwargs = self._workflow.signature.decode_call(input_payload, facts.fusee)
+            args, kwargs = self._workflow.signature.decode_call(
+                input_payload, facts.fusee, self._note_rename
+            )
         except DecodeError as error:
             self.machine.mismatch = error
             return
@@ -331,6 +334,12 @@ class Activation:
         loop.turn()
         if self._main.done() or loop.errors or self.continued_at is not None:
             self._after_turn()
+
+    def _note_rename(self, text: str) -> None:
+        """Hold a run whose argument would be lost. An older run may have used the default since."""
+        if self.format_level >= FormatLevel.RENAMED_PARAMETERS and self.machine.checks_inputs:
+            raise DecodeError(text)
+        self.say(WARNING, f"run {self.run_state.key}: {text}")
 
     def run_turn(self) -> None:
         """Run the code until it waits again, after something other than an outcome has woken it."""
@@ -569,9 +578,9 @@ class Activation:
         if name is None:
             name = options.name or spec.name
         machine = self.machine
-        skipped = machine.skipped
-        if skips := skipped is not None and skipped.names.get(machine.next_position) == name:
-            data, args, kwargs = b"", (), {}  # The step has finished, and never runs again (J-16).
+        data = None if machine.skipped is None else machine.skipped_input(name)
+        if data is not None and spec.signature.has_small_arguments(data, args, kwargs):
+            args, kwargs = (), {}  # The step has finished, and never runs again (J-16).
         else:
             try:
                 data, args, kwargs = spec.signature.snapshot_call(args, kwargs)
@@ -584,7 +593,7 @@ class Activation:
             read_only = spec.read_only if options.read_only is None else options.read_only
         position = self.schedule_call(STEP, name, data, 0, SCHEDULED_READ_ONLY if read_only else 0)
         op: StepOp[Any] = StepOp(self, position, name, spec, args, kwargs)
-        if machine.history is not None and not skips:
+        if machine.history is not None:
             recorded = machine.recorded_input(position)
             op.take_recorded(recorded, data)
             data = data if recorded is None else recorded

@@ -320,6 +320,7 @@ class StepOp(Op[T]):
         with suppress(DecodeError):  # The function's parameters may have changed.
             signature = self.spec.signature
             layout = signature.layout(self.args, self.kwargs)
+            recorded = signature.with_renamed(recorded, given)
             self.args, self.kwargs = signature.decode_step_call(recorded, layout)
             self.given = given
 

@@ -33,6 +33,7 @@ from fusee.base.errors import DecodeError, EncodeError, PayloadMismatch
 from fusee.base.exits import pass_on_exit
 from fusee.base.format_levels import INITIAL_LEVEL, call_at_level
 from fusee.base.limits import PAYLOAD_BYTES_MAX
+from fusee.record.codec.members import edge_members, read_members
 from fusee.record.codec.payload import Codec, codec_for, encode_error, register_classes, too_large
 from fusee.record.codec.plan import NOTHING, JsonSource, PlanError, TypeMismatch, class_of
 from fusee.record.codec.scalars import write
@@ -51,7 +52,6 @@ _NAMED = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
 _LAYERS_MAX = 100
 """Ends the search through a proxy object that has every attribute, `__wrapped__` too."""
 _AWAITABLE_NAMES = ("Future", "Task")
-_read_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _value_of = itemgetter(1)
 _Placed = list[tuple["_Param", Any]]
 Layout = dict[str, bool]
@@ -228,7 +228,7 @@ class CallSignature:
         """Return the payload of a call whose arguments an operator has typed as a JSON object."""
         names = [param.key for param in self._params]
         try:
-            given = _read_members(data) if data else {}
+            given = read_members(data) if data else {}
         except msgspec.MsgspecError:
             example = ", ".join(f'"{name}": ...' for name in names)
             raise self._mismatch(f"give the arguments by name, as {{{example}}}") from None
@@ -275,6 +275,26 @@ class CallSignature:
     def layout(self, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Layout:
         """Return how a call of a step passes its arguments."""
         return {p.key: _is_by_position(p, kwargs) for p, _ in self._place(args, kwargs)}
+
+    def has_small_arguments(
+        self, recorded: bytes, args: Sequence[Any], kwargs: Mapping[str, Any]
+    ) -> bool:
+        """Return whether a call passes the arguments that a record has around its large ones."""
+        small = edge_members(recorded, [param.key for param in self._recordable()])
+        if not small:
+            return True
+        try:
+            lowered = self._lower([one for one in self._place(args, kwargs) if one[0].key in small])
+            return self._members(self._write(lowered)) == small
+        except Exception:  # `snapshot_call` names the fault.
+            return False
+
+    def with_renamed(self, recorded: bytes, passed: bytes) -> bytes:
+        """Return a step's recorded call, and add the passed arguments that may have a new name."""
+        members = self._members(recorded)
+        if members.keys() <= {param.key for param in self._recordable()}:
+            return recorded
+        return write(self._members(passed) | members)
 
     def check_names(self, data: bytes) -> None:
         """Raise `TypeError` if a step's call has an argument that `decode_step_call` would drop."""
@@ -325,9 +345,15 @@ class CallSignature:
         return tuple(args), kwargs
 
     def decode_call(
-        self, data: bytes | memoryview, release: str = ""
+        self,
+        data: bytes | memoryview,
+        release: str = "",
+        on_rename: Callable[[str], None] | None = None,
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:
-        """Return the arguments of a call that a release has recorded. Raises `DecodeError`."""
+        """Return the arguments of a call that a release has recorded. Raises `DecodeError`.
+
+        `on_rename` gets a message if a parameter takes its default, but seems to have been renamed.
+        """
         members = self._members(data)
         placed: _Placed = []
         for param in self._params:
@@ -341,6 +367,8 @@ class CallSignature:
             elif param.default is Parameter.empty:
                 raise self._missing(param)
             else:
+                if on_rename is not None and (text := self._rename_text(param, members)):
+                    on_rename(text)
                 # Copy the default, because all runs and replays share it.
                 placed.append((param, self._copy(param, param.default)))
         if len(self._positional) == len(self._params):
@@ -351,7 +379,7 @@ class CallSignature:
 
     def _members(self, data: bytes | memoryview) -> dict[str, msgspec.Raw]:
         try:
-            return _read_members(data) if data else {}
+            return read_members(data) if data else {}
         except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as exc:
             raise DecodeError(f"arguments of {self.where}: {exc}") from exc
 
@@ -360,6 +388,18 @@ class CallSignature:
             f"the recorded call of {self.where} has no {param.name!r}, which "
             f"{self.text} requires; give the parameter a default"
         )
+
+    def _rename_text(self, param: _Param, members: Mapping[str, msgspec.Raw]) -> str:
+        """Describe a recorded argument that has lost its parameter and fits this one, if any."""
+        for key in sorted(members.keys() - {known.key for known in self._params}):
+            with contextlib.suppress(DecodeError):
+                if param.codec.decode(bytes(members[key])) != param.default:
+                    return (
+                        f"the recorded call of {self.where} has {key!r}, which {self.text} lacks,"
+                        f" and {param.name!r} gets its default in place of that value; keep the"
+                        f" parameter {key!r} until such runs have ended, or add a new version"
+                    )
+        return ""
 
     def _recordable(self) -> tuple[_Param, ...]:
         """Return the parameters that a record may name, in the order of a call."""

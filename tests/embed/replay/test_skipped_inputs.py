@@ -4,10 +4,12 @@ from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass
 from hashlib import shake_128
 
+import msgspec
 import pytest
 
 from fusee import Context, EncodeError, Engine, Interceptor, workflow
 from fusee.engine.lifecycle import reload
+from fusee.record.codec.members import edge_members
 from fusee.record.codec.signature import CallSignature
 from fusee.testing import Replayer
 from tests.support.aio import in_loop, until
@@ -150,3 +152,61 @@ async def test_the_replayer_compares_every_input(tmp_path):
         pass
 
     assert "at position 21" in Replayer([chat]).replay_id(tmp_path, "w").changed_inputs["w/1"]
+
+
+async def research(topic: str, history: list[Message], text: str) -> None:
+    pass
+
+
+@asynccontextmanager
+async def with_swapped_topics(arguments):
+    topics = [f"topic {number}" for number in range(TURNS)]
+
+    @workflow
+    async def report(ctx: Context) -> None:
+        for turn, topic in enumerate(topics):
+            await ctx.step(research, *arguments(turn, topic))
+        await ctx.wait_for("go")
+
+    async with Engine.open(":memory:", workflows=[report]) as engine:
+        run = await engine.start(report, "w")
+        await until(run.describe, lambda info: [op.kind for op in info.pending] == ["wait"])
+        topics[20], topics[21] = topics[21], topics[20]
+        reload(engine.runtime.core, engine.runtime.core.table.remembered("w"))
+        await run.signal("go")
+        yield run
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        lambda turn, topic: (topic, MESSAGES[:turn], ""),
+        lambda turn, topic: ("", MESSAGES[:turn], topic),
+    ],
+    ids=["before", "after"],
+)
+@in_loop
+async def test_a_small_argument_beside_a_skipped_one_is_compared(arguments, caplog):
+    async with with_swapped_topics(arguments) as run:
+        await run.result()
+
+    assert "at position 21 another input than the recorded one (the first of 2 " in caplog.text
+
+
+@pytest.mark.since_level(6, "an older run is held only before a repeated call")
+@in_loop
+async def test_inputs_that_no_longer_grow_are_compared():
+    def arguments(turn, topic):
+        return "", [*MESSAGES[: min(turn, 15)], Message(topic)], ""
+
+    async with with_swapped_topics(arguments) as run:
+        assert (await until(run.describe, lambda info: info.held)).held == "moved-input"
+
+
+def test_the_members_at_the_edges_exclude_nested_ones_of_the_same_names():
+    nested = {"z": 0, "a": 1, "b": ',"c":2}', "c": 3}
+    data = msgspec.json.encode({"a": nested, "b": [nested] * 1000, "c": nested})
+
+    members = edge_members(data, "abc")
+
+    assert msgspec.json.decode(msgspec.json.encode(members)) == {"a": nested, "c": nested}

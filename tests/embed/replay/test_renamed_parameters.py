@@ -1,0 +1,87 @@
+"""A default never silently replaces an argument whose parameter a deploy has renamed."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+
+from fusee import Context, Engine, workflow
+from tests.support.aio import in_loop, until
+
+
+@workflow(name="refund")
+async def original(ctx: Context, cents: int = 0) -> object:
+    await ctx.wait_for("go")
+    return cents
+
+
+@workflow(name="refund")
+async def renamed(ctx: Context, amount: int = 0) -> object:
+    await ctx.wait_for("go")
+    return amount
+
+
+@workflow(name="refund")
+async def replaced(ctx: Context, note: str = "none") -> object:
+    await ctx.wait_for("go")
+    return note
+
+
+@asynccontextmanager
+async def deployed(path, old, new, *args, **settings):
+    async with Engine.open(path, workflows=[old], drain=0) as engine:
+        run = await engine.start(old, "r", *args)
+        await until(run.describe, lambda info: info.pending)
+    async with Engine.open(path, workflows=[new], **settings) as engine:
+        yield engine.get(new, "r")
+
+
+@pytest.mark.since_level(6, "an older run gets a warning")
+@in_loop
+async def test_a_run_is_held_until_its_argument_has_a_parameter_again(tmp_path):
+    async with deployed(tmp_path, original, renamed, 500) as run:
+        await run.signal("go")
+        info = await until(run.describe, lambda info: info.held)
+
+    assert info.held == "decode"
+    assert "keep the parameter 'cents'" in info.held_text
+    async with Engine.open(tmp_path, workflows=[original]) as engine:
+        assert await engine.get(original, "r").result() == 500
+
+
+@in_loop
+async def test_without_the_check_the_run_gets_a_warning(tmp_path, caplog):
+    async with deployed(tmp_path, original, renamed, 500, check_inputs=False) as run:
+        await run.signal("go")
+        assert await run.result() == 0
+
+    assert "'amount' gets its default" in caplog.text
+
+
+@pytest.mark.parametrize(("new", "cents", "result"), [(renamed, 0, 0), (replaced, 500, "none")])
+@in_loop
+async def test_an_argument_that_is_the_default_or_has_another_type_holds_no_run(
+    tmp_path, new, cents, result
+):
+    async with deployed(tmp_path, original, new, cents) as run:
+        await run.signal("go")
+        assert await run.result() == result
+
+
+@in_loop
+async def test_a_pending_step_gets_the_renamed_argument_and_the_other_recorded_ones(tmp_path):
+    async def before(order: str, cents: int | None = None) -> None:
+        await asyncio.Event().wait()
+
+    async def after(order: str, amount: int | None = None) -> str:
+        return f"{order}: {amount}"
+
+    def calling(step, order):
+        @workflow(name="refund")
+        async def refund(ctx: Context) -> str:
+            return await ctx.step("pay", step, order, 500)
+
+        return refund
+
+    async with deployed(tmp_path, calling(before, "old"), calling(after, "new")) as run:
+        assert await run.result() == "old: 500"
