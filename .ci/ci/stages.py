@@ -30,10 +30,10 @@ SHARE_MINUTES = 7.0
 SETUP = Stage("setup", 1.5, ".ci/setup")
 
 ALWAYS = (
-    Stage("test", 6.0, "make test"),
-    Stage("compat", 2.5, "make test-compat"),
-    Stage("fixed-seeds", 3.0, "make sim-quick"),
-    Stage("typescript", 1.8, "make test-typescript"),
+    Stage("test", 10.3, "make test"),
+    Stage("compat", 3.0, "make test-compat"),
+    Stage("fixed-seeds", 2.2, "make sim-quick"),
+    Stage("typescript", 2.2, "make test-typescript"),
     Stage("demo", 0.3, "make demo"),
 )
 
@@ -66,7 +66,7 @@ ROTATING = (
     Stage("s3", 0.6, "make test-s3", "fusee/archive tests/archive .ci/s3"),
     Stage(
         "alerts",
-        1.0,
+        1.2,
         ".ci/alerts",
         "fusee/admin cluster/grafana cluster/prometheus tests/metrics .ci/alerts",
     ),
@@ -76,7 +76,7 @@ ROTATING = (
         "make demo-cluster demo-server demo-agent demo-typescript",
         "cluster/local examples typescript fusee/host fusee/node fusee/server fusee/worker",
     ),
-    Stage("simulator", 3.0, "make test-sim-slow", _SIMULATED),
+    Stage("simulator", 4.2, "make test-sim-slow", _SIMULATED),
     Stage(
         "slow-system",
         6.5,
@@ -84,23 +84,24 @@ ROTATING = (
         f"{_DURABILITY} fusee/host fusee/web bench examples tests/cluster tests/real tests/support",
     ),
     Stage("python-3.11", 0.5, "make test-pythons test-traced VERSIONS=3.11", _INTERPRETER),
-    Stage("python-3.12", 3.0, "make test-pythons VERSIONS=3.12", _INTERPRETER),
+    Stage("python-3.12", 4.0, "make test-pythons VERSIONS=3.12", _INTERPRETER),
     Stage("fresh-seeds", 2.6, "make sim-fresh", _SIMULATED),
-    Stage("python-3.13", 3.0, "make test-pythons VERSIONS=3.13", _INTERPRETER),
+    Stage("python-3.13", 4.0, "make test-pythons VERSIONS=3.13", _INTERPRETER),
     Stage("group-seeds", 5.0, "make sim-fixed-groups", _SIMULATED),
-    Stage("ansible", 3.0, "make test-ansible", "ansible"),
+    Stage("ansible", 3.7, "make test-ansible", "ansible"),
+    Stage("python-3.14", 2.5, "make test-pythons VERSIONS=3.14", _INTERPRETER),
     Stage(
-        "python-3.14",
+        "loops",
         6.0,
-        "make test-pythons test-loops VERSIONS=3.14",
+        "make test-pythons VERSIONS=3.14 SET_UP_ONLY=1 && make test-loops",
         f"{_INTERPRETER} fusee/io fusee/runtime",
     ),
-    Stage("floors", 3.0, "make test-floors", "pyproject.toml .ci/floors .ci/agent-floors"),
+    Stage("floors", 3.6, "make test-floors", "pyproject.toml .ci/floors .ci/agent-floors"),
     Stage("feature-seeds", 4.7, "make sim-fixed-features", f"{_REPLAY} fusee/integrations sim"),
-    Stage("python-3.15", 4.0, "make test-pythons VERSIONS=3.15", _INTERPRETER),
+    Stage("python-3.15", 4.2, "make test-pythons VERSIONS=3.15", _INTERPRETER),
     Stage(
         "tla",
-        3.0,
+        4.0,
         "if command -v java; then make tla; else echo 'not checked: there is no Java'; fi",
         "tla fusee/log fusee/vr",
     ),
