@@ -207,12 +207,16 @@ class Project:
         found = self.definitions(module, node)
         if not found and isinstance(node, ast.Attribute):
             found = self.members(module, node)
+        return self.declarations(found)
+
+    def declarations(self, found: list[Definition]) -> Iterator[tuple[Module, ast.expr]]:
+        """Yield the annotation or the assigned value of each binding."""
         for home, binding in found:
             if isinstance(binding, ast.arg) and binding.annotation:
-                yield home, _unquoted(binding.annotation)
+                yield home, unquoted(binding.annotation)
             match home.parents[binding]:
                 case ast.AnnAssign(annotation=annotation):
-                    yield home, _unquoted(annotation)
+                    yield home, unquoted(annotation)
                 case (
                     ast.Assign(value=value)
                     | ast.NamedExpr(value=value)
@@ -233,15 +237,46 @@ class Project:
             for home, declared in self.declared(module, node.value):
                 named = declared.func if isinstance(declared, ast.Call) else declared
                 classes += self.definitions(home, named)
+        return self._members(classes, node.attr)
+
+    def members_of(self, module: Module, owner: ast.expr, name: str) -> list[Definition]:
+        """Return a field or method of the class that an expression names or calls."""
+        named = owner.func if isinstance(owner, ast.Call) else owner
+        return self._members(self.definitions(module, named), name)
+
+    def lineage(self, found: list[Definition]) -> list[tuple[Module, ast.ClassDef]]:
+        """Return the classes among some definitions, and then their bases in the checked files."""
+        classes: list[tuple[Module, ast.ClassDef]] = []
+        left = list(found)
+        while left:
+            home, node = left.pop(0)
+            if isinstance(node, ast.ClassDef) and (home, node) not in classes:
+                classes.append((home, node))
+                left += [one for base in node.bases for one in self.definitions(home, base)]
+        return classes
+
+    def _members(self, classes: list[Definition], name: str) -> list[Definition]:
+        found: list[Definition] = []
+        for one in classes:
+            for home, owner in self.lineage([one]):
+                if members := self.bindings(owner).get(name) or self._initialized(owner, name):
+                    found += [Definition(home, member) for member in members]
+                    break
+        return found
+
+    def _initialized(self, owner: ast.ClassDef, name: str) -> list[ast.AST]:
+        """Return the targets with which `__init__` assigns an attribute."""
         return [
-            Definition(home, member)
-            for home, owner in classes
-            if isinstance(owner, ast.ClassDef)
-            for member in self.bindings(owner).get(node.attr, ())
+            node
+            for constructor in self.bindings(owner).get("__init__", ())
+            for node in own_nodes(constructor)
+            if isinstance(node, ast.Attribute)
+            and isinstance(node.ctx, ast.Store)
+            and ast.unparse(node) == f"self.{name}"
         ]
 
 
-def _unquoted(annotation: ast.expr) -> ast.expr:
+def unquoted(annotation: ast.expr) -> ast.expr:
     """Return the expression inside an annotation that is written as a string."""
     if isinstance(annotation, ast.Constant) and isinstance(annotation.value, str):
         try:

@@ -32,6 +32,14 @@ ready = asyncio.Event()
 jobs: asyncio.Queue[str] = asyncio.Queue()
 locks = collections.defaultdict(asyncio.Lock)
 warm_up: asyncio.Task | None = None
+few_jobs = asyncio.Queue(1)
+events = {}
+
+class Pool:
+    def __init__(self):
+        self.free = asyncio.Semaphore(2)
+
+pool = Pool()
 
 class Account:
     of_all = asyncio.Lock()
@@ -56,6 +64,71 @@ async def pause(ctx):
 async def flow(ctx: Context, order: Order, names: list[str], labels: "frozenset[str]"):
 """
 BODIES = {
+    "sources of sets": """
+        class Batch(Order):
+            orders: list[Order]
+        class Row(TypedDict):
+            tags: set[str]
+        async def due() -> set[str]: ...
+        async def numbers() -> set[int]: ...
+        async def load() -> Batch | None: ...
+        def split() -> tuple[list[str], set[str]]: ...
+        PICKED = fusee.Signal[set[str]]("picked")
+        groups: dict[str, set[str]] = {}
+        maybe: Optional[set[str]] = None
+        row: Row = {}
+        batch = await ctx.step(load)
+        list(await ctx.step(due))  # ! set-order
+        list(await ctx.child(due))  # ! set-order
+        list(await ctx.step(numbers))
+        list(await ctx.wait_for(PICKED))  # ! set-order
+        list(batch.tags)  # ! set-order
+        list(batch.orders[0].tags)  # ! set-order
+        list(row["tags"])  # ! set-order
+        list(groups["a"])  # ! set-order
+        list(groups.get("a", ()))  # ! set-order
+        list(maybe or [])  # ! set-order
+        for one in batch.orders:
+            list(one.tags)  # ! set-order
+            list(one.sizes)
+        for key, members in groups.items():
+            list(key), list(groups), groups.pop(key)
+            list(members)  # ! set-order
+        first, second = split()
+        list(first)
+        list(second)  # ! set-order
+        accounts = await ctx.step(due)
+        accounts = sorted(accounts)
+        list(accounts)
+        cycle = cycle.next or cycle[0] or cycle | cycle
+        list(cycle)
+        sorted(labels, key=len)  # ! set-order
+        max(set(names), key=names.count)  # ! set-order
+        sorted(sorted(labels), key=len), sorted(labels, key=lambda label: (len(label), label))
+        max(labels, COLOURS, key=len)
+    """,
+    "hidden randomness": """
+        class Payment:
+            id: uuid.UUID = field(default_factory=uuid.uuid4)
+            notes: list[str] = field(default_factory=list)
+        class Refund(Payment):
+            at: datetime = Field(default_factory=lambda: datetime.now(dt.UTC), alias="At")
+        Payment()  # ! randomness
+        Refund(ctx.uuid4())  # ! clock
+        Payment(ctx.uuid4()), Refund(id=ctx.uuid4(), At=ctx.now()), Payment(**order)
+        hash(names[0])  # ! randomness
+        hash(len(names))
+    """,
+    "indirectly shared objects": """
+        lock = locks["a"]
+        async with lock: ...  # ! shared-object
+        await events.setdefault("a", asyncio.Event()).wait()  # ! shared-object
+        await few_jobs.put("a")  # ! shared-object
+        await jobs.put("a")
+        async with pool.free: ...  # ! shared-object
+        own = Pool()
+        async with own.free: ...
+    """,
     "patches": """
         FEE = "fee"
         def has_tax():

@@ -7,6 +7,7 @@ import re
 from typing import TYPE_CHECKING, NamedTuple
 
 from fusee.lint.finding import Rule, Violation
+from fusee.lint.origins import last_name, origins
 from fusee.lint.workflow_code import has_decorator
 
 if TYPE_CHECKING:
@@ -92,7 +93,11 @@ _QUERY_METHODS = re.compile(r"a?(get|create|update|delete|count|exists|first|get
 def check(function: WorkflowFunction) -> Iterator[Violation]:
     """Yield the calls that belong in a step or have a counterpart on `ctx`."""
     for call in function.calls:
-        if found := _check_name(function, call) or _check_method(function, call):
+        if (
+            found := _check_name(function, call)
+            or _check_method(function, call)
+            or _check_defaults(function, call)
+        ):
             yield Violation(call, found[0], f"{ast.unparse(call.func)}() {found[1]}")
         elif any(
             has_decorator(function.project, home, callee, "step")
@@ -124,6 +129,44 @@ def _check_name(function: WorkflowFunction, call: ast.Call) -> tuple[Rule, str] 
         return Rule.CLOCK, _CLOCK_ADVICE
     if name in _GENERATORS and not call.args and not call.keywords:
         return Rule.RANDOMNESS, f"without a seed {_RANDOM_ADVICE}"
+    if name == "builtins.hash" and any(_is_text(function, one) for one in call.args):
+        return Rule.RANDOMNESS, "of a string differs between processes; use zlib.crc32 or hashlib"
+    return None
+
+
+def _is_text(function: WorkflowFunction, node: ast.expr) -> bool:
+    return any(
+        isinstance(one, ast.JoinedStr)
+        or (isinstance(one, ast.Constant) and isinstance(one.value, str | bytes))
+        or last_name(one.func if isinstance(one, ast.Call) else one) in ("str", "bytes")
+        for part in (node.elts if isinstance(node, ast.Tuple) else [node])
+        for _, one in origins(function, function.module, part)
+    )
+
+
+def _check_defaults(function: WorkflowFunction, call: ast.Call) -> tuple[Rule, str] | None:
+    """Check the default factories of the fields that the call of a class leaves out."""
+    project, given = function.project, {one.arg for one in call.keywords}
+    if None in given or any(isinstance(one, ast.Starred) for one in call.args):
+        return None
+    fields = {
+        ast.unparse(one.target): (home, one.value)
+        for home, owner in reversed(
+            project.lineage(project.definitions(function.module, call.func))
+        )
+        for one in owner.body
+        if isinstance(one, ast.AnnAssign) and last_name(one.annotation) != "ClassVar"
+    }
+    for name, (home, default) in list(fields.items())[len(call.args) :]:
+        options = (
+            {o.arg: o.value for o in default.keywords} if isinstance(default, ast.Call) else {}
+        )
+        factory = options.get("default_factory") or options.get("factory")
+        if factory is None or given & {name, getattr(options.get("alias"), "value", name)}:
+            continue
+        for called in (factory, *(n.func for n in ast.walk(factory) if isinstance(n, ast.Call))):
+            if found := _forbidden(project.dotted_name(home, called)):
+                return found.rule, f"leaves out {name}, whose default factory {found.advice}"
     return None
 
 

@@ -6,6 +6,7 @@ import ast
 from typing import TYPE_CHECKING
 
 from fusee.lint.finding import Rule, Violation
+from fusee.lint.origins import last_name, origins
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -14,7 +15,15 @@ if TYPE_CHECKING:
     from fusee.lint.workflow_code import WorkflowFunction
 
 _SET_TYPES = frozenset(
-    {"builtins.set", "builtins.frozenset", "typing.Set", "typing.FrozenSet", "collections.abc.Set"}
+    {
+        "builtins.set",
+        "builtins.frozenset",
+        "typing.Set",
+        "typing.FrozenSet",
+        "typing.AbstractSet",
+        "collections.abc.Set",
+        "collections.abc.MutableSet",
+    }
 )
 _SET_METHODS = frozenset({"union", "intersection", "difference", "symmetric_difference", "copy"})
 _SET_OPERATORS = (ast.BitOr, ast.BitAnd, ast.Sub, ast.BitXor)
@@ -27,8 +36,8 @@ _IGNORE_ORDER = frozenset(
     f"builtins.{name}"
     for name in ("sorted", "set", "frozenset", "sum", "min", "max", "any", "all", "len")
 )
-_ASSIGNMENTS_MAX = 4
-"""How many assignments are followed to find a variable's type."""
+_DEPTH_MAX = 6
+"""How many set operations are followed to find the type of their result."""
 
 
 def check(function: WorkflowFunction) -> Iterator[Violation]:
@@ -37,7 +46,7 @@ def check(function: WorkflowFunction) -> Iterator[Violation]:
         if (
             isinstance(node, ast.expr)
             and _exposes_order(function, node)
-            and _is_set(function, function.module, node, _ASSIGNMENTS_MAX)
+            and _is_set(function, function.module, node, _DEPTH_MAX)
             and not _holds_tasks(function, node)
         ):
             text = "this depends on the order of a set, which differs between processes"
@@ -62,7 +71,7 @@ def _exposes_order(function: WorkflowFunction, node: ast.expr) -> bool:
             return True
         case ast.Call(func=callee) as call if callee is not node:
             is_join = isinstance(callee, ast.Attribute) and callee.attr == "join"
-            if is_join or function.context_method(call) == "map":
+            if is_join or function.context_method(call) == "map" or _may_tie(function, call):
                 return True
             return function.dotted_name(callee) in _KEEP_ORDER and not _ignores_order(
                 function, call
@@ -75,11 +84,35 @@ def _ignores_order(function: WorkflowFunction, result: ast.AST) -> bool:
     if isinstance(result, ast.SetComp | ast.Set):
         return True
     parent = function.parent(result)
-    return isinstance(parent, ast.Call) and function.dotted_name(parent.func) in _IGNORE_ORDER
+    return (
+        isinstance(parent, ast.Call)
+        and function.dotted_name(parent.func) in _IGNORE_ORDER
+        and not _may_tie(function, parent)
+    )
+
+
+def _may_tie(function: WorkflowFunction, call: ast.Call) -> bool:
+    """Return whether a call ranks by a length or a count. Ties keep the order of the set.
+
+    Any other key may be unique, such as an ID.
+    """
+    ranks = function.dotted_name(call.func) in ("builtins.sorted", "builtins.min", "builtins.max")
+    for key in (
+        one.value for one in call.keywords if ranks and len(call.args) == 1 and one.arg == "key"
+    ):
+        match key:
+            case ast.Lambda(body=ast.Call(func=measure)) | measure:
+                return last_name(measure) in ("len", "count")
+    return False
 
 
 def _is_set(function: WorkflowFunction, module: Module, node: ast.expr, depth: int) -> bool:
     """Return whether a value or an annotation is a set whose order may vary."""
+    found = origins(function, module, node) if depth else []
+    return bool(found) and all(_makes_set(function, home, one, depth - 1) for home, one in found)
+
+
+def _makes_set(function: WorkflowFunction, module: Module, node: ast.expr, depth: int) -> bool:
     project = function.project
     match node:
         case ast.Set(elts=elements):
@@ -87,9 +120,8 @@ def _is_set(function: WorkflowFunction, module: Module, node: ast.expr, depth: i
         case ast.SetComp(elt=element):
             return not _is_stable(function, element)
         case ast.Subscript(value=generic, slice=element):
-            element_type = ast.unparse(element).partition("[")[0].rpartition(".")[2]
             is_set_type = project.dotted_name(module, generic) in _SET_TYPES
-            return is_set_type and element_type not in _STABLE_ELEMENTS
+            return is_set_type and last_name(element) not in _STABLE_ELEMENTS
         case ast.Call(func=ast.Attribute(value=owner, attr=method)) if method in _SET_METHODS:
             return _is_set(function, module, owner, depth)
         case ast.Call(args=[ast.Call(func=ast.Name(id="range"))]):
@@ -101,15 +133,8 @@ def _is_set(function: WorkflowFunction, module: Module, node: ast.expr, depth: i
                 _is_dict_keys(side) or _is_set(function, module, side, depth)
                 for side in (left, right)
             )
-        case ast.Name() | ast.Attribute() if depth:
-            if project.dotted_name(module, node) in _SET_TYPES:
-                return True
-            declared = list(project.declared(module, node))
-            return bool(declared) and all(
-                _is_set(function, home, value, depth - 1) for home, value in declared
-            )
         case _:
-            return False
+            return project.dotted_name(module, node) in _SET_TYPES
 
 
 def _is_dict_keys(node: ast.expr) -> bool:
