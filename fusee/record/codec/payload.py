@@ -19,7 +19,7 @@ import msgspec
 from fusee.base.errors import DecodeError, EncodeError, PayloadTooLarge
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import PAYLOAD_BYTES_MAX
-from fusee.record.codec import schema
+from fusee.record.codec import schema, varying_defaults
 from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
@@ -76,7 +76,8 @@ class Codec:
         self.snapshot = Snapshotter(plan).take
         self.encode = _encoder(plan, self.snapshot, where, limit)
         read, read_tagged = _readers(annotation, plan)
-        self.decode = _decoder(read, read_tagged, plan, self.label, where)
+        decode = _decoder(read, read_tagged, plan, self.label, where)
+        self.decode = varying_defaults.watching_defaults(decode, plan, where)
         self.decode_stored = self.decode
         if _has_only_validators(plan):
             read, read_tagged = _or_else(read, self._lift), _or_else(read_tagged, self._lift)
@@ -146,6 +147,7 @@ def clear_codec_cache() -> None:
     """
     _cached_codec.cache_clear()
     schema.clear_plan_cache()
+    varying_defaults.fields_of.cache_clear()
 
 
 def register_classes(annotation: Any, *, where: str) -> None:

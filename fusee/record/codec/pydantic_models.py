@@ -33,6 +33,7 @@ from fusee.record.codec.exact import (
     writes_exactly,
 )
 from fusee.record.codec.model_patches import Patch, Patcher, field_value
+from fusee.record.codec.model_sets import with_sorted_sets
 from fusee.record.codec.plan import (
     JsonSource,
     Plan,
@@ -50,6 +51,7 @@ from fusee.record.codec.validators import (
     NO_UNKNOWN_FIELDS,
     NO_VALIDATORS,
     build_variant,
+    nodes_of,
 )
 
 if TYPE_CHECKING:
@@ -110,6 +112,17 @@ class PydanticPlan(Plan):
         from fusee.record.codec.model_snapshots import analyse  # A late import (LI-1).
 
         return analyse(self._core()[2], by_alias=self.by_alias)
+
+    def schema_nodes(self) -> list[dict[str, Any]]:
+        """Return the nodes of the core schema, or none while the class is not complete."""
+        return nodes_of(self._core()[2])
+
+    @cached_property
+    def _may_hide_sets(self) -> bool:
+        """Whether the type has sets that a serializer may write as something else."""
+        return not self.simple and any(
+            node["type"] in ("set", "frozenset") for node in self.schema_nodes()
+        )
 
     def snapshot(self, value: Any) -> tuple[Any, Any]:
         """Return the lowered value and its copy. Raises if the schema or value is not simple."""
@@ -194,6 +207,8 @@ class PydanticPlan(Plan):
 
     def _write(self, value: Any, form: str) -> bytes:
         by_alias = self.by_alias and form == "json"
+        if writes_exactly() and self._may_hide_sets:
+            value = with_sorted_sets(value)
         try:
             python = self._dump(value, "python", by_alias=by_alias)
         except TypeError:  # A set of models has no such dump, because dicts are not hashable.
@@ -202,7 +217,11 @@ class PydanticPlan(Plan):
             python = None
         if form == "python":
             return write(ANY.lower(_simplify(python)))
-        return write(self._ordered(_settle(python, self._dump(value, "json", by_alias=by_alias))))
+        nested: list[Any] = []
+        written = _settle(python, self._dump(value, "json", by_alias=by_alias), nested)
+        if (python is None or nested) and writes_exactly():
+            written = self._dump(with_sorted_sets(value), "json", by_alias=by_alias)
+        return write(self._ordered(written))
 
     def _ordered(self, written: Any) -> Any:
         return written
@@ -416,8 +435,12 @@ def _jsonable(to_json: Any, value: Any) -> Any:
         return value
 
 
-def _settle(value: Any, written: Any) -> Any:
-    """Return `written`, the JSON form of `value`, with sets in the order of their encodings."""
+def _settle(value: Any, written: Any, nested: list[Any]) -> Any:
+    """Return `written`, the JSON form of `value`, with sets in the order of their encodings.
+
+    The two forms of a set may differ in order, so this cannot sort the sets inside its members.
+    Such members are added to `nested`.
+    """
     cls = class_of(value)
     if issubclass(cls, float):
         if not math.isfinite(value) and not isinstance(written, str):
@@ -426,22 +449,30 @@ def _settle(value: Any, written: Any) -> Any:
         if value.utcoffset() is None:
             raise PlanError(NAIVE)
     elif isinstance(written, list) and issubclass(cls, (list, tuple, set, frozenset)):
-        items = _settle_items(range(len(value)), value, cast("list[Any]", written))
+        items = _settle_items(range(len(value)), value, cast("list[Any]", written), nested)
         if issubclass(cls, (set, frozenset)):
             items.sort(key=write)
+            nested += filter(_has_set, value)
         return items
     elif isinstance(written, dict) and issubclass(cls, dict):
         members = cast("dict[str, Any]", written)
-        items = _settle_items(members, value.values(), members.values())
+        items = _settle_items(members, value.values(), members.values(), nested)
         return dict(zip(members, items, strict=False))
     return cast("Any", written)
 
 
-def _settle_items(keys: Iterable[Any], values: Iterable[Any], written: Iterable[Any]) -> list[Any]:
+def _has_set(member: Any) -> bool:
+    cls = class_of(member)
+    return issubclass(cls, frozenset) or (issubclass(cls, tuple) and any(map(_has_set, member)))
+
+
+def _settle_items(
+    keys: Iterable[Any], values: Iterable[Any], written: Iterable[Any], nested: list[Any]
+) -> list[Any]:
     items: list[Any] = []
     for key, value, item in zip(keys, values, written, strict=False):
         try:
-            items.append(_settle(value, item))
+            items.append(_settle(value, item, nested))
         except PlanError as error:
             raise error.at(f"[{key}]" if type(key) is int else f".{key:.80}") from None
     return items

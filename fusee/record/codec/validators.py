@@ -111,6 +111,18 @@ class _Editor:
         return node
 
 
+def nodes_of(part: Any) -> list[dict[str, Any]]:
+    """Return all nodes of a core schema."""
+    if type(part) in (list, tuple):
+        return [node for item in part for node in nodes_of(item)]
+    if type(part) is not dict:
+        return []
+    node = cast("dict[str, Any]", part)
+    if not isinstance(node.get("type"), str):
+        return nodes_of(list(node.values()))
+    return [node, *nodes_of([item for key, item in node.items() if key not in _NOT_SCHEMAS])]
+
+
 def is_validator(node: dict[str, Any]) -> bool:
     """Return whether a function is the application's validator, and not how a type is built."""
     function = node["function"]["function"]
