@@ -129,6 +129,8 @@ class FormatLevel(IntEnum):
     """The agent integrations record patches of their own, which earlier releases would ignore."""
     DELETED_SUCCESSORS = 6
     """The deletion of a run that a reset or a retry has started marks its source as superseded."""
+    REFUSED_WAITS = 6
+    """No recorded turn has a task that asyncio has ended for a wait on another loop's object."""
     VOID_ITEMS = 6
     """The restart markers of a reset or a retry name all the items that it takes back."""
 

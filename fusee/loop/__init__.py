@@ -7,7 +7,7 @@ as the first execution. See docs/internals/loop.md.
     host, handles, tasks                its interface to the engine, and the objects it returns
     current_loop                        makes a run's loop the running one, inside another loop
     illegal                             rejects sockets, threads, processes and signals
-    shared_objects                      finds waits for objects of other runs and loops
+    shared_objects, refusals, escapes   find waits for objects of other runs and loops
     evict                               unwinds a run that leaves memory
     asyncgens, asyncgen_*               close abandoned async generators at repeatable points
     tracers                             finds the references of debuggers, which must not count

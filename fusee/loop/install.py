@@ -9,16 +9,19 @@ import asyncio
 from functools import cache
 from typing import Any
 
+from fusee.base.logging import logger
 from fusee.loop.anyio_support import install_anyio_support
 from fusee.loop.as_completed import AsCompleted
 from fusee.loop.backports import replace_function, replace_method
 from fusee.loop.gather import install_gather
 from fusee.loop.locks import acquire_semaphore, wait_for_condition
 from fusee.loop.ordered import install_ordered_set
+from fusee.loop.refusals import install_refusals
 from fusee.loop.shared_objects import install_ownership
 from fusee.loop.shield import install_shield
 from fusee.loop.task_group import enter_group, exit_group
 from fusee.loop.wait_for import install_wait_for
+from fusee.record.codec import varying_defaults
 
 
 @cache
@@ -34,7 +37,9 @@ def install_run_semantics() -> None:
     replace_method(asyncio.Semaphore, "acquire", acquire_semaphore)
     replace_method(asyncio.Condition, "wait", wait_for_condition)
     install_ownership()
+    install_refusals()
     install_anyio_support()
+    varying_defaults.listeners.append(logger("fusee.workflow").warning)
 
 
 def _as_completed_entry(fs: Any, *, timeout: float | None = None) -> Any:

@@ -14,7 +14,8 @@ from functools import wraps
 from types import AsyncGeneratorType, CoroutineType
 from typing import TYPE_CHECKING, Any, cast
 
-from fusee.loop.tasks import OperationFuture
+from fusee.loop.escapes import has_escaped
+from fusee.loop.tasks import OperationFuture, WorkflowFuture
 from fusee.loop.workflow_loop import WorkflowLoop
 
 if TYPE_CHECKING:
@@ -25,14 +26,10 @@ if TYPE_CHECKING:
 
 _PRIMITIVES = (asyncio.Lock, asyncio.Event, asyncio.Condition, asyncio.Semaphore, asyncio.Queue)
 _ANYIO = "anyio._core._synchronization"
-_WAITING_MODULES = ("asyncio.locks", "asyncio.queues", "asyncio.tasks", "fusee.loop.locks", _ANYIO)
+_PRIMITIVE_MODULES = ("asyncio.locks", "asyncio.queues", "fusee.loop.locks")
+_WAITING_MODULES = (*_PRIMITIVE_MODULES, "asyncio.tasks", _ANYIO)
 _ASYNCGEN_CALLS = ("async_generator_asend", "async_generator_athrow")
-_WRONG_LOOP_TEXTS = (
-    "is bound to a different event loop",
-    "attached to a different loop",
-    "belongs to a different loop than the one specified as the loop argument",
-)
-"""How asyncio's errors end. They have no class of their own."""
+_LIBRARIES = ("asyncio.", "anyio.", "fusee.")
 
 
 def install_ownership() -> None:
@@ -93,6 +90,28 @@ def task_in_shared_wait(loop: WorkflowLoop) -> WorkflowTask[Any] | None:
     return None
 
 
+def may_be_woken_from_outside(loop: WorkflowLoop) -> bool:
+    """Return whether a task waits for an object that is not the run's, or that it has given out."""
+    if task_in_shared_wait(loop) is not None:
+        return True
+    # Whatever reaches a lock, an event or a queue also reaches the futures of its waiters.
+    awaited = {id(_leaf(task)) for task in loop.tasks if _waits_for_object(task)}
+    return bool(awaited) and has_escaped(loop, awaited)
+
+
+def _leaf(task: WorkflowTask[Any]) -> object:
+    return getattr(task, "_fut_waiter", None)
+
+
+def _waits_for_object(task: WorkflowTask[Any]) -> bool:
+    """Return whether a task waits for a lock, an event, a queue or a future of the user's code."""
+    if type(_leaf(task)) is not WorkflowFuture or not (frames := list(awaited_frames(task))):
+        return False
+    _, frame = frames[-1]
+    module, is_wait_for = str(frame.f_globals.get("__name__")), "wait_for" in frame.f_code.co_name
+    return is_wait_for or module in _PRIMITIVE_MODULES or not module.startswith(_LIBRARIES)
+
+
 def _is_shared(loop: WorkflowLoop, value: Any) -> bool:
     kind = cast("type[object]", type(value))  # `isinstance` may run the code of a proxy.
     if issubclass(kind, _PRIMITIVES):
@@ -101,19 +120,3 @@ def _is_shared(loop: WorkflowLoop, value: Any) -> bool:
         return asyncio.Future[Any].get_loop(value) is not loop
     # anyio returns an adapter for an object that is created outside of any loop.
     return kind.__module__ == _ANYIO and kind.__name__.endswith("Adapter")
-
-
-def wrong_loop_error(error: BaseException) -> BaseException | None:
-    """Return the error, or one in its group, with which asyncio has refused a wait of the run."""
-    left = [error]
-    while left:
-        error = left.pop()
-        if isinstance(error, BaseExceptionGroup):
-            left += reversed(cast("Any", error).exceptions)
-        elif (
-            type(error) in (RuntimeError, ValueError)
-            and not hasattr(error, "__notes__")  # The failure of a step has its traceback there.
-            and any(type(text) is str and text.endswith(_WRONG_LOOP_TEXTS) for text in error.args)
-        ):
-            return error
-    return None

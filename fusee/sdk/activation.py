@@ -33,7 +33,7 @@ from fusee.journal.texts import CodeAction, operation_text
 from fusee.loop.evict import Evicted
 from fusee.loop.host import DETACHED_HOST
 from fusee.loop.semantics import semantics_of
-from fusee.loop.shared_objects import task_in_shared_wait
+from fusee.loop.shared_objects import may_be_woken_from_outside
 from fusee.loop.tasks import set_result
 from fusee.loop.workflow_loop import WorkflowLoop
 from fusee.record.failure.encode import encode_failure
@@ -64,7 +64,7 @@ from fusee.sdk.ops.updates import Updates, replay_update
 from fusee.sdk.ops.values import ValueSource
 from fusee.sdk.queries import Queries
 from fusee.sdk.run_log import RunLog
-from fusee.sdk.shared_waits import refused_wait, shared_wait_site
+from fusee.sdk.shared_waits import hold_for_refusals, refused_wait, shared_wait_site
 from fusee.sdk.source import call_site, definition_site, wait_or_raise_site
 from fusee.sdk.step import NO_OPTIONS
 from fusee.sdk.unawaited import track_op
@@ -402,7 +402,8 @@ class Activation:
             self.ending = continue_as_new.hold_if_stuck(self.continued_at, pending, self.machine)
         if self.loop.errors:
             hides_data = self.run_state.codec.cipher is not None
-            self.run_log.log_unawaited(self.loop.take_errors(), hides_data=hides_data)
+            errors = hold_for_refusals(self.loop.take_errors(), self.machine)
+            self.run_log.log_unawaited(errors, hides_data=hides_data)
 
     def _end(self, main: Any) -> None:
         """Set `ending` from the main task, which is done."""
@@ -485,8 +486,8 @@ class Activation:
         return state
 
     def waits_for_shared_object(self) -> bool:
-        """Return whether a task waits for a lock, an event or a future that is not the run's."""
-        return task_in_shared_wait(self.loop) is not None
+        """Return whether a task waits for a lock, an event or a future that others can reach."""
+        return may_be_woken_from_outside(self.loop)
 
     def condition_sites(self) -> tuple[str, ...]:
         """Return the first few places at which the code waits in `ctx.condition`."""

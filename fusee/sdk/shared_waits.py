@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from traceback import walk_tb
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from fusee.base.errors import NonDeterminism
+from fusee.base.format_levels import FormatLevel
 from fusee.engine.program import SHARED_OBJECT_HINT
-from fusee.loop.shared_objects import (
-    awaited_frames,
-    task_in_shared_wait,
-    woken_task,
-    wrong_loop_error,
-)
+from fusee.loop.refusals import REFUSAL, wrong_loop_error
+from fusee.loop.shared_objects import awaited_frames, task_in_shared_wait, woken_task
 from fusee.sdk.source import application_site
 
 if TYPE_CHECKING:
@@ -26,6 +23,16 @@ def shared_wait_site(loop: WorkflowLoop) -> str | None:
     if task is None:
         return None
     return application_site((frame, frame.f_lineno) for _, frame in awaited_frames(task))
+
+
+def hold_for_refusals(errors: list[dict[str, Any]], machine: Machine) -> list[dict[str, Any]]:
+    """Hold the run if a refused wait has ended any of its tasks. Return the loop's other errors."""
+    # An older run may have gone on without that task, and its replay must do the same.
+    if not machine.replaying or machine.facts.format_level >= FormatLevel.REFUSED_WAITS:
+        for entry in errors:
+            if REFUSAL in entry:
+                machine.mismatch = machine.mismatch or refused_wait(entry[REFUSAL], machine)
+    return [entry for entry in errors if REFUSAL not in entry]
 
 
 def refused_wait(error: BaseException, machine: Machine) -> NonDeterminism | None:

@@ -4,6 +4,7 @@ import asyncio
 import inspect
 from contextlib import asynccontextmanager, suppress
 from functools import partial
+from types import SimpleNamespace
 
 import anyio
 import pytest
@@ -212,3 +213,109 @@ async def test_code_may_catch_the_error_of_asyncio_and_that_of_a_step_fails_the_
     async with opened(flow) as world:
         with pytest.raises(WorkflowFailed, match="attached to a different loop"):
             await world.engine.run(flow, "a")
+
+
+def bound_event():
+    event = asyncio.Event()
+    event._get_loop()
+    return event
+
+
+REFUSED = {
+    "Event": (bound_event, asyncio.Event.wait),
+    "Future": (asyncio.Future, lambda future: future),
+}
+
+
+@pytest.mark.parametrize(("make", "wait"), REFUSED.values(), ids=REFUSED)
+@pytest.mark.parametrize("is_gathered", [True, False])
+@in_loop
+async def test_a_refused_wait_that_ends_a_side_task_holds_the_run(make, wait, is_gathered):
+    shared = make()
+
+    @workflow
+    async def flow(ctx: Context) -> None:
+        async def side():
+            await ctx.step(one)
+            await wait(shared)
+
+        task = asyncio.create_task(side())
+        await (asyncio.gather(task, return_exceptions=True) if is_gathered else ctx.wait_for("go"))
+
+    async with opened(flow) as world:
+        text = await hold_text(await world.engine.start(flow, "a"))
+
+    assert "belongs to another run or event loop" in text
+    assert "test_shared_objects.py" in text
+
+
+@in_loop
+async def test_an_older_run_that_went_on_without_its_refused_task_replays(monkeypatch):
+    shared = bound_event()
+
+    @workflow
+    async def flow(ctx: Context) -> int:
+        await asyncio.gather(shared.wait(), return_exceptions=True)
+        return await ctx.wait_for("go")
+
+    with monkeypatch.context() as older_release:
+        older_release.setattr("fusee.loop.refusals._watch_current_task", lambda: None)
+        async with opened(flow) as world:
+            world.engine.runtime.backend.node.format_level = 5
+            await started(world, flow, "a")
+
+    async with opened(flow, log=list(world.log)) as world:
+        await world.engine.get(flow, "a").signal("go", 7)
+        assert await world.engine.get(flow, "a").result() == 7
+
+
+@in_loop
+async def test_a_refusal_that_the_task_catches_is_logged(caplog):
+    shared = bound_event()
+
+    @workflow
+    async def flow(ctx: Context) -> int:
+        with suppress(RuntimeError):
+            await shared.wait()
+        return await ctx.step(one)
+
+    async with opened(flow) as world:
+        assert await world.engine.run(flow, "a") == 1
+
+    assert "a/1 asyncio refused a wait for an object of another run" in caplog.text
+
+
+OWN = {name: WAITS[name] for name in ("Event", "anyio.Event", "Queue")} | {
+    "Semaphore": (partial(asyncio.Semaphore, 0), lambda s: s.acquire(), asyncio.Semaphore.release),
+    "Future": (lambda: asyncio.get_running_loop().create_future(), lambda future: future, finish),
+}
+
+
+@pytest.mark.parametrize(("make", "wait", "end"), OWN.values(), ids=OWN)
+@pytest.mark.parametrize("has_timeout", [True, False])
+@in_loop
+async def test_a_run_stays_in_memory_only_if_it_has_given_its_object_out(
+    make, wait, end, has_timeout
+):
+    given = {}
+
+    @workflow
+    async def flow(ctx: Context) -> None:
+        state = SimpleNamespace(own=make(), rows=[[n] for n in range(5_000)])
+        if ctx.info.id == "gives":
+            given["state"] = state
+
+        @ctx.on_signal("go")
+        def go(_: int) -> None:
+            end(state.own)
+
+        await (asyncio.wait_for(wait(state.own), 3600) if has_timeout else wait(state.own))
+
+    async with opened(flow) as world:
+        _, run = [await started(world, flow, name) for name in ("keeps", "gives")]
+        assert can_park(world.run_of("keeps"), world.clock.now_us)
+        assert not can_park(world.run_of("gives"), world.clock.now_us)
+
+        end(given["state"].own)
+
+        assert "woken by something" in await hold_text(run)
