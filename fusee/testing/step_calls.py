@@ -83,8 +83,7 @@ class CallRecorder:
             arrived = self._arrive(process, spec, args, kwargs)
             return await arrived.rest(arrived.ask())
         except PowerLost:
-            # The crash is not a failure of the step. Wait until the process is torn down.
-            return await loop.create_future()
+            return await _teardown(loop)
 
     def _pass(self, process: Process, spec: StepSpec, /, *args: Any, **kwargs: Any) -> Any:
         arrived = self._arrive(process, spec, args, kwargs)
@@ -218,7 +217,7 @@ class _DeferredResult:
         try:
             return await self._arrived.rest(self._answer)
         except PowerLost:
-            return await loop.create_future()  # As in `CallRecorder`.
+            return await _teardown(loop)
 
     def close(self) -> None:
         """Close the awaitable, which will never be awaited."""
@@ -226,6 +225,13 @@ class _DeferredResult:
         close: Any = getattr(self._answer, "close", None)
         if close is not None:
             close()
+
+
+def _teardown(loop: asyncio.AbstractEventLoop) -> asyncio.Future[Any]:
+    """Return what a crashed step awaits until it is closed. The crash is not its failure."""
+    if loop.is_closed():
+        raise GeneratorExit  # It is being closed now, and its cleanup has raised or awaited.
+    return loop.create_future()
 
 
 def _ours(theirs: StepSpec, modules: ModuleCopies | None) -> StepSpec:

@@ -208,8 +208,6 @@ def test_a_limit_of_an_agent_holds_across_workflows(limits, most):
     assert gauge.most == most
 
 
-# The simulator closes a crashed step outside its context, where Pydantic AI's cleanup raises.
-@pytest.mark.filterwarnings("ignore:.*_pass_async:pytest.PytestUnraisableExceptionWarning")
 def test_crashes_and_evictions_lose_no_slot():
     agent = durable(scripted(ACT), tools=[Gauge().act], max_concurrency=1)
 
