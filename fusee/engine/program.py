@@ -173,8 +173,12 @@ class PendingItems(Protocol):
         """Take the code's next item. Raises `StreamLimitExceeded` or `UpgradeRequired`."""
         ...
 
-    def append(self) -> None:
-        """Append the new items. The turn's records must have been appended."""
+    def pass_condition(self) -> None:
+        """Note that a condition is true when the code reaches it."""
+        ...
+
+    def append(self, *, is_end: bool = False) -> None:
+        """Append the new items, after the turn's records. `is_end` says that the run ends next."""
         ...
 
 

@@ -449,7 +449,7 @@ def close(core: Core, run: RunState, program: Program) -> None:
     if program.items is not None:  # They follow the turn's records, and precede the run's end.
         if records:
             append_with_messages(core, run, records, marks)
-        program.items.append()
+        program.items.append(is_end=True)
         records, marks = [], 0
     if ending.next_start is None:
         end = Closed(ending.status, core.log.recent_us, ending.payload)

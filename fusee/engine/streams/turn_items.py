@@ -12,9 +12,10 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from fusee.base.format_levels import FormatLevel
+from fusee.engine.run_state import records_of
 from fusee.engine.streams.append import append_with_record, totals_of
-from fusee.engine.streams.writes import BATCH_BYTES, ITEM_OVERHEAD_BYTES, check_room, writes_of
-from fusee.record.kinds import TurnWritten
+from fusee.engine.streams.writes import ITEM_OVERHEAD_BYTES, batch_length, check_room, writes_of
+from fusee.record.kinds import Immediate, Scheduled, TurnWritten
 
 if TYPE_CHECKING:
     from fusee.engine.core import Core
@@ -29,46 +30,52 @@ class TurnItems:
         self._core = core
         self._run = run
         self._recorded = recorded
-        self._count = self._checksum = 0
-        self._batches: list[tuple[list[Item], TurnWritten]] = []
+        """None once the code has repeated those items."""
+        self._count = self._checksum = self._size_bytes = 0
         self._items: list[Item] = []
+        self._checksums: list[int] = []
+        """For each of `_items`, the checksum of the turn up to it."""
         self._names: set[str] = set()
-        self._size_bytes = self._batch_bytes = 0
+        self._before_condition = 0
 
     def add(self, name: str, payload: bytes) -> None:
         """Take the code's next item. Raises `writes.REFUSALS`."""
         recorded = self._recorded
-        if recorded is None:
-            size_bytes = len(name) + len(payload) + ITEM_OVERHEAD_BYTES
-            self._names.add(name)
-            self._size_bytes += size_bytes
+        self._names.add(name)
+        self._size_bytes += len(name) + len(payload) + ITEM_OVERHEAD_BYTES
+        if recorded is None or self._count >= recorded.count:
             check_room(self._core, self._run, self._names, self._size_bytes)
-            if self._batch_bytes + size_bytes > BATCH_BYTES:
-                self._end_batch()
-            self._items.append((name, payload))
-            self._batch_bytes += size_bytes
         self._count += 1
-        self._checksum = crc32(payload, crc32(name.encode(), self._checksum))
-        # If changed code begins with other items, nothing tells which of them are new.
-        if recorded and recorded.count == self._count and recorded.checksum == self._digest():
-            self._recorded = None
+        self._checksum = checksum = crc32(payload, crc32(name.encode(), self._checksum))
+        self._items.append((name, payload))
+        self._checksums.append(checksum)
+        if recorded and (recorded.count, recorded.checksum) == (self._count, checksum.to_bytes(4)):
+            self._recorded, self._items, self._checksums, self._size_bytes = None, [], [], 0
 
-    def append(self) -> None:
+    def pass_condition(self) -> None:
+        """Note that the code goes on where the recorded turn may have waited."""
+        self._before_condition = self._before_condition or self._count
+
+    def append(self, *, is_end: bool = False) -> None:
         """Append the new items. The turn's records must have been appended."""
-        self._end_batch()
-        core, run = self._core, self._run
-        for items, counted in self._batches:
-            record = counted
+        core, run, items, done = self._core, self._run, self._items, 0
+        if self._recorded is not None:
+            # Changed code has written other items. Some are new only if it has also got further.
+            done = self._before_condition if is_end or self._has_new_call() else len(items)
+        while done < len(items):
+            length, _ = batch_length(items[index] for index in range(done, len(items)))
+            batch, done = items[done : done + length], done + length
+            count, checksum = self._count - len(items) + done, self._checksums[done - 1]
+            record = TurnWritten(core.log.recent_us, count, checksum.to_bytes(4))
             if core.log.format_level >= FormatLevel.VOID_ITEMS:
                 before = (run.streams or totals_of(core, run)).count
-                record = replace(counted, entries_before=before, streams=tuple(dict(items)))
-            append_with_record(core, run, writes_of(items, 0, 0, 0), record)
+                record = replace(record, entries_before=before, streams=tuple(dict(batch)))
+            append_with_record(core, run, writes_of(batch, 0, 0, 0), record)
 
-    def _end_batch(self) -> None:
-        if self._items:
-            record = TurnWritten(self._core.log.recent_us, self._count, self._digest())
-            self._batches.append((self._items, record))
-            self._items, self._batch_bytes = [], 0
-
-    def _digest(self) -> bytes:
-        return self._checksum.to_bytes(4)
+    def _has_new_call(self) -> bool:
+        """Return whether the journal has an operation that follows the recorded items."""
+        for records in reversed(records_of(self._run)):
+            for record in reversed(records):
+                if isinstance(record, Scheduled | Immediate | TurnWritten):
+                    return type(record) is not TurnWritten
+        return False

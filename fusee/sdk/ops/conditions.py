@@ -61,6 +61,8 @@ class Conditions:
                 f" items`, but got {given}"
             )
         if self._evaluate(predicate):
+            if (items := self._activation.items) is not None:
+                items.pass_condition()
             return
         if timeout_us == 0:
             raise TimeoutError(_TIMED_OUT)

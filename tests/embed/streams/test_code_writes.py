@@ -157,6 +157,33 @@ async def test_writes_can_change_in_the_code_of_an_open_run(old, new, expected):
         assert await entries(run) == [*expected, "end"]
 
 
+@pytest.mark.parametrize("calls_step", [True, False])
+@pytest.mark.parametrize("texts", [["waiting"], ["Waiting..."], [], ["added", "waiting"]], ids=str)
+@in_loop
+async def test_code_that_gets_further_after_a_deploy_writes_its_new_items(texts, calls_step):
+    def version(early: list[str], is_approved: bool) -> Any:
+        @fusee.workflow(name="flow")
+        async def flow(ctx: Context) -> None:
+            for value in early:
+                await out.write(value)
+            await ctx.condition(lambda: is_approved)
+            await out.write("approved")
+            if calls_step:
+                await ctx.step(nothing)
+
+        return flow
+
+    async with opened(before := version(["waiting"], False)) as first:
+        await first.engine.start(before, "a")
+        await first.settle()
+    async with opened(flow := version(texts, True), log=first.log[:]) as second:
+        await second.finish(second.engine.get(flow, "a").result())
+
+    for length in range(len(first.log), len(second.log) + 1):  # A crash at each ticket.
+        async with opened(flow, log=second.log[:length]) as world:
+            assert await entries(world.engine.get(flow, "a")) == ["waiting", "approved"]
+
+
 @in_loop
 async def test_cleanup_writes_when_the_run_is_cancelled_and_not_when_it_leaves_memory():
     unwound = []
