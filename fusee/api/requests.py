@@ -1105,6 +1105,8 @@ class ReadItemsRequest(Request[ItemPage], frozen=True, tag="read-items"):
     """Leave out the encrypted data, because the caller has no key."""
     is_stored: bool = False
     """Return groups in place of entries. A worker decrypts them, because its server cannot."""
+    all_restarts: bool = False
+    """Also mark a reset in a stream that no step has written. An older release ignores this."""
 
     traits = Traits(
         changes=False,

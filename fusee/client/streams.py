@@ -13,26 +13,34 @@ from fusee.base.errors import Overloaded
 from fusee.base.format_levels import NEWEST_LEVEL
 from fusee.base.limits import WAITING_CALLS_MAX
 from fusee.client.handlers.reads import missing_run
-from fusee.engine.streams.read import MissingRun, find_latest, find_page, open_page
+from fusee.engine.streams.latest import find_latest
+from fusee.engine.streams.read import MissingRun, find_page, open_page
 from fusee.record.encryption.turns import NO_KEYS
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from fusee.api.requests import ReadItemsRequest
     from fusee.client.local import LocalDispatcher
     from fusee.engine.reports.page_types import ItemPage
     from fusee.engine.run_table import RunTable
 
 
-def find_items(table: RunTable, request: ReadItemsRequest, level: int = NEWEST_LEVEL) -> ItemPage:
+def find_items(table: RunTable, request: ReadItemsRequest) -> ItemPage:
     """Return the stored page that answers a request now. Raises `MissingRun` or `ValueError`."""
+    return next(page for page in _search(table, request, NEWEST_LEVEL) if page is not None)
+
+
+def _search(table: RunTable, request: ReadItemsRequest, level: int) -> Iterator[ItemPage | None]:
+    """Yield None where a long search lets other tasks run, and then the page."""
     workflow_id, ordinal, stream = request.workflow_id, request.ordinal, request.stream
     if not request.is_latest:
-        return find_page(
-            table, workflow_id, ordinal, stream, request.after, request.last, level=level
-        )
-    if stream is None:
+        wanted = workflow_id, ordinal, stream, request.after, request.last
+        yield find_page(table, *wanted, level=level, all_restarts=request.all_restarts)
+    elif stream is None:
         raise ValueError("the request for the newest item names no stream")
-    return find_latest(table, workflow_id, ordinal, stream)
+    else:
+        yield from find_latest(table, workflow_id, ordinal, stream)
 
 
 def opened(page: ItemPage, table: RunTable, request: ReadItemsRequest) -> ItemPage:
@@ -53,7 +61,10 @@ async def read_items(local: LocalDispatcher, request: ReadItemsRequest) -> ItemP
     while True:
         local.check_usable()
         try:
-            page = find_items(core.table, request, core.log.format_level)
+            search = _search(core.table, request, core.log.format_level)
+            while (page := next(search)) is None:
+                await asyncio.sleep(0)
+                local.check_usable()
         except MissingRun as missing:
             raise await missing_run(local, request.workflow_id, missing.ordinal) from None
         except ValueError:

@@ -211,7 +211,12 @@ class Run(Generic[R]):
     ) -> StreamReader[StreamItem[T]]: ...
     @overload
     def read(
-        self, stream: StreamSource[T], /, *, after: int | None = None, restarts: bool = True
+        self,
+        stream: StreamSource[T],
+        /,
+        *,
+        after: int | None = None,
+        restarts: bool | Literal["all"] = True,
     ) -> StreamReader[StreamItem[T] | StreamRestart]: ...
     @overload
     def read(
@@ -219,10 +224,15 @@ class Run(Generic[R]):
     ) -> StreamReader[StreamItem[Any]]: ...
     @overload
     def read(
-        self, stream: str, /, *, after: int | None = None, restarts: bool = True
+        self, stream: str, /, *, after: int | None = None, restarts: bool | Literal["all"] = True
     ) -> StreamReader[StreamItem[Any] | StreamRestart]: ...
     def read(
-        self, stream: StreamSource[Any] | str, /, *, after: int | None = None, restarts: bool = True
+        self,
+        stream: StreamSource[Any] | str,
+        /,
+        *,
+        after: int | None = None,
+        restarts: bool | Literal["all"] = True,
     ) -> StreamReader[Any]:
         """Return an iterator over a stream's items: `async for item in run.read(tokens)`.
 
@@ -235,7 +245,8 @@ class Run(Generic[R]):
             stream: The stream's definition, or its name.
             after: The offset of the last item that you have. The default, or 0, begins with the
                 first item of this run.
-            restarts: Whether to also yield a `StreamRestart` when a step begins again.
+            restarts: Whether to also yield a `StreamRestart` when a step begins again. With
+                `"all"`, a reset or a retry also has one if only workflow code has written so far.
 
         Raises:
             RunNotFound: There is no such run, or a run with unread items was deleted.
@@ -266,7 +277,8 @@ class Run(Generic[R]):
         """Return the newest durable value of a stream. If it has none yet, wait for the first.
 
         The value may come from any kept run of the chain that continue-as-new, resets and retries
-        make.
+        make. An item that a restart, a reset or a retry has made void does not count, unless its
+        step has begun again with heartbeat details.
 
         Args:
             stream: The stream's definition, or its name.
@@ -274,7 +286,7 @@ class Run(Generic[R]):
 
         Raises:
             TimeoutError: `timeout` has passed. The run itself continues.
-            WorkflowFinished: The run has ended without writing to the stream.
+            WorkflowFinished: The run has ended, and the stream has no item that counts.
             RunNotFound: There is no such run.
             DecodeError: The value does not have the stream's type.
             KeyMissing: The value is encrypted with a key that this engine lacks.

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from typing import TYPE_CHECKING, Any, Generic, Self, TypeVar, cast
+from contextlib import suppress
+from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeVar, cast
 
 import msgspec
 from msgspec.structs import replace
 
 from fusee.api.requests import ITEM_WAIT_MS_MAX, OFFSET_MAX, ReadItemsRequest
+from fusee.base.durations import seconds
 from fusee.base.errors import DecodeError, WorkflowFinished
 from fusee.engine.encryption import key_error
 from fusee.record.items import place_of
@@ -18,6 +20,7 @@ if TYPE_CHECKING:
     from fusee.api.requests import Caller
     from fusee.embed.loop_bridge import LoopBridge
     from fusee.engine.reports.page_types import ItemEntry, ItemPage
+    from fusee.sdk.retry import Duration
     from fusee.sdk.streams import StreamSource
 
 T = TypeVar("T")
@@ -85,7 +88,7 @@ class StreamReader(Generic[T_co]):
         stream: StreamSource[Any],
         *,
         after: int | None,
-        restarts: bool,
+        restarts: bool | Literal["all"],
         follows: int | None,
     ) -> None:
         if after is not None and type(after) is not int:
@@ -97,7 +100,7 @@ class StreamReader(Generic[T_co]):
         self._has_restarts = restarts
         self._follows = None if after else follows
         self._request: ReadItemsRequest | None = ReadItemsRequest(
-            workflow_id, ordinal, stream.name, after or 0, ITEM_WAIT_MS_MAX
+            workflow_id, ordinal, stream.name, after or 0, all_restarts=restarts == "all"
         )
         """The next request, or None once the chain has ended."""
         self._entries: deque[ItemEntry] = deque()
@@ -117,10 +120,26 @@ class StreamReader(Generic[T_co]):
             raise StopIteration
         return self._take()
 
-    async def _fill(self) -> bool:
-        """Wait until there are entries. Return False if the chain has ended without any."""
+    async def wait(self, timeout: Duration) -> bool:
+        """Wait for the next entry or the end of the stream, and return whether it has come.
+
+        This takes no entry, and raises the errors of the iteration. `wait(0)` thus checks the run
+        and the offset before a response begins.
+
+        Args:
+            timeout: How long to wait. With 0, the reader asks only for what the stream has now.
+        """
+        timeout_s = seconds(timeout)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s or None):
+                await self._fill(ITEM_WAIT_MS_MAX if timeout_s else 0)
+        return bool(self._entries) or self._request is None
+
+    async def _fill(self, wait_ms: int = ITEM_WAIT_MS_MAX) -> bool:
+        """Return whether there are entries. Unless `wait_ms` is 0, wait for them or for the end."""
         async with self._lock:  # Tasks that share a reader must not each get the same page.
             while not self._entries and (request := self._request) is not None:
+                request = replace(request, wait_ms=wait_ms)
                 if self._follows:
                     self._request = await _after_chain(self._client, request, self._follows)
                     self._follows = None
@@ -132,6 +151,8 @@ class StreamReader(Generic[T_co]):
                     if self._has_restarts
                     else (entry for entry in page.entries if entry.value is not None)
                 )
+                if not (wait_ms or page.has_more):
+                    break
         return bool(self._entries)
 
     def _take(self) -> T_co:
@@ -158,6 +179,10 @@ class SyncStreamReader(Generic[T_co]):
 
     def __next__(self) -> T_co:
         return self._reader.next_blocking(self._bridge)
+
+    def wait(self, timeout: Duration) -> bool:
+        """Return whether the next entry or the end has come in time; see `StreamReader.wait`."""
+        return self._bridge.call(lambda: self._reader.wait(timeout))
 
 
 async def latest(

@@ -312,7 +312,12 @@ class SyncRun(Generic[R]):
     ) -> SyncStreamReader[StreamItem[T]]: ...
     @overload
     def read(
-        self, stream: StreamSource[T], /, *, after: int | None = None, restarts: bool = True
+        self,
+        stream: StreamSource[T],
+        /,
+        *,
+        after: int | None = None,
+        restarts: bool | Literal["all"] = True,
     ) -> SyncStreamReader[StreamItem[T] | StreamRestart]: ...
     @overload
     def read(
@@ -320,10 +325,10 @@ class SyncRun(Generic[R]):
     ) -> SyncStreamReader[StreamItem[Any]]: ...
     @overload
     def read(
-        self, stream: str, /, *, after: int | None = None, restarts: bool = True
+        self, stream: str, /, *, after: int | None = None, restarts: bool | Literal["all"] = True
     ) -> SyncStreamReader[StreamItem[Any] | StreamRestart]: ...
     def read(
-        self, stream: Any, /, *, after: int | None = None, restarts: bool = True
+        self, stream: Any, /, *, after: int | None = None, restarts: bool | Literal["all"] = True
     ) -> SyncStreamReader[Any]:
         """Return an iterator over a stream's items; see `Run.read`."""
         from fusee.embed.streams import SyncStreamReader  # A late import (LI-1).

@@ -534,6 +534,19 @@ test("the restarts of a reset name the void items of steps and of workflow code"
   assert.deepEqual(kept, ["a", "old", "b", "new", "c", "new"]);
 });
 
+test("a reader of all restarts gets one for a stream that only workflow code writes", async () => {
+  const run = await start(async (ctx) => {
+    ctx.write(tokens, "a");
+    await ctx.step("silent", () => 1);
+  });
+  await run.result();
+  await run.reset({ to: 1, repeatEffects: true });
+  const types = async (restarts: true | "all") =>
+    (await all(run.read(tokens, { restarts }))).map((event) => event.type);
+  assert.deepEqual(await types("all"), ["item", "restart", "item"]);
+  assert.deepEqual(await types(true), ["item", "item"]);
+});
+
 test("runs are found by their search attributes, and describe themselves", async () => {
   const run = await start(
     async (ctx) => {

@@ -55,6 +55,7 @@ def find_page(
     last: int = 0,
     *,
     level: int = NEWEST_LEVEL,
+    all_restarts: bool = False,
 ) -> ItemPage:
     """Return the next entries of a chain; see `ReadItemsRequest` for the arguments.
 
@@ -64,9 +65,9 @@ def find_page(
     if after:
         ordinal, number = _place_in_chain(table, workflow_id, ordinal, after)
     elif ordinal is None and not last:
-        ordinal, number = _before_resets(table, workflow_id, _newest(table, workflow_id)), 0
+        ordinal, number = _before_resets(table, workflow_id, newest_ordinal(table, workflow_id)), 0
     else:
-        ordinal, number = ordinal or _newest(table, workflow_id), 0
+        ordinal, number = ordinal or newest_ordinal(table, workflow_id), 0
     for _ in range(RUNS_MAX):
         totals = table.stream_totals(workflow_id, ordinal) or _NO_ITEMS
         page = _page_of_run(table, workflow_id, ordinal, totals, stream, number, last)
@@ -79,7 +80,7 @@ def find_page(
         if not status or page.has_more:
             return page
         may_go_on = table.may_go_on(workflow_id, ordinal, status)
-        if not may_go_on and not _is_chain(table, workflow_id, ordinal, ordinal + 1):
+        if not may_go_on and not is_chain(table, workflow_id, ordinal, ordinal + 1):
             return replace(page, status=status)
         if page.groups:
             return replace(page, has_more=True)
@@ -87,34 +88,10 @@ def find_page(
         if status != Status.CONTINUED:
             # An older primary would refuse the offsets of all markers but the last (K-4).
             passed = after if level >= FormatLevel.VOID_ITEMS else offset_of(ordinal, -1)
-            markers = reset_markers(table, workflow_id, ordinal, stream)
+            markers = reset_markers(table, workflow_id, ordinal, stream, all_restarts=all_restarts)
             if markers := [one for one in markers if one.offset > passed][:MARKERS_MAX]:
                 return ItemPage(ordinal, markers[-1].offset, has_more=True, entries=markers)
     return ItemPage(ordinal, offset_of(ordinal, 0), has_more=True)
-
-
-def find_latest(table: RunTable, workflow_id: str, ordinal: int | None, stream: str) -> ItemPage:
-    """Return a page with the newest item of a stream in a chain, if any. Raises `MissingRun`."""
-    newest = _newest(table, workflow_id)
-    if ordinal is not None and ordinal > newest:
-        raise MissingRun(ordinal)
-    if ordinal not in (None, newest) and not _is_chain(table, workflow_id, ordinal, newest):
-        found = table.newest_of_chain(workflow_id, ordinal)
-        newest = ordinal if found is None else found.ordinal
-    page = ItemPage(newest, 0)
-    source = _last_run_with(table, workflow_id, stream, newest)
-    if source == newest or (source and _is_chain(table, workflow_id, source, newest)):
-        totals = table.stream_totals(workflow_id, source) or _NO_ITEMS
-        if (info := totals.streams.get(stream)) is not None:
-            base, number = offset_of(source, 0), info.newest
-            for before, group in _groups(table, workflow_id, source, number - 1):
-                begin, groups = base + number - 1, [(base + before, group)]
-                page = ItemPage(newest, base + number, begin=begin, groups=groups)
-                break
-    status = table.committed_status(workflow_id, newest)
-    if status is None or table.may_go_on(workflow_id, newest, status):
-        raise MissingRun(newest + (status is not None))
-    return replace(page, status=status)
 
 
 def open_page(page: ItemPage, workflow_id: str, stream: str | None, codec: TurnCodec) -> ItemPage:
@@ -173,7 +150,7 @@ def _page_of_run(
     groups: list[tuple[int, bytes]] = []
     if number < end:
         name, taken_bytes, skipped_bytes = (stream or "").encode(), 0, 0
-        for before, group in _groups(table, workflow_id, ordinal, number):
+        for before, group in groups_after(table, workflow_id, ordinal, number):
             if before >= end:
                 break
             if taken_bytes >= PAGE_BYTES or skipped_bytes >= SCAN_BYTES:
@@ -188,7 +165,7 @@ def _page_of_run(
     return ItemPage(ordinal, base + reached, 0, reached < end, names, [], base + number, groups)
 
 
-def _groups(
+def groups_after(
     table: RunTable, workflow_id: str, ordinal: int, after: int
 ) -> Iterator[tuple[int, bytes]]:
     """Like `StoredItems.groups`, but go on with the tail."""
@@ -206,7 +183,8 @@ def _groups(
 # ---------------------------------------------------------------- chains
 
 
-def _newest(table: RunTable, workflow_id: str) -> int:
+def newest_ordinal(table: RunTable, workflow_id: str) -> int:
+    """Return the ordinal of an ID's newest run. Raises `MissingRun`."""
     ordinal = table.peek_last_ordinal(workflow_id)
     if not ordinal:
         raise MissingRun(None)
@@ -218,7 +196,7 @@ def _before_resets(table: RunTable, workflow_id: str, ordinal: int) -> int:
     while (
         ordinal > 1
         and table.committed_status(workflow_id, ordinal - 1) not in (None, Status.CONTINUED)
-        and _is_chain(table, workflow_id, ordinal - 1, ordinal)
+        and is_chain(table, workflow_id, ordinal - 1, ordinal)
     ):
         ordinal -= 1
     return ordinal
@@ -230,10 +208,10 @@ def _place_in_chain(
     """Return the run and the number of an offset, which must belong to the chain of `asked`."""
     ordinal, number = place_of(offset)
     if ordinal != asked:
-        if ordinal > _newest(table, workflow_id):
+        if ordinal > newest_ordinal(table, workflow_id):
             raise _bad_offset(workflow_id, offset)
         is_kept = table.committed_status(workflow_id, ordinal) is not None
-        if asked and is_kept and not _is_chain(table, workflow_id, *sorted((asked, ordinal))):
+        if asked and is_kept and not is_chain(table, workflow_id, *sorted((asked, ordinal))):
             raise ValueError(
                 f"the offset {offset} belongs to run {workflow_id}/{ordinal}, which is not in one"
                 f" chain with run {asked}; read that run from its beginning, without an offset"
@@ -246,7 +224,7 @@ def _is_marker(table: RunTable, workflow_id: str, ordinal: int, number: int) -> 
     status = table.committed_status(workflow_id, ordinal)
     if number <= ENTRIES_MAX or not status or status == Status.CONTINUED:
         return False
-    return table.may_go_on(workflow_id, ordinal, status) or _is_chain(
+    return table.may_go_on(workflow_id, ordinal, status) or is_chain(
         table, workflow_id, ordinal, ordinal + 1
     )
 
@@ -258,7 +236,7 @@ def _bad_offset(workflow_id: str, offset: int) -> ValueError:
     )
 
 
-def _is_chain(table: RunTable, workflow_id: str, earlier: int, later: int) -> bool:
+def is_chain(table: RunTable, workflow_id: str, earlier: int, later: int) -> bool:
     """Return whether a run continues, resets or retries an earlier one, directly or not."""
     between = range(earlier, later)
     if len(between) <= RUNS_MAX and all(
@@ -267,25 +245,3 @@ def _is_chain(table: RunTable, workflow_id: str, earlier: int, later: int) -> bo
         return True
     run = table.peek(workflow_id, later)
     return run is not None and run.first_ordinal <= earlier
-
-
-def _last_run_with(table: RunTable, workflow_id: str, stream: str, newest: int) -> int:
-    """Return the highest ordinal up to `newest` whose run is kept and has an item of a stream."""
-    totals = table.stream_totals(workflow_id, newest) or _NO_ITEMS
-    if (info := totals.streams.get(stream)) is not None and info.newest:
-        return newest
-    tails = {} if table.tail is None else table.tail.runs.get(workflow_id, {})
-    in_tail = [
-        ordinal
-        for ordinal, tail in tails.items()
-        if ordinal < newest
-        and (info := tail.totals.streams.get(stream)) is not None
-        and info.newest
-        and not table.is_gone(workflow_id, ordinal)
-    ]
-    stored, below = table.index.items, newest
-    if stored is None:
-        return max(in_tail, default=0)
-    while table.is_gone(workflow_id, below := stored.last_run_with(workflow_id, stream, below)):
-        pass
-    return max([below, *in_tail])

@@ -23,13 +23,15 @@ if TYPE_CHECKING:
 
 
 def reset_markers(
-    table: RunTable, workflow_id: str, ordinal: int, stream: str | None
+    table: RunTable, workflow_id: str, ordinal: int, stream: str | None, *, all_restarts: bool
 ) -> list[ItemEntry]:
     """Return the markers that precede the entries of a run, in the order of their offsets."""
     run = table.peek(workflow_id, ordinal)
     if run is None or (reset := run.reset) is None:
         return []
     written = _streams_of_steps(table, workflow_id, range(ordinal - 1, run.first_ordinal - 1, -1))
+    if all_restarts and stream is not None:
+        written.add(stream)
     names = sorted(name for name in written if stream in (None, name))
     source = table.peek(workflow_id, ordinal - 1) if names else None
     if source is None:
@@ -47,7 +49,7 @@ def reset_markers(
 def _streams_of_steps(table: RunTable, workflow_id: str, ordinals: Iterable[int]) -> set[str]:
     """Return the streams that steps have written, back to the last continue-as-new.
 
-    The reader of any other stream gets no marker, and need not expect one.
+    The reader of any other stream need not expect a marker, unless it has asked for all.
     """
     names: set[str] = set()
     for ordinal in ordinals:

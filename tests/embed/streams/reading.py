@@ -93,7 +93,8 @@ async def engine_in(mode, directory):
     """Yield an engine to read through, and the run table that answers it."""
     if mode == "standalone":
         async with Engine.open(":memory:", workflows=[speaker]) as engine:
-            yield engine, engine.runtime.core.table
+            # With `pytest --server`, the engine is a worker, which keeps no items.
+            yield engine, getattr(engine, "server", engine).runtime.core.table
     elif mode == "backup":
         async with three(speaker) as (_, (primary, backup, _)):
             yield backup.engine, primary.engine.runtime.core.table

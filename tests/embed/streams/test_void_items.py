@@ -79,7 +79,9 @@ async def test_a_reader_is_left_with_the_items_of_the_result(seed):
             )
             said = await retried_to_the_end(engine, flow, "a")
 
-            assert sorted(kept(await collect(run.read(tokens)))) == sorted(said)
+            left = kept(await collect(run.read(tokens)))
+            assert sorted(left) == sorted(said)
+            assert await run.latest(tokens) == left[-1]
 
         fork = await engine.get(flow, "a").reset(to=3, new_id="b", repeat_effects=True)
         await retried_to_the_end(engine, flow, "b")
@@ -103,12 +105,40 @@ async def test_each_void_step_has_a_marker_at_which_a_reader_can_resume(mode, tm
         for index, entry in enumerate(entries, 1):
             assert await collect(run.read(tokens, after=entry.offset)) == entries[index:]
         assert values(await collect(run.read(url))) == ["u", "u"]
+        assert kept(await collect(run.read(url, restarts="all"))) == ["u"]
         # An older primary would refuse the offsets of the other markers.
         page = find_page(table, "a", 1, "tokens", entries[2].offset, level=FormatLevel.STREAMS)
         assert [(one.offset, one.position) for one in page.entries] == [(RUN_OFFSETS, 3)]
         for offset in (RUN_OFFSETS // 2, 2 * RUN_OFFSETS - 1):
             with pytest.raises(ValueError, match="no item of 'a' has the offset"):
                 await collect(run.read(tokens, after=offset))
+
+
+@pytest.mark.parametrize("half", [[], ["Hel"]], ids=["before its first item", "after it"])
+@in_loop
+async def test_a_retry_voids_what_the_code_wrote_about_a_failed_step(half):
+    calls = count()
+
+    async def model() -> None:
+        if not next(calls):
+            await say(half)
+            raise ConnectionError
+        await say(["Hello"])
+
+    @workflow
+    async def flow(ctx: Context) -> None:
+        await tokens.write("question")
+        try:
+            await ctx.step(model)
+        except ConnectionError:
+            await tokens.write("failed")
+            raise
+
+    async with Engine.open(":memory:", workflows=[flow]) as engine:
+        run = await engine.start(flow, "a")
+        await retried_to_the_end(engine, flow, "a")
+
+        assert kept(await collect(run.read(tokens, restarts="all"))) == ["question", "Hello"]
 
 
 @pytest.mark.slow

@@ -215,13 +215,14 @@ export class Run<Output = unknown> {
   /** Yields the events of a stream, each once and in order, until the run ends. */
   async *read<Item>(
     stream: Stream<Item>,
-    options: Abortable & { after?: number; restarts?: boolean } = {},
+    options: Abortable & { after?: number; restarts?: boolean | "all" } = {},
   ): AsyncGenerator<StreamEvent<Item>, void> {
     checkOptions("read", options, ["after", "restarts", "signal"]);
     let { after, restarts, signal } = options;
     const route = this.#path + path`/streams/${nameOf(stream, "stream")}`;
+    const markers = restarts === "all" ? { all_restarts: true } : { restarts };
     for (; ; await sleep(RECONNECT_MS)) {
-      const query = { run: this.ordinal, after, restarts, wait: WAIT };
+      const query = { run: this.ordinal, after, ...markers, wait: WAIT };
       for await (const { event, data } of this.#api.events(route, { query, signal })) {
         if (event === "end") return;
         const { value, ...place } = data as StreamPlace & { value: Json };
