@@ -18,6 +18,7 @@ from fusee.cli.runs.list import print_files_notes
 from fusee.cli.runs.run_ref import resolve_and_ask
 from fusee.cli.target.caller import Target, target_options
 from fusee.engine.reports.describe import status_word, text_of
+from fusee.record.items import offset_of
 from fusee.record.kinds import Status
 
 if TYPE_CHECKING:
@@ -66,7 +67,9 @@ def read(
     """
 
     def ask(name: str, number: int | None) -> tuple[ReadItemsRequest, ItemPage]:
-        request = ReadItemsRequest(name, number, stream, after)
+        request = ReadItemsRequest(
+            name, number, stream, after, all_restarts=output not in (JSON, TSV)
+        )
         try:
             return request, target.call(request)
         except ValueError as error:  # The files have no such offset.
@@ -144,6 +147,8 @@ class _Printer:
     def __init__(self, output: str) -> None:
         self._output = output
         self._is_line_open = False
+        self._last_offsets: dict[int, int] = {}
+        """By position, the last item that was printed."""
         if output == TSV:
             print_tsv(_HEADER, ())
 
@@ -178,6 +183,8 @@ class _Printer:
             "attempt": entry.attempt,
             "ordinal": entry.ordinal,
         }
+        if value:
+            self._last_offsets[entry.position] = entry.offset
         if self._output == JSON:
             if value:
                 fields["value"] = msgspec.Raw(value)
@@ -191,12 +198,19 @@ class _Printer:
             print_tsv((*cells, PayloadCell(value)), ())
         elif not value:
             self.end_line()
-            print_note(f"the step at position {entry.position} has begun again")
-            if (after := entry.code_void_after) is not None:
-                print_note(f"the items of workflow code after offset {after} are void")
+            self._note_restart(entry)
         elif not value.startswith('"'):
             self.end_line()
             click.echo(escape_json(value))
         elif text := msgspec.json.decode(value, type=str):
             self._is_line_open = not text.endswith("\n")
             click.echo("\n".join(map(escape_message, text.split("\n"))), nl=False)
+
+    def _note_restart(self, entry: ItemEntry) -> None:
+        """Say what a marker voids. That of a reset may have a position at which no step is."""
+        if entry.offset > offset_of(entry.ordinal, 0):
+            print_note(f"the step at position {entry.position} has begun again")
+        elif self._last_offsets.pop(entry.position, 0) > entry.void_after:
+            print_note(f"the items of the step at position {entry.position} are void")
+        if (after := entry.code_void_after) is not None:
+            print_note(f"the items of workflow code after offset {after} are void")

@@ -13,6 +13,7 @@ import pytest
 from fusee import Context, Engine, workflow
 from fusee.io.encryption.keys import format_key
 from fusee.server import Server
+from tests.embed.streams.reading import speaker
 from tests.encryption.canaries import KEY
 from tests.support import talk
 from tests.support.aio import in_loop
@@ -42,6 +43,22 @@ def test_texts_are_joined_and_cannot_control_the_terminal(fusee, engine, tmp_pat
     assert result.stdout == 'Hel\nHi\t👩‍💻\n\\x1b[2J\\r\\x9b\\u202e\n{"a":"\\u009b"}\nnull\nend\n'
     assert result.stderr == "note: the step at position 1 has begun again\n"
     assert result.exit_code == 0
+
+
+def test_the_notes_about_a_reset_name_only_steps_that_have_written(fusee, tmp_path):
+    with Engine.open(tmp_path, workflows=[speaker]) as engine:
+        run = engine.sync.start(speaker, "a")
+        for order in ("say a", "url u", "end"):
+            run.signal("order", order)
+        run.result()
+        run.reset(to=1, repeat_effects=True).result()
+
+    step, code = (fusee("runs", "read", "a", name, "--dir", tmp_path) for name in ("tokens", "url"))
+
+    assert (step.stdout, code.stdout) == ("a\na\n", "u\nu\n")
+    assert "the items of the step at position 2 are void" in step.stderr
+    assert "the items of workflow code after offset 1 are void" in code.stderr
+    assert "position 1" not in step.stderr + code.stderr
 
 
 def test_json_and_tsv_have_a_line_for_each_event(fusee, engine, tmp_path):
