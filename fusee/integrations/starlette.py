@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 from msgspec.structs import replace
 from starlette.datastructures import Headers
@@ -17,6 +17,8 @@ from fusee.web.events import OpenResponses
 from fusee.web.stream_events import StreamEvents
 
 if TYPE_CHECKING:
+    from collections.abc import Callable
+
     from starlette.background import BackgroundTask
     from starlette.types import Receive, Scope, Send
 
@@ -38,6 +40,9 @@ class EventSourceResponse(Response):
         after: The offset after which to begin, if the request has no `Last-Event-ID`.
         max_open: How many such responses the process sends at a time. The default is 500, or a
             quarter of the limit on open files if that is less.
+        restarts: Which restart events to send, as in `Run.read`.
+        encode: Takes an item's value, and returns the data to send as JSON, as FastAPI's
+            `jsonable_encoder` does. By default an event has the JSON that Fusee stores.
     """
 
     def __init__(
@@ -47,24 +52,37 @@ class EventSourceResponse(Response):
         *,
         after: int | None = None,
         max_open: int | None = None,
+        restarts: bool | Literal["all"] = True,
+        encode: Callable[[Any], object] | None = None,
     ) -> None:
         if not isinstance(cast("object", run), Run):
             raise TypeError(f"{run!r} is no fusee.Run: pass engine.get(workflow, workflow_id)")
         self.status_code = 200
         self.background: BackgroundTask | None = None
         self.raw_headers: list[tuple[bytes, bytes]] = []
-        self._run, self._name = run, stream_of(stream).name
+        self._run, self._stream = run, stream_of(stream)
         self._after, self._max_open = after, max_open
+        self._restarts: bool | Literal["all"] = restarts
+        self._convert: Callable[[bytes], object] | None = None
+        if encode is not None:
+            decode = self._stream.decode
+            self._convert = lambda payload: encode(decode(payload))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer the request."""
         try:
-            reader: Any = self._run.read(self._name, after=self._after)
+            reader: Any = self._run.read(self._stream, after=self._after, restarts=self._restarts)
             request, follows = reader._request, reader._follows
             if follows:
                 request = replace(request, ordinal=follows)
             events = StreamEvents(
-                reader._client, request, _OPEN, self._max_open, follows=bool(follows)
+                reader._client,
+                request,
+                _OPEN,
+                self._max_open,
+                restarts=bool(self._restarts),
+                follows=bool(follows),
+                convert=self._convert,
             )
             response = await events.response(Headers(scope=scope))
         except FuseeError as error:

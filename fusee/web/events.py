@@ -11,8 +11,11 @@ from __future__ import annotations
 import asyncio
 import resource
 import signal
+import sys
 import threading
+import weakref
 from contextlib import aclosing
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from starlette.responses import Response
@@ -21,7 +24,7 @@ from fusee.base.errors import Overloaded
 from fusee.base.limits import KIB, WEB_CONNECTIONS_MAX
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator
+    from collections.abc import AsyncGenerator, Iterator
 
     from starlette.types import Receive, Scope, Send
 
@@ -84,7 +87,7 @@ class EventResponse(Response):
             self._open.discard(self)
 
     async def _send_body(self, scope: Scope, receive: Receive, send: Send) -> None:
-        server = _uvicorn_server()
+        server = _uvicorn_server(scope)
         sender = asyncio.ensure_future(self._send_all(scope, send))
         watcher = asyncio.ensure_future(_until_disconnect(receive))
         try:
@@ -130,18 +133,45 @@ async def _until_disconnect(receive: Receive) -> None:
         pass
 
 
-def _uvicorn_server() -> Any:
-    """Return Fusee's own server, or else the one whose method handles SIGTERM, or else None."""
-    handler = signal.getsignal(signal.SIGTERM)
-    return getattr(THREAD, "server", None) or getattr(handler, "__self__", None)
+def _uvicorn_server(scope: Scope) -> Any:
+    """Return the uvicorn server of a request, or else the object that handles SIGTERM, if any."""
+    if (own := getattr(THREAD, "server", None)) is not None or "uvicorn" not in sys.modules:
+        return own
+    handling = getattr(signal.getsignal(signal.SIGTERM), "__self__", None)
+    for server in chain([handling], _servers()):
+        if _connection_of(server, scope) is not None:
+            THREAD.last_found = weakref.ref(server)
+            return server
+    return handling
+
+
+def _servers() -> Iterator[Any]:
+    """Yield the objects that may be this thread's server, the cheapest first."""
+    if (last_found := getattr(THREAD, "last_found", None)) is not None:
+        yield last_found()
+    # The application has replaced the signal's handler, or this is not the main thread.
+    for task in asyncio.all_tasks():
+        coroutine: Any = task.get_coro()
+        while (code := getattr(coroutine, "cr_code", None)) is not None:
+            if code.co_qualname == "Server.serve" and coroutine.cr_frame is not None:
+                yield coroutine.cr_frame.f_locals.get("self")
+            coroutine = coroutine.cr_await
+
+
+def _connection_of(server: Any, scope: Scope) -> Any:
+    """Return the connection of a request, or None if this server does not have it."""
+    for connection in tuple(getattr(getattr(server, "server_state", None), "connections", ())):
+        # Middleware copies the scope, but not the dictionaries in it.
+        own: Scope = getattr(connection, "scope", None) or {}
+        if own and own.get("asgi") is scope.get("asgi"):
+            return connection
+    return None
 
 
 def _abort_if_stalled(server: Any, scope: Scope) -> bool:
     """Drop a request's connection if it has unsent bytes, for which uvicorn would wait forever."""
-    for connection in getattr(getattr(server, "server_state", None), "connections", ()):
-        # Middleware copies the scope, but not the dictionaries in it.
-        own: Scope = getattr(connection, "scope", None) or {}
-        if own.get("asgi") is scope["asgi"] and connection.transport.get_write_buffer_size():
-            connection.transport.abort()
-            return True
-    return False
+    connection = _connection_of(server, scope)
+    if connection is None or not connection.transport.get_write_buffer_size():
+        return False
+    connection.transport.abort()
+    return True

@@ -21,7 +21,7 @@ from fusee.record.kinds import Status
 from fusee.web.events import HEADERS, MEDIA_TYPE, EventResponse
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncGenerator, Mapping
+    from collections.abc import AsyncGenerator, Callable, Mapping
 
     from fusee.api.requests import Caller, ReadItemsRequest
     from fusee.engine.reports.page_types import ItemEntry, ItemPage
@@ -75,6 +75,8 @@ class StreamEvents:
     follows: bool = False
     """Whether to send the items of the chain that comes after the request's (QU-10)."""
     keep_alive_s: float = KEEP_ALIVE_S
+    convert: Callable[[bytes], object] | None = None
+    """Returns what to send in place of an item's stored JSON."""
 
     async def response(self, headers: Mapping[str, str]) -> Response:
         """Read the first page, so that an error is raised before the response begins."""
@@ -91,6 +93,8 @@ class StreamEvents:
                 raise
             # An EventSource never reconnects after an error status, and this error may pass.
             return Response(f"{_RETRY}\n", headers=HEADERS, media_type=MEDIA_TYPE)
+        if self.convert is not None and (request.after or not self.follows):
+            self._events(page)  # A client would reconnect for ever at a value that fails.
         return EventResponse(self._chunks(request, page), self.counted_in)
 
     async def _chunks(
@@ -120,7 +124,11 @@ class StreamEvents:
 
     def _events(self, page: ItemPage) -> bytes:
         return b"".join(
-            _event("restart" if entry.value is None else "item", entry.offset, event_of(entry))
+            _event(
+                "restart" if entry.value is None else "item",
+                entry.offset,
+                event_of(entry, self.convert),
+            )
             for entry in page.entries
             if self.restarts or entry.value is not None
         )
@@ -140,12 +148,14 @@ async def read_page(caller: Caller, request: ReadItemsRequest, wait_s: float = 0
     return page
 
 
-def event_of(entry: ItemEntry) -> ItemEvent | RestartEvent:
+def event_of(
+    entry: ItemEntry, convert: Callable[[bytes], object] | None = None
+) -> ItemEvent | RestartEvent:
     """Return the data of an entry's event."""
     if entry.value is None:
         void = entry.void_after, entry.code_void_after
         return RestartEvent(entry.offset, entry.position, entry.attempt, entry.ordinal, *void)
-    value = msgspec.Raw(text_of(entry.value))
+    value = msgspec.Raw(text_of(entry.value)) if convert is None else convert(entry.value)
     return ItemEvent(value, entry.offset, entry.position or None, entry.attempt, entry.ordinal)
 
 

@@ -13,11 +13,14 @@ from contextlib import ExitStack, contextmanager
 from itertools import islice
 from pathlib import Path
 from types import SimpleNamespace
+from uuid import UUID
 
 import httpx
+import pydantic
 import pytest
 from starlette.applications import Starlette
 from starlette.background import BackgroundTask
+from starlette.exceptions import HTTPException
 from starlette.routing import Route
 
 import fusee
@@ -368,23 +371,133 @@ async def test_the_handle_of_a_debounced_start_gets_the_items_of_its_own_run():
     assert summary(events_in(reply.content)) == ["new", "<end>"]
 
 
-def test_the_manuals_view_for_flask_sends_the_same_events(served):
-    flask = pytest.importorskip("flask")
-    engine, api = served
-    section = (ROOT / "docs/streams.md").read_text().partition("### Flask and Django")[2]
-    app, workflow_id = flask.Flask(__name__), said(engine, "a", FAIL, "b\n\n")
-    names = {"app": app, "engine": SimpleNamespace(sync=engine), "chat": talk.talk}
-    code = re.search(r"```python\n(.*?)```", section, re.DOTALL)[1]
-    exec(code, {**names, "fusee": fusee, "tokens": talk.words})
+class Paid(pydantic.BaseModel):
+    order_id: int = pydantic.Field(serialization_alias="orderId")
+    extra: dict
 
-    reply = app.test_client().get(f"/chats/{workflow_id}/events", headers={"Last-Event-ID": "1"})
+    @pydantic.computed_field
+    def percent(self) -> int:
+        return 50
+
+
+payments = fusee.Stream[Paid]("payments")
+PAID = {"orderId": 7, "extra": {"id": str(UUID(int=1)), "done": [1, 2]}, "percent": 50}
+
+
+@fusee.workflow
+async def paying(ctx: fusee.Context) -> None:
+    await ctx.wait_for("go")
+    await payments.write(Paid(order_id=7, extra={"id": UUID(int=1), "done": (1, 2)}))
+
+
+@in_loop
+async def test_a_route_chooses_the_form_of_its_values_and_its_restarts():
+    encode = pytest.importorskip("fastapi.encoders").jsonable_encoder
+
+    async def sent(stream=payments, **options):
+        transport = httpx.ASGITransport(EventSourceResponse(run, stream, **options))
+        reply = await httpx.AsyncClient(transport=transport).get("http://localhost/")
+        return summary(events_in(reply.content))
+
+    async with Engine.open(":memory:", workflows=[paying]) as engine:
+        run = await engine.start(paying, "a")
+        await run.signal("go", None)
+        await run.result()
+        await run.reset(to=1)
+
+        assert await sent(encode=encode) == [PAID, PAID, "<end>"]
+        assert await sent(encode=encode, restarts="all") == [PAID, "<restart>", PAID, "<end>"]
+        assert (await sent())[0]["order_id"] == 7
+        with pytest.raises(HTTPException, match="DecodeError"):
+            await sent(fusee.Stream[int]("payments"), encode=encode)
+
+
+def recipes():
+    section = (ROOT / "docs/streams.md").read_text().partition("### Flask and Django")[2]
+    return re.findall(r"```python\n(.*?)```", section, re.DOTALL)
+
+
+def flask_client(engine, chat, tokens):
+    app = pytest.importorskip("flask").Flask(__name__)
+    names = {"app": app, "engine": SimpleNamespace(sync=engine), "chat": chat}
+    exec(recipes()[0], {**names, "fusee": fusee, "tokens": tokens})
+    return app.test_client()
+
+
+def test_the_manuals_view_for_flask_sends_the_same_events(served):
+    engine, api = served
+    client, workflow_id = (
+        flask_client(engine, talk.talk, talk.words),
+        said(engine, "a", FAIL, "b\n\n"),
+    )
+
+    reply = client.get(f"/chats/{workflow_id}/events", headers={"Last-Event-ID": "1"})
 
     *events, end = events_in(api.get(path_of(workflow_id) + "?after=1").data)
     assert events_in(reply.data) == [*events, (*end[:2], {})]
 
 
+def test_the_manuals_view_for_flask_has_its_status_before_the_first_item():
+    with Engine.open(":memory:", workflows=[paying]) as engine:
+        client, run = flask_client(engine.sync, paying, payments), engine.sync.start(paying, "a")
+
+        replies = [
+            client.get(f"/chats/{name}/events", headers={"Last-Event-ID": last})
+            for name, last in [("a", "0"), ("b", "0"), ("a", "99"), ("a", "x")]
+        ]
+
+        assert [reply.status_code for reply in replies] == [200, 404, 400, 400]
+        assert not run.read(payments).wait("1ms")
+        run.signal("go", None)
+        assert summary(events_in(replies[0].data)) == [PAID, "<end>"]
+
+
+DJANGO = """
+import contextlib, socket, sys, uvicorn, fusee
+from django.conf import settings
+from django.core.asgi import get_asgi_application
+from django.urls import path
+from msgspec.json import encode
+from starlette.applications import Starlette
+from starlette.routing import Mount
+from tests.support.talk import recite as chat, words as tokens
+
+settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["*"], SECRET_KEY="unused")
+engine = fusee.Engine.open(":memory:", workflows=[chat])
+listener = socket.create_server(("127.0.0.1", 0))
+exec(sys.argv[1])
+urlpatterns = [path("<chat_id>", chat_events)]
+
+@contextlib.asynccontextmanager
+async def lifespan(_):
+    async with engine:
+        await engine.start(chat, "open", {"words": ["a"]})
+        print(listener.getsockname()[1], flush=True)
+        yield
+
+app = Starlette(routes=[Mount("/", get_asgi_application())], lifespan=lifespan)
+uvicorn.Server(uvicorn.Config(app, log_level="warning")).run([listener])
+"""
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_the_manuals_view_for_django_under_asgi_sends_items_while_the_run_is_open():
+    pytest.importorskip("django")
+    command = [sys.executable, "-c", DJANGO, recipes()[1]]
+    with subprocess.Popen(command, cwd=ROOT, env=environment(), stdout=subprocess.PIPE) as process:
+        try:
+            port = int(process.stdout.readline())
+
+            with listening(port, "/open") as events:
+                assert summary([next(events)]) == ["a"]
+            assert Client(port, "").get("/missing").status == 404
+        finally:
+            process.kill()
+
+
 APPLICATION = """
-import contextlib, socket, uvicorn, fusee
+import contextlib, signal, socket, sys, uvicorn, fusee
 from starlette.applications import Starlette
 from starlette.routing import Mount, Route
 from fusee.integrations.starlette import EventSourceResponse
@@ -395,6 +508,8 @@ listener = socket.create_server(("127.0.0.1", 0))
 
 @contextlib.asynccontextmanager
 async def lifespan(_):
+    if sys.argv[1] == "chained":
+        handler = signal.signal(signal.SIGTERM, lambda *given: handler(*given))
     async with engine:
         await engine.start(talk.recite, "short", {"words": ["a"]})
         await engine.run(talk.talk, long_id)
@@ -413,8 +528,9 @@ uvicorn.Server(uvicorn.Config(app, log_level="warning")).run([listener])
 
 @pytest.mark.real
 @pytest.mark.slow
-def test_open_and_stalled_streams_do_not_keep_uvicorn_from_stopping():
-    command = [sys.executable, "-c", APPLICATION]
+@pytest.mark.parametrize("handler", ["unchanged", "chained"])
+def test_open_and_stalled_streams_do_not_keep_uvicorn_from_stopping(handler):
+    command = [sys.executable, "-c", APPLICATION, handler]
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
     with subprocess.Popen(command, cwd=ROOT, env=environment(), **pipes) as process:
         try:
