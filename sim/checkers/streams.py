@@ -12,11 +12,10 @@ import re
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 from itertools import pairwise
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Literal
 from zlib import crc32
 
 from fusee import StreamItem
-from fusee.base.format_levels import FormatLevel
 from fusee.record.items import offset_of, place_of
 from fusee.record.kinds import OpKind, Outcome, Status
 
@@ -58,8 +57,17 @@ class Cursor:
 
     workflow_id: str
     stream: str
-    has_restarts: bool = True
+    has_restarts: bool | Literal["all"] = True
     offset: int = 0
+    markers: tuple[StreamRestart, ...] = field(default=(), repr=False)
+    """The markers of resets that this reader has got."""
+
+    def after(self, entry: StreamItem[str] | StreamRestart) -> Cursor:
+        """Return the cursor of the reader once it has got an entry."""
+        markers = self.markers
+        if not isinstance(entry, StreamItem) and entry.offset <= offset_of(entry.ordinal, 0):
+            markers += (entry,)
+        return replace(self, offset=max(self.offset, entry.offset), markers=markers)
 
 
 class ReaderChecker:
@@ -68,10 +76,10 @@ class ReaderChecker:
     def __init__(self, ledger: Ledger) -> None:
         self._ledger = ledger
         self.count = 0
+        self.old_entries: dict[str, int] = {}
+        """By run, how many entries it had when the upgrade to the newest level ended."""
         self._seen: dict[str, dict[int, object]] = defaultdict(dict)
         """By ID and offset, the entries that any reader has got."""
-        self._markers: dict[tuple[str, str], set[StreamRestart]] = defaultdict(set)
-        """By the new run and the stream, the markers of a reset that any reader has got."""
 
     def on_entry(self, cursor: Cursor, entry: StreamItem[str] | StreamRestart) -> None:
         """Check that an entry is the next one after a cursor."""
@@ -87,18 +95,16 @@ class ReaderChecker:
             self._check_durable(cursor, entry, got)
         elif run not in facts.resets:
             blame(f"{got}, although {run} repeats no step of an earlier run")
-        else:
-            self._markers[run, cursor.stream].add(entry)
         if cursor.has_restarts:
             for entered in range(place_of(cursor.offset)[0] + 1, place_of(entry.offset)[0] + 1):
-                self._check_markers(cursor, entered, got)
+                self._check_markers(cursor.after(entry), entered, got)
 
     def _check_markers(self, cursor: Cursor, ordinal: int, got: str) -> None:
         """Check that the markers before a run cover exactly the items that it takes back."""
         facts, run = self._ledger.facts, f"{cursor.workflow_id}/{ordinal}"
         if run not in facts.resets:
             return
-        markers = self._markers[run, cursor.stream]
+        markers = [marker for marker in cursor.markers if marker.ordinal == ordinal]
         for earlier in range(1, ordinal):
             entries = facts.entries.get(f"{cursor.workflow_id}/{earlier}", ())
             has_steps = any(one.position and one.stream == cursor.stream for one in entries)
@@ -108,9 +114,9 @@ class ReaderChecker:
                 item = StreamItem(
                     value, offset_of(earlier, number), position or None, attempt, earlier
                 )
-                is_void = _is_taken_back(facts, cursor.workflow_id, item, ordinal)
+                is_void = _is_taken_back(facts, cursor.workflow_id, item, ordinal, self.old_entries)
                 is_dropped = any(marker.voids(item) for marker in markers)
-                if is_void and has_steps and not is_dropped:
+                if is_void and (has_steps or cursor.has_restarts == "all") and not is_dropped:
                     self._ledger.blame(f"{got}, and keeps {_short(item)}, which {run} takes back")
                 elif is_void is False and is_dropped:
                     self._ledger.blame(f"{got}, and has dropped {_short(item)}, which {run} keeps")
@@ -146,18 +152,35 @@ class ReaderChecker:
                 return
         self._ledger.blame(f"reading ended at {cursor}, before the end of its chain")
 
-    def values(self, cursor: Cursor) -> list[str]:
-        """Return the durable items of a stream after a cursor."""
-        facts, offsets = self._ledger.facts, self._unread(replace(cursor, has_restarts=False))
-        places = ((f"{cursor.workflow_id}/{run}", number) for run, number in map(place_of, offsets))
-        return [json.loads(facts.entries[run][number - 1].value or b"") for run, number in places]
+    def items(self, cursor: Cursor) -> list[tuple[str, bool | None]]:
+        """Return each durable item after a cursor, and whether it is void. None allows either."""
+        facts, workflow_id = self._ledger.facts, cursor.workflow_id
+        newest = max(self._chain(cursor))
+        restarted: set[tuple[int, int]] = set()
+        found: list[tuple[str, bool | None]] = []
+        for offset in reversed(list(self._unread(replace(cursor, has_restarts=True)))):
+            ordinal, number = place_of(offset)
+            _, position, attempt, value = facts.entries[f"{workflow_id}/{ordinal}"][number - 1]
+            if value is None:
+                restarted.add((ordinal, position))
+                continue
+            item = StreamItem(value, offset, position or None, attempt, ordinal)
+            later = range(ordinal + 1, newest + 1)
+            verdicts = {
+                _is_taken_back(facts, workflow_id, item, one, self.old_entries) for one in later
+            }
+            is_void = True in verdicts or (ordinal, position) in restarted
+            found.append((json.loads(value), is_void or (None if None in verdicts else False)))
+        return found[::-1]
 
-    def on_latest(self, cursor: Cursor, known: list[str], value: str) -> None:
-        """Check that a value was the newest at some time since `known` were the durable items."""
-        is_whole = not any(
-            run.startswith(f"{cursor.workflow_id}/") for run in self._ledger.deletable
-        )
-        if value not in self.values(cursor)[max(0, len(known) - 1) * is_whole :]:
+    def on_latest(self, cursor: Cursor, known: list[tuple[str, bool | None]], value: str) -> None:
+        """Check that a value was the newest valid one at some time since `items` gave `known`."""
+        now = self.items(cursor)
+        allowed = [one for one, _ in now]
+        if not any(run.startswith(f"{cursor.workflow_id}/") for run in self._ledger.deletable):
+            first = max((at for at in range(len(known)) if now[at][1] is False), default=0)
+            allowed[: len(known)] = [one for one, is_void in known[first:] if not is_void]
+        if value not in allowed:
             self._ledger.blame(f"the newest item of {cursor} is not {_short(value)}")
 
     def _chain(self, cursor: Cursor) -> Iterator[int]:
@@ -178,24 +201,27 @@ class ReaderChecker:
 
 
 def _is_taken_back(
-    facts: Facts, workflow_id: str, item: StreamItem[bytes], ordinal: int
+    facts: Facts,
+    workflow_id: str,
+    item: StreamItem[bytes],
+    ordinal: int,
+    old_entries: dict[str, int],
 ) -> bool | None:
     """Return whether the reset that begins a run voids an item, or None if either is allowed."""
     runs = [f"{workflow_id}/{one}" for one in range(item.ordinal, ordinal + 1)]
     if any(run not in facts.resets for run in runs[1:]):
         return False
-    if (
-        facts.deleted.intersection(runs)
-        or facts.started[runs[0]].format_level < FormatLevel.VOID_ITEMS
-    ):
-        return None
     if item.position is None:
         records_before = facts.records_before[runs[0]][place_of(item.offset)[1] - 1]
-        return records_before >= facts.resets[runs[1]].cut if len(runs) == 2 else None
+        is_void = records_before >= facts.resets[runs[1]].cut
+        # Below format level 6, the journal does not say where the code's items are.
+        is_old = place_of(item.offset)[1] <= old_entries.get(runs[0], 0)
+        return None if len(runs) > 2 or (is_void and is_old) else is_void
     for source, run in pairwise(runs):
         outcome = facts.completed.get(f"{source}/{item.position}")
         if outcome is None or item.position >= facts.resets[run].position:
-            return True if run == runs[-1] else None
+            # The markers always cover the source, and earlier runs as far as those are kept.
+            return True if run == runs[-1] and facts.deleted.isdisjoint(runs[:-2]) else None
         if outcome.outcome == Outcome.FAILURE:
             return None  # It is kept if the code had received it before the cut.
     return False

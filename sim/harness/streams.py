@@ -16,6 +16,7 @@ import asyncio
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
+from fusee.base.format_levels import FormatLevel
 from sim.checkers.streams import Cursor
 from sim.levels import cluster, full, streams, streams_cluster
 from sim.scenarios import ScenarioFailed
@@ -95,6 +96,14 @@ class StreamHarness:
         """Crash the process, and wait for the next one."""
         self.world.crash()
         await self.world.serving()
+
+
+class OldStreamHarness(StreamHarness):
+    """The same at the first format level with streams, until the story calls `workload.upgrade`."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.world.settings = replace(self.world.settings, format_level=FormatLevel.STREAMS)
 
 
 class StreamClusterHarness(StreamHarness):

@@ -117,7 +117,7 @@ class StreamWorkload:
             raise Stuck(f"the runs {open_runs} do not end")
         await self._gateway.sleep(min(2.0, self._life_s / 2))
         cursors = [
-            Cursor(one, each.name) for one in facts.newest if one.strip() for each in STREAMS
+            Cursor(one, each.name, "all") for one in facts.newest if one.strip() for each in STREAMS
         ]
         await asyncio.gather(*(self.read(cursor, is_eager=True) for cursor in cursors))
 
@@ -220,10 +220,19 @@ class StreamWorkload:
         await self._gateway.sleep(self._seconds())
         if self._ledger.facts.entries and self.first_level < FormatLevel.STREAMS:
             self._ledger.blame(f"items were stored at format level {self.first_level} (K-4)")
-        await self._upgrade.carry_out(self._gateway.sleep)
+        await self.upgrade()
         for workflow_id in ids:
             await self.call(workflow_id, lambda run: run.signal(UPGRADED, signal_id="once"))
         await self.call(ids[-1], lambda run: run.retry())
+        if "reset-run" not in self._without:
+            await self._gateway.sleep(self._seconds())
+            await self._act("reset-run", self._random.choice(ids))
+
+    async def upgrade(self) -> None:
+        """Raise the format level to the newest."""
+        await self._upgrade.carry_out(self._gateway.sleep)
+        entries = self._ledger.facts.entries
+        self.readers.old_entries = {run: len(written) for run, written in entries.items()}
 
     async def _follow_new_run(self) -> None:
         random, workflow_id = self._random, self._name("run")
@@ -297,14 +306,14 @@ class StreamWorkload:
                 self.readers.on_end(cursor, started)
                 return None
             self.readers.on_entry(cursor, entry)
-            cursor = replace(cursor, offset=max(cursor.offset, entry.offset))
+            cursor = cursor.after(entry)
         return cursor
 
     async def read_latest(self, cursor: Cursor) -> None:
         """Ask for the newest item of a stream."""
 
         async def read(engine: Engine) -> None:
-            known = self.readers.values(cursor)
+            known = self.readers.items(cursor)
             with suppress(TimeoutError, WorkflowFinished):
                 run = self._first_run(engine, cursor)
                 value = await run.latest(cursor.stream, timeout=self._life_s / 8)
