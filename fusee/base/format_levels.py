@@ -133,6 +133,8 @@ class FormatLevel(IntEnum):
     """No recorded turn has a task that asyncio has ended for a wait on another loop's object."""
     VOID_ITEMS = 6
     """The restart markers of a reset or a retry name all the items that it takes back."""
+    OUTLASTING_STREAMS = 6
+    """A run records what its readers need from earlier runs that would expire before it."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -405,7 +405,8 @@ class RunState:
         self.streams: StreamTotals | None = None
         """The totals of the items that it has appended. Set by `streams.append.totals_of`."""
         self.writers: dict[int, StepWriter] | None = None
-        """By position, the steps that have written to streams. Set when the code is loaded."""
+        """By position, the steps that have written to streams. Set when the code is loaded, if
+        the run has any item."""
         self.blocked_turns = 0
         """How many turns have blocked the application's loop for too long in this reign."""
 

@@ -154,6 +154,8 @@ def _restore(run: RunState, signals: Signals, history: History) -> None:
     run.heartbeats = history.heartbeats or run.heartbeats  # Some may be only in memory.
     run.completions = history.completions
     run.writers = history.writers
+    if history.written is not None:
+        run.writers = run.writers or {}
     if history.started.workflow == SCHEDULE_WORKFLOW:
         history.accepted_to = history.position_last  # The IDs of its children fix their order.
 

@@ -349,6 +349,8 @@ class Continues(Record, frozen=True, tag=11):
     unseen: tuple[int, ...] = ()
     """The previous run's numbers of the unread signals that one of its waits had received (CN-8).
     """
+    stream_ends: tuple[tuple[str, int], ...] = ()
+    """Streams, each with the offset of its last entry so far (IT-12). From level 6 on (K-4)."""
 
 
 class UpdateRequested(Record, frozen=True, tag=24):
@@ -466,6 +468,8 @@ class Reset(Record, frozen=True, tag=35):
     These three fields need format level 5 (K-4)."""
     accepted_to: int = 0
     """The last copied position whose input an operator has accepted. From level 6 on (K-4)."""
+    keeps_items: bool = False
+    """Copied records may have items, which stay in earlier runs (IT-11). From level 6 on (K-4)."""
 
 
 class Configured(Record, frozen=True, tag=12):

@@ -17,7 +17,14 @@ from msgspec.structs import astuple
 
 from fusee.base.errors import RunStoreDamaged
 from fusee.base.limits import COMMIT_TRIES_MAX, MIB
-from fusee.engine.projection.fold import RunRow, checksum_of, digest_of, no_pause, paced
+from fusee.engine.projection.fold import (
+    KEEPS_ITEMS,
+    RunRow,
+    checksum_of,
+    digest_of,
+    no_pause,
+    paced,
+)
 from fusee.engine.projection.retention import GoneRow
 from fusee.store.row_packer import RowPacker, Value
 from fusee.store.schema import HEAD_BYTES_MAX
@@ -61,11 +68,12 @@ _EXPIRING = (
     f"SELECT * FROM runs WHERE closed_us != 0 AND retention_s != 0 AND {_EXPIRY} <= ? "
     # Keep a run whose outbox has messages (OB-4).
     "AND +awake = 0 "
-    # Keep a run until its successor has inherited its data (RS-11). The unary plus makes SQLite use
-    # the index by ID instead of scanning all open runs.
+    # Keep a run until its successor has inherited its data (RS-11), and while the successor keeps
+    # its items (IT-11). The unary plus makes SQLite use the index by ID, and not scan open runs.
     "AND NOT EXISTS (SELECT 1 FROM runs AS next "
-    "WHERE next.id = runs.id AND next.ordinal = runs.ordinal + 1 AND +next.status = 0 "
-    f"AND next.inherits = 1) ORDER BY {_EXPIRY}, number LIMIT ?"
+    "WHERE next.id = runs.id AND next.ordinal = runs.ordinal + 1 "
+    f"AND (+next.status = 0 AND next.inherits = 1 OR next.inherits = {KEEPS_ITEMS})) "
+    f"ORDER BY {_EXPIRY}, number LIMIT ?"
 )
 _READ_EXPIRED = f"SELECT json_group_array(json_array({_RUN}, checksum)) FROM ({_EXPIRING}) AS runs"
 _FIRST_EXPIRY = f"SELECT {_EXPIRY} FROM ({_EXPIRING}) AS runs"

@@ -59,6 +59,8 @@ from fusee.record.kinds import (
     Resumed,
     Scheduled,
     Status,
+    StepWriter,
+    TurnWritten,
     UpdatesKnown,
 )
 from fusee.record.schedules import SCHEDULE_WORKFLOW
@@ -419,6 +421,8 @@ def _start_successor(
     notifies = old.parent is not None and core.log.format_level >= FormatLevel.RETRIED_LINKS
     plan = replace(plan, groups=group_sizes(copy), notifies_parent=notifies)
     plan = replace(plan, by=actor.by, reason=actor.reason)
+    if core.log.format_level >= FormatLevel.OUTLASTING_STREAMS:
+        plan = replace(plan, keeps_items=_keeps_items(records, plan))
 
     # The run keeps the format level and the Python version that its replay depends on.
     started = replace(old, at_us=plan.at_us, version=version or old.version)
@@ -515,4 +519,14 @@ def result_of(ordinal: int, records: Sequence[AnyRecord], plan: Reset) -> ResetR
         next_position(records[: plan.source_records]) - 1,
         prefix.signal_count,
         prefix.update_count,
+    )
+
+
+def _keeps_items(records: Sequence[AnyRecord], plan: Reset) -> bool:
+    """Return whether the code or a step may have written to a stream before the cut (IT-11)."""
+    return any(
+        (type(record) is TurnWritten and index < plan.cut)
+        or (type(record) is StepWriter and record.position < plan.position)
+        or (type(record) is Reset and record.keeps_items and plan.position > 1)
+        for index, record in enumerate(records)
     )

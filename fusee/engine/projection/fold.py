@@ -44,7 +44,7 @@ from fusee.record.group import (
     decode_records,
     decode_sections,
 )
-from fusee.record.kinds import Closed, Continues, Described, Parked, Started
+from fusee.record.kinds import Closed, Continues, Described, Parked, Reset, Started
 
 DIGEST_BYTES = 32
 DIGEST_SPACE = 1 << (8 * DIGEST_BYTES)
@@ -52,12 +52,14 @@ DIGEST_SPACE = 1 << (8 * DIGEST_BYTES)
 SUPERSEDED = 2
 """The `inherits` of a closed run whose reset or retry was deleted (CN-4).
 
-Nothing else reads that column of a closed run, and a new column would change every row's digest.
+A new column would change every row's digest.
 """
+KEEPS_ITEMS = 3
+"""The `inherits` of a reset or a retry whose source does not expire before it (IT-11)."""
 
 RunKey = tuple[str, int]
 """Workflow ID and ordinal."""
-_Start = tuple[int, int, str, int, int, Started, bool]
+_Start = tuple[int, int, str, int, int, Started, int]
 """A run that begins: op, time, ID, ordinal, shard, first record, and whether it continues one."""
 
 
@@ -240,8 +242,8 @@ class Fold:
                             self._items[key].append(group.records)
                             continue
                         if group.marks & STARTS:
-                            started, continues = _start_records(group)
-                            began.append((op, started.at_us, *key, shard, started, continues))
+                            started, inherits = _start_records(group)
+                            began.append((op, started.at_us, *key, shard, started, inherits))
                         elif group.marks == DELETES_SUCCESSOR:
                             self._superseded[group.workflow_id, group.ordinal - 1] = None
                     groups[key].append(group)
@@ -256,7 +258,7 @@ class Fold:
         # By batch and across its sections, so that numbers say in which order runs began.
         began.sort(key=itemgetter(0, 1, 2, 3))
         number, last_us = self.state.last_number, self.state.last_started_us
-        for _, at_us, workflow_id, ordinal, shard, started, continues in began:
+        for _, at_us, workflow_id, ordinal, shard, started, inherits in began:
             number += 1
             # A start that waited for the disk may have an earlier timestamp (FR-1).
             last_us = max(last_us, at_us)
@@ -270,7 +272,7 @@ class Fold:
                 request_tag(started.request_id),
                 last_us,
                 started.retention_s,
-                inherits=int(continues),
+                inherits=inherits,
                 search=_first_attributes(started) if started.attributes or started.parent else "",
             )
         self.state = msgspec.structs.replace(
@@ -366,13 +368,16 @@ class Fold:
         self.deleted.append((row, digest))
 
 
-def _start_records(group: Group) -> tuple[Started, bool]:
-    """Return how a run begins, and whether it continues another."""
+def _start_records(group: Group) -> tuple[Started, int]:
+    """Return how a run begins, and the `inherits` of its row."""
     records = decode_records(group.records)
     record = records[0]
     if not isinstance(record, Started):
         raise RunStoreDamaged(f"run {group.workflow_id}/{group.ordinal} begins with {record!r}")
-    return record, len(records) > 1 and Continues in map(type, records)
+    if len(records) == 1 or Continues not in map(type, records):
+        return record, 0
+    keeps_items = any(type(one) is Reset and one.keeps_items for one in records)
+    return record, KEEPS_ITEMS if keeps_items else 1
 
 
 def _first_attributes(started: Started) -> str:
@@ -412,7 +417,7 @@ def _grow(row: RunRow, groups: list[Group]) -> Change:
         closed_us=closed_us,
         due_us=due_us,
         awake=int(not marks & (CLOSES | PARKS)),
-        inherits=0 if all_marks & INHERITED else row.inherits,
+        inherits=0 if all_marks & INHERITED and row.inherits != KEEPS_ITEMS else row.inherits,
         turns=row.turns + len(groups),
         journal_bytes=row.journal_bytes + len(journal),
         journal_crc=crc32(journal, row.journal_crc),

@@ -7,7 +7,7 @@ another that has not ended by continue-as-new.
 
 from __future__ import annotations
 
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -63,6 +63,7 @@ def find_page(
     that the chain has not given out.
     """
     if after:
+        after = _past_gone_runs(table, workflow_id, stream, after)
         ordinal, number = _place_in_chain(table, workflow_id, ordinal, after)
     elif ordinal is None and not last:
         ordinal, number = _before_resets(table, workflow_id, newest_ordinal(table, workflow_id)), 0
@@ -200,6 +201,21 @@ def _before_resets(table: RunTable, workflow_id: str, ordinal: int) -> int:
     ):
         ordinal -= 1
     return ordinal
+
+
+def _past_gone_runs(table: RunTable, workflow_id: str, stream: str | None, offset: int) -> int:
+    """Move an offset of a deleted run to a kept one, if no entry lies between them (IT-12)."""
+
+    def is_kept(ordinal: int) -> bool:
+        return table.committed_status(workflow_id, ordinal) is not None
+
+    ordinal = place_of(offset)[0]
+    if stream is None or is_kept(ordinal):
+        return offset
+    later = range(ordinal + 1, table.peek_last_ordinal(workflow_id))
+    run = table.peek(workflow_id, later.start + bisect_left(later, True, key=is_kept))
+    end = dict(run.continues.stream_ends).get(stream) if run and run.continues else None
+    return offset_of(run.ordinal, 0) if run and end and end <= offset else offset
 
 
 def _place_in_chain(

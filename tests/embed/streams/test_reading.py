@@ -151,9 +151,9 @@ async def test_bad_offsets_and_missing_runs_are_refused(mode, tmp_path):
 
         await engine.delete("a", 1)
         for _ in range(2):  # The second time, the store has deleted the run too.
-            for after in (None, 1):
-                with pytest.raises(RunNotFound, match="run a/1 is gone"):
-                    await collect(run.read(tokens, after=after))
+            with pytest.raises(RunNotFound, match="run a/1 is gone"):
+                await collect(run.read(tokens))
+            assert values(await collect(run.read(tokens, after=1))) == ["b"]
             assert await run.latest(tokens) == "b"
             await engine.count()
 

@@ -1,0 +1,68 @@
+"""The streams of a run stay readable when the retention of earlier runs ends."""
+
+import pytest
+
+from fusee import RunNotFound
+from fusee.testing import Simulator
+from tests.embed.streams.reading import (
+    collect,
+    errors,
+    speaker,
+    spoken,
+    take,
+    tell,
+    tokens,
+    url,
+    values,
+)
+
+
+@pytest.mark.parametrize(("order", "stream"), [("say link", tokens), ("url link", url)], ids=str)
+def test_the_items_that_retries_keep_expire_with_the_last_retry(order, stream):
+    async def scenario(sim):
+        errors.extend([ConnectionError(), ConnectionError()])
+        first, newest = await spoken(sim.engine, order, "stumble"), sim.engine.get(speaker, "a")
+        for _ in range(2):
+            await collect(first.read(tokens))
+            await newest.retry()
+
+        await sim.advance("30d")
+        await tell(newest, "end")
+        await sim.advance("6d")
+
+        assert values(await collect(newest.read(stream)))[0] == "link"
+        await sim.advance("2d")
+        assert await sim.engine.count() == 0
+
+    Simulator(workflows=[speaker], seed=1).run(scenario)
+
+
+def test_a_run_expires_on_time_if_its_reset_keeps_no_item():
+    async def scenario(sim):
+        run = await spoken(sim.engine, "say a")
+        await run.latest(tokens)
+        await run.reset(to=1, repeat_effects=True)
+
+        await sim.advance("8d")
+
+        assert await sim.engine.count() == 1
+
+    Simulator(workflows=[speaker], seed=1).run(scenario)
+
+
+def test_a_reader_passes_over_expired_runs_only_if_it_has_all_their_items():
+    async def scenario(sim):
+        run = await spoken(sim.engine, "say a", "url one", "continue", "url two")
+        (said,), (one, two) = await take(run.read(tokens), 1), await take(run.read(url), 2)
+        await sim.advance("1d")  # The run is parked, and forgets its totals.
+        await tell(run, "continue", "continue")
+        await sim.advance("8d")
+        run = sim.engine.get(speaker, "a")
+        await tell(run, "say b", "continue", "url three", "end")
+
+        assert values(await collect(run.read(tokens, after=said.offset))) == ["b"]
+        assert values(await collect(run.read(url, after=two.offset))) == ["three"]
+        with pytest.raises(RunNotFound, match="run a/1 is gone"):
+            await collect(run.read(url, after=one.offset))
+
+    Simulator(workflows=[speaker], seed=1).run(scenario)
