@@ -292,9 +292,9 @@ class StreamWorkload:
 
     async def _read_some(self, cursor: Cursor, count: int, engine: Engine) -> Cursor | None:
         """Return the cursor after some entries or some time, or None at the end of the stream."""
-        started, options = set(self._ledger.facts.started), {"restarts": cursor.has_restarts}
+        started = set(self._ledger.facts.started)
         entries = self._first_run(engine, cursor).read(
-            cursor.stream, after=cursor.offset or None, **options
+            cursor.stream, after=cursor.offset or None, restarts=cursor.has_restarts
         )
         for _ in range(count):
             try:
