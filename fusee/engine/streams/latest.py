@@ -35,12 +35,14 @@ def find_latest(
     The table may change during a pause. A page without an item is true when it is yielded, so the
     caller can wait for the next commit.
     """
-    search, end = _Search(table, workflow_id, stream), None
-    while end != (end := search.end_of_chain(ordinal)):
-        if found := (yield from search.in_chain(end.ordinal)):
-            yield replace(found, ordinal=end.ordinal, status=end.status)
+    search = _Search(table, workflow_id, stream)
+    end = search.end_of_chain(ordinal)
+    while not (found := (yield from search.in_chain(end.ordinal))):
+        searched, end = end, search.end_of_chain(ordinal)
+        if end == searched:
+            yield replace(end, after=0)
             return
-    yield replace(end, after=0)
+    yield replace(found, ordinal=end.ordinal, status=end.status)
 
 
 class _Search:
