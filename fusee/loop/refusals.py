@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from asyncio import mixins
+from dis import opmap
 from functools import wraps
 from typing import Any, cast
 
@@ -63,6 +64,16 @@ def _report_refusal(task: Any) -> None:
         task.get_loop().add_error({REFUSAL: error})
 
 
+def _is_raised_by_application(error: BaseException) -> bool:
+    """Return whether an error began at a `raise` outside asyncio. It may quote a step's error."""
+    entry = error.__traceback__
+    while entry is not None and entry.tb_next is not None:
+        entry = entry.tb_next
+    if entry is None or entry.tb_frame.f_code.co_code[entry.tb_lasti] != opmap["RAISE_VARARGS"]:
+        return False
+    return not str(entry.tb_frame.f_globals.get("__name__")).startswith(("asyncio.", "fusee.loop."))
+
+
 def wrong_loop_error(error: BaseException) -> BaseException | None:
     """Return the error, or one in its group, with which asyncio has refused a wait of the run."""
     left = [error]
@@ -74,6 +85,7 @@ def wrong_loop_error(error: BaseException) -> BaseException | None:
             type(error) in (RuntimeError, ValueError)
             and not hasattr(error, "__notes__")  # The failure of a step has its traceback there.
             and any(type(text) is str and text.endswith(_WRONG_LOOP_TEXTS) for text in error.args)
+            and not _is_raised_by_application(error)
         ):
             return error
     return None

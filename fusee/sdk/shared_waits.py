@@ -43,11 +43,10 @@ def refused_wait(error: BaseException, machine: Machine) -> NonDeterminism | Non
     if refusal is None:
         return None
     facts, source = machine.facts, application_site(walk_tb(refusal.__traceback__))
-    run = f"{facts.workflow_id}/{facts.ordinal} ({facts.workflow}@{facts.version})"
     # asyncio's own text is left out, because it shows the items of a queue.
     return NonDeterminism(
         "the code waits for an object that belongs to another run or event loop\n"
-        f"  run {run}, position {machine.position}{f', at {source}' if source else ''}\n"
+        f"  run {facts.label}, position {machine.position}{f', at {source}' if source else ''}\n"
         "  held: each run has its own event loop, and so does each replay\n"
         f"  hint: {SHARED_OBJECT_HINT}",
         machine.position,

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import anyio
 import pytest
 
-from fusee import Context, WorkflowFailed, workflow
+from fusee import Context, Engine, WorkflowFailed, workflow
 from fusee.engine.residency.park import can_park
 from fusee.loop.current_loop import RunningLoop
 from tests.support.aio import in_loop, until
@@ -319,3 +319,22 @@ async def test_a_run_stays_in_memory_only_if_it_has_given_its_object_out(
         end(given["state"].own)
 
         assert "woken by something" in await hold_text(run)
+
+
+@in_loop
+async def test_an_error_that_quotes_the_refusal_in_a_step_fails_its_run():
+    async def load() -> None:
+        raise RuntimeError("Task got Future attached to a different loop")
+
+    @workflow
+    async def importing(ctx: Context) -> None:
+        try:
+            await ctx.step(load)
+        except RuntimeError as error:
+            raise RuntimeError(f"import failed: {error}") from error
+
+    async with Engine.open(":memory:", workflows=[importing]) as engine:
+        run = await engine.start(importing, "w")
+        info = await until(run.describe, lambda info: info.held or info.closed_at)
+
+    assert (info.status, bool(info.held)) == ("failed", False)
