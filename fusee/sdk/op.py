@@ -320,9 +320,9 @@ class StepOp(Op[T]):
         with suppress(DecodeError):  # The function's parameters may have changed.
             signature = self.spec.signature
             layout = signature.layout(self.args, self.kwargs)
-            recorded = signature.with_renamed(recorded, given)
-            self.args, self.kwargs = signature.decode_step_call(recorded, layout)
-            self.given = given
+            if (adapted := signature.adapt_call(recorded, given)) != given:
+                self.args, self.kwargs = signature.decode_step_call(adapted, layout)
+                self.given = given
 
 
 class TimerOp:

@@ -289,12 +289,15 @@ class CallSignature:
         except Exception:  # `snapshot_call` names the fault.
             return False
 
-    def with_renamed(self, recorded: bytes, passed: bytes) -> bytes:
-        """Return a step's recorded call, and add the passed arguments that may have a new name."""
-        members = self._members(recorded)
-        if members.keys() <= {param.key for param in self._recordable()}:
+    def adapt_call(self, recorded: bytes, passed: bytes) -> bytes:
+        """Return a step's recorded call, with the passed arguments that may have a new name."""
+        old, new = self._members(recorded), self._members(passed)
+        if old.keys() <= {param.key for param in self._recordable()}:
             return recorded
-        return write(self._members(passed) | members)
+        # An argument has lost its parameter, so any new name may be its new one.
+        if sorted(map(bytes, old.values())) == sorted(map(bytes, new.values())):
+            return passed
+        return write(new | {key: raw for key, raw in old.items() if key != _VAR_KEYWORD})
 
     def check_names(self, data: bytes) -> None:
         """Raise `TypeError` if a step's call has an argument that `decode_step_call` would drop."""

@@ -68,20 +68,28 @@ async def test_an_argument_that_is_the_default_or_has_another_type_holds_no_run(
         assert await run.result() == result
 
 
+async def transfer(account: str, to: str, cents: int = 0, **more) -> None:
+    await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize(
+    ("step", "args", "kwargs"),
+    [
+        (lambda account, to, amount=0, **more: [account, to, amount], ("new", "bob", 5), {}),
+        (lambda source, account, cents, **more: [source, account, cents], ("ann", "bob", 5), {}),
+        (lambda account, to, **more: [account, to, more["cents"]], ("ann", "bob"), {"cents": 5}),
+    ],
+    ids=["renamed", "takes another's name", "moved to the keywords"],
+)
 @in_loop
-async def test_a_pending_step_gets_the_renamed_argument_and_the_other_recorded_ones(tmp_path):
-    async def before(order: str, cents: int | None = None) -> None:
-        await asyncio.Event().wait()
-
-    async def after(order: str, amount: int | None = None) -> str:
-        return f"{order}: {amount}"
-
-    def calling(step, order):
+async def test_a_pending_step_keeps_its_values_when_a_parameter_is(tmp_path, step, args, kwargs):
+    def calling(step, *args, **kwargs):
         @workflow(name="refund")
-        async def refund(ctx: Context) -> str:
-            return await ctx.step("pay", step, order, 500)
+        async def refund(ctx: Context) -> object:
+            return await ctx.step("pay", step, *args, **kwargs, note="")
 
         return refund
 
-    async with deployed(tmp_path, calling(before, "old"), calling(after, "new")) as run:
-        assert await run.result() == "old: 500"
+    old, new = calling(transfer, "ann", "bob", 5), calling(step, *args, **kwargs)
+    async with deployed(tmp_path, old, new) as run:
+        assert await run.result() == ["ann", "bob", 5]
