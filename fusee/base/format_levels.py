@@ -125,6 +125,8 @@ class FormatLevel(IntEnum):
     """A step's record says whether a replay may skip its large input."""
     RENAMED_PARAMETERS = 6
     """A run is held if a parameter's default would replace a recorded argument of another name."""
+    UNDONE_UPDATES = 6
+    """A run is held if the handler of an update that has succeeded fails on replay."""
     AGENT_PATCHES = 6
     """The agent integrations record patches of their own, which earlier releases would ignore."""
     DELETED_SUCCESSORS = 6

@@ -125,6 +125,15 @@ def without_handler(facts: RunFacts, recorded: Scheduled) -> NonDeterminism:
     return _error(facts, recorded.position, what, recorded, called, hint)
 
 
+def undone_update(
+    facts: RunFacts, recorded: Scheduled | Immediate, error: BaseException
+) -> NonDeterminism:
+    """Return the error for a handler that fails where its caller has got a result."""
+    what = f"the success of {operation_text(recorded.op, recorded.name)}"
+    hint = "put a new check into the update's validator, which a replay skips, or under ctx.patched"
+    return _error(facts, recorded.position, what, recorded, CodeAction.raised(error, ""), hint)
+
+
 def woken_from_outside(facts: RunFacts, position: int, source: str) -> NonDeterminism:
     """Return the error for code that something outside its journal woke between two turns."""
     return NonDeterminism(

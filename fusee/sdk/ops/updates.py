@@ -21,8 +21,9 @@ from fusee.base.errors import (
     WorkflowCancelled,
 )
 from fusee.base.exits import pass_on_exit
-from fusee.base.format_levels import call_at_level
-from fusee.journal.texts import without_handler
+from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.engine.core import WARNING
+from fusee.journal.texts import undone_update, without_handler
 from fusee.record.codec.plan import JsonSource
 from fusee.record.failure.encode import encode_failure
 from fusee.record.failure.recorded import repr_of, text_of
@@ -254,7 +255,24 @@ class Updates:
                 failure = encode_failure(error)
                 recorded = Completed(position, Outcome.FAILURE, machine.now_us, failure)
             machine.out.append(recorded)
+        elif (error is None) != (recorded.outcome == Outcome.VALUE):
+            self._report_other_end(position, error)
         machine.size_bytes += len(recorded.payload)
+
+    def _report_other_end(self, position: int, error: BaseException | None) -> None:
+        """Hold the run if an update no longer succeeds. Warn if it no longer fails."""
+        activation = self._activation
+        machine, history = activation.machine, activation.machine.history
+        holds = machine.facts.format_level >= FormatLevel.UNDONE_UPDATES
+        if error is not None and history is not None and holds:
+            machine.mismatch = undone_update(machine.facts, history.scheduled[position], error)
+            return
+        now, before = ("succeeds", "failed") if error is None else ("fails", "succeeded")
+        activation.say(
+            WARNING,
+            f"run {activation.run_state.key}: on replay, the update at position {position} {now},"
+            f" but its caller was told that it {before}; check the state of this run",
+        )
 
     def cancel_handlers(self, cause: BaseException) -> None:
         """Cancel each running handler once. Its caller gets `cause` unless it still returns."""
