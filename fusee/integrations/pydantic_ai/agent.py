@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from abc import ABCMeta
 from contextvars import ContextVar
 from functools import cache, wraps
 from typing import Any
@@ -43,6 +44,26 @@ def adapt_providers(model: Any) -> None:
             model.provider.__class__ = _provider_class(cls)
 
 
+class _WithoutSubclassHook:
+    __slots__ = ()
+
+    def __init_subclass__(cls) -> None:
+        """Do not call the hook of the next base."""
+
+
+def _subclass(base: Any, members: dict[str, Any]) -> type:
+    """Return a subclass without the application's hooks, which may need keywords or register it."""
+
+    # As a base, `_WithoutSubclassHook` would change the layout, which `__class__` must keep.
+    def mro(cls: type) -> list[type]:
+        inherited = type.mro(cls)[1:]
+        return list(dict.fromkeys([cls, _WithoutSubclassHook, *inherited]))
+
+    metaclass: Any = type("Adapted", (base.__class__,), {"mro": mro})
+    subclass: type = ABCMeta.__new__(metaclass, base.__name__, (base,), members)
+    return subclass
+
+
 @cache
 def _provider_class(base: Any) -> type:
     # In workflow code each yields once, as the provider's lock has in the journals of legacy runs.
@@ -55,7 +76,7 @@ def _provider_class(base: Any) -> type:
         return await (base.__aexit__(provider, *error) if is_outside else asyncio.sleep(0))
 
     members = {"__module__": base.__module__, "__aenter__": enter, "__aexit__": leave}
-    return type(base.__name__, (base,), members)
+    return _subclass(base, members)
 
 
 def _leaves_connections_to_steps() -> bool:
@@ -85,4 +106,4 @@ def _agent_class(base: Any) -> type:
         OF_RUNS: limiter_property(OF_RUNS),
         OF_TOOLS: limiter_property(OF_TOOLS),
     }
-    return type(base.__name__, (base,), members)
+    return _subclass(base, members)
