@@ -12,10 +12,14 @@ check_private_names(
     "pydantic_ai._event_registry:event_registry_version",
     "pydantic_ai._utils:_disable_threads",
     "pydantic_ai._utils:_now_utc_clock",
+    "pydantic_ai.capabilities:HandleDeferredToolCalls._ask_with_token",
+    "pydantic_ai.capabilities:Hooks._registry",
     "pydantic_ai.durable_exec:BaseDurabilityCapability._model_stream_event_handler",
     "pydantic_ai.durable_exec:BaseDurabilityCapability._records_wrapper_toolset_leaves",
     "pydantic_ai.durable_exec:DurabilityEngineSpec._records_unit_failures",
     "pydantic_ai.durable_exec._toolset:guard_run_context",
+    "pydantic_ai.external_events:_OperationAsk.inline",
+    "pydantic_ai.external_events:_wait_for_external_event",
     "pydantic_ai.models:Model._refresh_http_client",
 )
 

@@ -1,5 +1,6 @@
 """Waits for an external event, such as an approval, as a completion."""
 
+# pyright: reportPrivateUsage=false
 from __future__ import annotations
 
 import inspect
@@ -9,6 +10,7 @@ from typing import TYPE_CHECKING, Any, cast, get_args
 from pydantic_ai import DeferredToolRequests, DeferredToolResults, RunContext
 from pydantic_ai.capabilities import AbstractCapability, WrapperCapability
 from pydantic_ai.durable_exec import ExternalEventError, ExternalEventWaiter
+from pydantic_ai.external_events import _wait_for_external_event
 
 import fusee
 from fusee.integrations.pydantic_ai.agent import OUTPUT_TYPE
@@ -23,6 +25,12 @@ if TYPE_CHECKING:
     from datetime import timedelta
 
     from pydantic import JsonValue
+
+if "ask" not in _wait_for_external_event.__code__.co_cellvars:  # `_arguments_of` reads it.
+    raise ImportError(
+        "Fusee cannot find the requests of an approval with this release of Pydantic AI. Upgrade "
+        "Fusee, or install a release that docs/pydantic-ai.md lists as tested."
+    )
 
 
 @dataclass(eq=False)
