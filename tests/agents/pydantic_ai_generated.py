@@ -10,9 +10,11 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from enum import Enum
-from uuid import UUID
+from functools import cached_property
+from typing import Annotated, Any
+from uuid import UUID, uuid4
 
-from pydantic import BaseModel, Field, computed_field
+from pydantic import AfterValidator, BaseModel, Field, SecretStr, computed_field
 from pydantic_ai import (
     Agent,
     BinaryContent,
@@ -25,7 +27,7 @@ from pydantic_ai import (
     UsageLimitExceeded,
     UsageLimits,
 )
-from pydantic_ai.capabilities import HandleDeferredToolCalls, ModelFallback
+from pydantic_ai.capabilities import HandleDeferredToolCalls, Hooks, ModelFallback
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
 from pydantic_ai.providers.openai import OpenAIProvider
 from pydantic_ai.toolsets import DynamicToolset
@@ -59,6 +61,19 @@ class Page:
 class Customer(BaseModel):
     name: str
     key: str = Field(exclude=True)
+    state: dict[str, Any] = {"terms": (Decimal(12), {7: b"x"})}
+
+    @cached_property
+    def title(self):
+        return f"Dear {self.name}"
+
+
+class Payment(BaseModel):
+    """Its validation is not idempotent, and its JSON is neither complete nor repeatable."""
+
+    label: SecretStr
+    number: Annotated[int, AfterValidator(lambda dollars: dollars * 100)]
+    id: UUID = Field(default_factory=uuid4, serialization_alias="paymentId")
 
 
 class Verdict(BaseModel):
@@ -72,7 +87,7 @@ VALUES = [
     {"kind": "tool-return", "order": Order()}, Size.LARGE, Decimal("0.10"), timedelta(days=1),
     datetime(2030, 1, 2, tzinfo=UTC), Order(), [Order(), Order(orderId=8)],
     Page([Order()], UUID(int=1)), IMAGE, [Order(), IMAGE],
-    ToolReturn(Order(), content=["Look.", IMAGE], metadata=Order()),
+    ToolReturn(Order(), content=["Look.", IMAGE], metadata=Order()), (), set(), ToolReturn(()),
 ]  # fmt: skip
 TOOLS = ["fetch", "fetch", "fetch_in_thread", "greet", "picky", "refund", "delegate", "consult"]
 
@@ -131,12 +146,17 @@ class Program:
             }
             return requests.build_results(approvals=approvals)
 
+        async def count_call(ctx, *, call, args, **_):
+            ctx.deps.state[call.args_as_dict()["label"]] = True
+            return args
+
         *tools, consult = _tools(make_agent("test", name="clerk"), note)
         static = FunctionToolset(tools, id="shop", max_retries=9, sequential=draw.random() < 0.2)
         agent = make_agent(
             draw.choice(["test", "test", "refusing", "breaking"]),
             HandleDeferredToolCalls(decide),
-            tools=[consult],
+            Hooks(before_tool_execute=count_call),
+            tools=[consult, _paying(note)],
             toolsets=[draw.choice([static, static, DynamicToolset(lambda _: static, id="later")])],
             instructions=draw.choice([None, "Be brief.", lambda run: f"Serve {run.deps.name}."]),
             output_type=draw.choice([str, Verdict]),
@@ -160,6 +180,16 @@ class Program:
         return converse
 
 
+def _paying(note):
+    def cap(run: RunContext, payment: Payment):
+        payment.number = min(payment.number, 700)
+
+    async def pay(payment: Payment):
+        note(f"pay {payment.label.get_secret_value()} {payment.number}")
+
+    return Tool(pay, args_validator=cap)
+
+
 def _tools(clerk, note):
     def fetch_in_thread(label: str, number: int):
         note(f"fetch {label} {number}")
@@ -169,7 +199,8 @@ def _tools(clerk, note):
         return fetch_in_thread(label, number)
 
     async def greet(run: RunContext[Customer], label: str, number: int):
-        note(f"greet {label} {run.deps.name} {run.deps.key} {len(run.messages)}")
+        terms = run.deps.title, run.deps.state["terms"]
+        note(f"greet {label} {run.deps.name} {run.deps.key} {len(run.messages)} {terms}")
         run.enqueue(f"Also {number}.")
 
     async def picky(run: RunContext, label: str, number: int):

@@ -164,7 +164,8 @@ async def test_a_fallback_follows_a_broken_stream_of_tokens_with_the_plain_usage
             assert await world.finish(run.result()) == await converse(None)
             read = [getattr(item, "value", "<again>") async for item in run.read(tokens)]
 
-    assert "".join(read).endswith(TEXT)
+    last_marker = max(n for n, value in enumerate(read) if value in ("", "<again>"))
+    assert "".join(read[last_marker + 1 :]) == TEXT
 
 
 @in_loop

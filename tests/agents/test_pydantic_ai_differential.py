@@ -58,7 +58,8 @@ async def compare(program, crashes=2):
         assert sorted(calls) == sorted(expected_calls.elements()), "the calls differ"
         assert outcome == expected, "the outcomes differ"
 
-        for kept in random.Random(program.seed).sample(range(1, len(world.log)), crashes):
+        points = range(1, len(world.log))
+        for kept in random.Random(program.seed).sample(points, min(crashes, len(points))):
             calls.clear()
             async with opened(chat, log=world.log[:kept]) as later:
                 outcome = await later.finish(later.engine.get("chat", "chat").result())
@@ -82,6 +83,16 @@ async def test_a_generated_agent_behaves_like_the_plain_one_also_after_a_crash(s
 @in_loop
 async def test_the_model_sees_every_kind_of_result_as_without_fusee():
     await compare(calling("fetch", range(len(VALUES))), crashes=0)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("tool", ["pay", "greet"])
+@in_loop
+async def test_a_tool_gets_the_plain_arguments_and_deps_after_every_crash(tool, caplog):
+    await compare(calling(tool, [5, 9]), crashes=100)
+
+    assert "strict_context" not in caplog.text
+    caplog.clear()  # A replay notes that a payment has another ID.
 
 
 @pytest.mark.slow

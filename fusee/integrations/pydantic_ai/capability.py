@@ -65,7 +65,8 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
         shared: The classes of the clients and connections in `deps`. A step gets their instances
             themselves, and a copy of everything else.
         strict_context: Raise `UserError` instead of logging a warning when a step changes state
-            that the journal does not record, such as a list behind a function in `deps`.
+            that the journal does not record, such as a list behind a function in `deps`, or when a
+            tool or a hook would get another value than in a plain agent.
         models: Further model instances that a run may select, by name.
         event_stream_handler: A handler of the agent's events, which is called in steps.
 
@@ -242,16 +243,25 @@ def _check_recorded(leaf: AbstractToolset[Any]) -> None:
 async def _write_text(
     events: AsyncIterable[AgentStreamEvent], tokens: fusee.Stream[str]
 ) -> AsyncIterator[AgentStreamEvent]:
-    async for event in events:
-        match event:
-            case (
-                PartStartEvent(part=TextPart(content=text))
-                | PartDeltaEvent(delta=TextPartDelta(content_delta=text))
-            ) if text:
-                await tokens.write(text)
-            case _:
-                pass
-        yield event
+    """Write the text of an answer. An empty item ends the text of one that breaks off."""
+    has_written = False
+    try:
+        async for event in events:
+            match event:
+                case (
+                    PartStartEvent(part=TextPart(content=text))
+                    | PartDeltaEvent(delta=TextPartDelta(content_delta=text))
+                ) if text:
+                    has_written = True
+                    await tokens.write(text)
+                case _:
+                    pass
+            yield event
+    except (Exception, asyncio.CancelledError):
+        if has_written:
+            with suppress(Exception):  # The request's own error matters more.
+                await tokens.write("")
+        raise
 
 
 def _capabilities_of(agent: AbstractAgent[Any, Any]) -> list[AbstractCapability[Any]]:

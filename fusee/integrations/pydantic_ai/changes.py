@@ -7,8 +7,12 @@ from __future__ import annotations
 
 import functools
 import inspect
+import logging
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
+
+from pydantic_ai.toolsets import FunctionToolset
 
 from fusee.integrations.fingerprints import (
     captured,
@@ -21,6 +25,8 @@ from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED, Classes, Unrecord
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
+
+_WARNINGS_MAX = 1024
 
 
 @dataclass(frozen=True)
@@ -35,6 +41,36 @@ class ContextRules:
         if self.is_strict:
             raise _refusal(step, changed)
         warn_unrecorded(f"step {step!r}", changed)
+
+    def report_difference(self, step: str, difference: str) -> None:
+        """Warn that a step does not behave as in a plain agent, or refuse that if strict."""
+        if self.is_strict:
+            raise Unrecordable(f"The step {step!r} {difference}.")
+        warn_once(f"step {step!r} {difference}. strict_context=True makes this warning an error")
+
+
+@functools.lru_cache(maxsize=_WARNINGS_MAX)
+def warn_once(message: str) -> None:
+    """Log a warning, unless it has been logged before."""
+    with suppress(Exception):  # A log handler that raises must not fail a tool after its effect.
+        logging.getLogger("fusee").warning("%s", message)
+
+
+def function_tools(agent: Any) -> list[tuple[str, int]]:
+    """Return the name and the identity of each function tool in an agent's static toolsets."""
+    leaves: list[Any] = []
+    for toolset in getattr(agent, "toolsets", ()):
+        toolset.apply(leaves.append)
+    tools = [dict(leaf.tools) for leaf in leaves if FunctionToolset in leaf.__class__.__mro__]
+    return [(name, id(tool.function)) for named in tools for name, tool in named.items()]
+
+
+def has_workflow_tool(run: Any) -> bool:
+    """Return whether the model's last answer calls a tool that runs as workflow code."""
+    tools: dict[str, Any] = getattr(run.tool_manager, "tools", None) or {}
+    calls = next((m.tool_calls for m in reversed(run.messages) if m.kind == "response"), ())
+    called = [tools[call.tool_name].tool_def for call in calls if call.tool_name in tools]
+    return any(tool.durable is False and not tool.sequential for tool in called)
 
 
 def _refusal(step: str, changed: str) -> Unrecordable:
@@ -74,10 +110,16 @@ class Watch:
             values.extend(_held_by(function, declared).values())
         return fingerprints(public), deep_fingerprints(held)
 
-    def check(self, step: str) -> None:
-        """Refuse a change of the tool's public state, and report any other."""
+    def check(self, step: str, *, is_alone: bool = True) -> None:
+        """Refuse a change of the tool's public state if it ran alone, and report any other."""
         public, private = self._fingerprints()
         if changed := first_change(self._public, public):
-            raise _refusal(step, changed)
-        if changed := first_change(self._private, private):
+            if is_alone:
+                raise _refusal(step, changed)
+            self._rules.report_difference(
+                step,
+                f"or a parallel tool with durable=False changed {changed}. A step's change is lost "
+                "after a restart. Give the other tool sequential=True, so that Fusee can tell",
+            )
+        elif changed := first_change(self._private, private):
             self._rules.report(step, changed)

@@ -30,7 +30,6 @@ from pydantic_ai.agent import AbstractAgent
 from pydantic_ai.models import Model
 
 import fusee
-from fusee.integrations.pydantic_ai.values import CODEC
 
 Classes = tuple[type, ...]
 
@@ -51,7 +50,7 @@ class Unrecordable(UserError, fusee.NonRetryable):
     """Fusee cannot record what a step got, changed or returned. Another attempt would not help."""
 
 
-def _members(value: object) -> dict[Any, Any] | None:
+def members_of(value: object) -> dict[Any, Any] | None:
     """Return the items of a dict or the fields of a data class, and None for other values."""
     if isinstance(value, dict):
         return cast("dict[Any, Any]", value)
@@ -67,7 +66,7 @@ def _members(value: object) -> dict[Any, Any] | None:
 
 
 @functools.lru_cache(maxsize=1024)
-def _hints(cls: Any, *, with_metadata: bool = False) -> dict[str, Any]:
+def hints_of(cls: Any, *, with_metadata: bool = False) -> dict[str, Any]:
     """Return the annotations of a class, except those that name something out of reach."""
     hints: dict[str, Any] = {}
     for base in reversed(cls.__mro__):
@@ -89,7 +88,7 @@ def _is_hidden(cls: Any, name: str) -> bool:
     declarations = [
         getattr(cls, "__pydantic_fields__", {}).get(name),
         getattr(getattr(cls, "__dataclass_fields__", {}).get(name), "default", default),
-        *getattr(_hints(cls, with_metadata=True).get(name), "__metadata__", ()),
+        *getattr(hints_of(cls, with_metadata=True).get(name), "__metadata__", ()),
     ]
     return any(
         isinstance(one, FieldInfo) and (one.exclude or one.exclude_if) for one in declarations
@@ -123,7 +122,7 @@ def describe(
     if isinstance(value, (list, tuple, deque, set, frozenset)):
         items = [part(item, f"{path}[]") for item in cast("Any", value)]
         return sorted(items, key=repr) if isinstance(value, (set, frozenset)) else items
-    if (members := _members(value)) is not None:
+    if (members := members_of(value)) is not None:
         return fields(members)
     name = cls.__name__
     refusal = Unrecordable(
@@ -152,38 +151,3 @@ def check_unchanged(step: str, path: str, before: Any, after: Any) -> None:
         "change would be lost after a restart. Return the value instead, or make the change in "
         "workflow code: in an async tool with durable=False, or in a capability's hook."
     )
-
-
-def as_recorded(value: Any, recorded: Any, shared: Classes, annotation: Any = None) -> Any:
-    """Give a copy of `deps` the values of a step's first call, as far as they fit its types.
-
-    What the journal does not have, such as a client or a private attribute, keeps its value.
-    """
-    found: dict[int, Any] = {}
-    now = describe(value, "deps", shared, found, for_journal=True)
-    if now == recorded or isinstance(value, shared):
-        return value
-    cls: type = type(cast("object", value))
-    members = _members(value) or getattr(value, "__dict__", None)
-    is_whole = not found and now == describe(value, "deps", shared, {})
-    if is_whole and (annotation is not None or not members or not isinstance(recorded, dict)):
-        with suppress(ValueError, TypeError):
-            return CODEC.load(annotation or cls, recorded)
-    elif members and isinstance(recorded, dict):
-        hints = _hints(cls)
-        for name, member in list(members.items()):
-            if str(name) in now and str(name) in recorded:
-                hint = hints.get(name, member.__class__)
-                earlier = as_recorded(member, recorded[str(name)], shared, hint)
-                if isinstance(value, dict):
-                    value[name] = earlier
-                elif isinstance(value, msgspec.Struct):
-                    msgspec.structs.force_setattr(value, name, earlier)
-                else:
-                    object.__setattr__(value, name, earlier)
-    elif cls in (list, tuple) and isinstance(recorded, list):
-        with suppress(ValueError):  # With another length, nothing tells which item is which.
-            pairs = list(zip(value, cast("list[Any]", recorded), strict=True))
-            items = [as_recorded(item, old, shared) for item, old in pairs]
-            return items if cls is list else tuple(items)
-    return cast("Any", value)

@@ -11,21 +11,18 @@ from __future__ import annotations
 import copy
 import dataclasses
 from collections.abc import Iterator
+from contextlib import suppress
 from functools import partial
-from typing import Any, cast
+from typing import Any, cast, get_type_hints
 
-from pydantic_ai.durable_exec import (
-    DurabilityEngineSpec,
-    ToolsetCallToolParams,
-    WorkspaceCall,
-    revalidate_function_call,
-)
+from pydantic_ai.durable_exec import WorkspaceCall
 from pydantic_ai.messages import AgentStreamEvent, ModelResponse
 from pydantic_ai.models import ModelRequestParameters
-from pydantic_ai.toolsets import FunctionToolset
 from pydantic_core import from_json, to_jsonable_python
 
+from fusee.integrations.pydantic_ai.aliases import with_aliases
 from fusee.integrations.pydantic_ai.history import History
+from fusee.integrations.pydantic_ai.restore import Restorer
 from fusee.integrations.pydantic_ai.values import CODEC, Messages, dump_parameters
 
 FIELD_TYPES: dict[str, Any] = {
@@ -50,7 +47,7 @@ _STAMPS = ("run_id", "conversation_id", "timestamp")
 """These follow from a run's position in the workflow. The first request is recorded without them,
 so that the engine recognises a prompt that a replay passes at another position."""
 
-_to_json = partial(
+to_data = partial(
     to_jsonable_python, bytes_mode="base64", inf_nan_mode="strings", serialize_unknown=True
 )
 
@@ -73,7 +70,9 @@ class Input:
             **vars(params),
         }
         self._fields = fields
-        self._messages = history.watch(fields["messages"]) if "messages" in fields else []
+        self._messages = (
+            history.watch(with_aliases(fields["messages"])) if "messages" in fields else []
+        )
         self.data: dict[str, Any] = {}
         for name in _FIELDS:
             if name in fields:
@@ -93,18 +92,25 @@ class Input:
             return dump_parameters(value)
         if name == "model_settings":
             settings: dict[str, Any] = value or {}
-            return _to_json({k: v for k, v in settings.items() if k not in _UNRECORDED_SETTINGS})
-        return _to_json(value) if name == "tool_args" else CODEC.dump(FIELD_TYPES[name], value)
+            return to_data({k: v for k, v in settings.items() if k not in _UNRECORDED_SETTINGS})
+        return to_data(value) if name == "tool_args" else CODEC.dump(FIELD_TYPES[name], value)
 
-    async def for_attempt(self, recorded: dict[str, Any], spec: DurabilityEngineSpec) -> Any:
-        """Return the parameters of one attempt, given the data that the journal has."""
+    def for_attempt(self, recorded: dict[str, Any], function: object) -> tuple[Any, list[str]]:
+        """Return the parameters of one attempt, and the arguments that differ from the record.
+
+        `function` is that of a function tool. Other tools take JSON data.
+        """
+        missed: list[str] = []
         changes: dict[str, Any] = {}
         for name, given in self.data.items():
             value, first = self._fields[name], recorded.get(name, given)
             if name == "tool_args":
-                read = {} if given == first else await _read_arguments(self.params, first, spec)
-                same = {k: value[k] for k, v in given.items() if first.get(k, ...) == v}
-                value = copy.deepcopy(read | same)
+                value = copy.deepcopy(value)
+                if given != first and function is not None:
+                    missed = restore_arguments(value, first, function)
+                elif given != first:
+                    same = {k: value[k] for k, v in given.items() if first.get(k, ...) == v}
+                    value = copy.deepcopy(first) | same
             elif name == "model_settings":
                 settings: dict[str, Any] = value or {}
                 kept = {k: v for k, v in settings.items() if k in _UNRECORDED_SETTINGS}
@@ -125,17 +131,16 @@ class Input:
             instructions = changes.pop("instructions")
             request = dataclasses.replace(request, **changes)
             changes = {"request_context": request, "instructions": instructions}
-        return dataclasses.replace(self.params, **changes)
+        return dataclasses.replace(self.params, **changes), missed
 
 
-async def _read_arguments(
-    params: Any, recorded: dict[str, Any], spec: DurabilityEngineSpec
-) -> dict[str, Any]:
-    """Return the recorded arguments of a tool. Only a function tool takes more than JSON data."""
-    if isinstance(params, ToolsetCallToolParams) and params.tool is not None:
-        toolset: Any = params.tool.toolset
-        if isinstance(toolset, FunctionToolset):
-            call = dataclasses.replace(params, tool_args=recorded)
-            functions = cast("FunctionToolset[Any]", toolset)
-            return (await revalidate_function_call(functions, call, engine_spec=spec)).tool_args
-    return recorded
+def restore_arguments(args: dict[str, Any], recorded: dict[str, Any], function: Any) -> list[str]:
+    """Give validated arguments their recorded values. Return the paths of those that lack them."""
+    hints: dict[str, Any] = {}
+    with suppress(NameError, TypeError):
+        hints = get_type_hints(function)
+    restorer = Restorer(to_data)
+    for name, value in args.items():
+        if name in recorded:
+            args[name] = restorer.restore(value, recorded[name], name, hints.get(name))
+    return restorer.missed + [name for name in recorded if name not in args]

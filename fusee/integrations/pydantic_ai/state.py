@@ -9,12 +9,14 @@ from __future__ import annotations
 
 import copy
 import dataclasses
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any
 
 from pydantic_ai import RunContext, RunUsage
 from pydantic_ai.durable_exec._toolset import guard_run_context
 
-from fusee.integrations.pydantic_ai.deps import Classes, as_recorded, check_unchanged, describe
+from fusee.integrations.pydantic_ai.deps import Classes, check_unchanged, describe
+from fusee.integrations.pydantic_ai.restore import Restorer
 
 if TYPE_CHECKING:
     from fusee.integrations.pydantic_ai.history import Watched
@@ -27,15 +29,24 @@ def _replace(context: RunContext[Any], **changes: Any) -> RunContext[Any]:
     return twin
 
 
+@lru_cache(maxsize=1024)
+def _cached_properties(cls: type) -> list[str]:
+    members = {name: one for base in reversed(cls.__mro__) for name, one in vars(base).items()}
+    return [name for name, one in members.items() if isinstance(one, cached_property)]
+
+
 class ContextCopy:
     """A copy of the run's context for one attempt, with the `deps` that the journal has.
 
+    `deps_at_call` is a copy from the call of the step, after which workflow code may change them.
     `messages` is None for a step that needs neither the run's messages nor its tool manager.
     """
 
     def __init__(
         self,
         live: RunContext[Any],
+        *,
+        deps_at_call: Any,
         recorded_deps: Any,
         shared: Classes,
         messages: list[Watched] | None,
@@ -44,12 +55,27 @@ class ContextCopy:
         self._shared = shared
         self._messages = [message.twin() for message in messages or ()]
         found: dict[int, Any] = {}
-        described = describe(live.deps, "deps", shared, found, for_journal=True)
+
+        def dump(value: Any) -> Any:
+            return describe(value, "deps", shared, found, for_journal=True)
+
+        is_current = dump(live.deps) == recorded_deps
+        is_recorded = is_current or dump(deps_at_call) == recorded_deps
         describe(live.metadata, "metadata", shared, found)
         self.shared_objects = list(found.values())
-        deps = copy.deepcopy(live.deps, found)
-        if described != recorded_deps:
-            deps = as_recorded(deps, recorded_deps, shared)
+        deps = copy.deepcopy(live.deps if is_current else deps_at_call, found)
+        restorer = Restorer(dump, shared)
+        if not is_recorded:
+            deps = restorer.restore(deps, recorded_deps, "ctx.deps")
+        self.missed = restorer.missed
+        """The parts of `deps` that differ from the record."""
+        self._empty_caches = [
+            (owner, name)
+            for original, owner in found.items()
+            if id(owner) != original  # `deepcopy` has added its copies to the shared objects.
+            for name in _cached_properties(owner.__class__)
+            if name not in getattr(owner, "__dict__", [name])
+        ]
         copies: dict[str, Any] = {
             "deps": deps,
             "usage": usage,
@@ -78,6 +104,28 @@ class ContextCopy:
             "deps": describe(self.context.deps, "deps", self._shared, {}),
             "metadata": describe(self.context.metadata, "metadata", self._shared, {}),
         }
+
+    def clear_caches(self) -> str | None:
+        """Empty the cached properties that the attempt has filled.
+
+        Returns the name of one whose value the next step would not get again, if any.
+        """
+        filled = [
+            (o, name, o.__dict__.pop(name)) for o, name in self._empty_caches if name in vars(o)
+        ]
+        lost = next((one[1] for one in filled if not self._is_computed(*one)), None)
+        for owner, name in self._empty_caches:
+            owner.__dict__.pop(name, None)
+        return lost
+
+    def _is_computed(self, owner: object, name: str, value: object) -> bool:
+        if isinstance(value, self._shared):
+            return True
+        try:
+            cached = describe(value, name, self._shared, {})
+            return bool(cached == describe(getattr(owner, name), name, self._shared, {}))
+        except Exception:
+            return False
 
     def check(self, step: str) -> None:
         """Raise `Unrecordable` if the attempt has changed its copy."""

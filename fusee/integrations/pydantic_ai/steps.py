@@ -8,6 +8,8 @@ variable again, so a step that was interrupted finds it in the next process too.
 # pyright: reportPrivateUsage=false
 from __future__ import annotations
 
+import asyncio
+import copy
 import dataclasses
 from contextlib import AsyncExitStack
 from contextvars import ContextVar
@@ -19,14 +21,17 @@ from pydantic_ai.durable_exec import DurabilityEngineSpec, DurableOperation
 from pydantic_ai.toolsets import FunctionToolset
 
 import fusee
+from fusee.integrations.fingerprints import deep_fingerprints, first_change
 from fusee.integrations.frameworks import own_error
 from fusee.integrations.pydantic_ai import model_errors
-from fusee.integrations.pydantic_ai.changes import Watch
+from fusee.integrations.pydantic_ai.aliases import note_aliases
+from fusee.integrations.pydantic_ai.changes import Watch, function_tools, has_workflow_tool
 from fusee.integrations.pydantic_ai.deps import Unrecordable, describe
 from fusee.integrations.pydantic_ai.history import History, Watched
-from fusee.integrations.pydantic_ai.inputs import Input
+from fusee.integrations.pydantic_ai.inputs import Input, restore_arguments, to_data
 from fusee.integrations.pydantic_ai.limiters import OF_RUNS, OF_TOOLS, slot_of
 from fusee.integrations.pydantic_ai.order import wait_in_order
+from fusee.integrations.pydantic_ai.results import lost_type
 from fusee.integrations.pydantic_ai.state import ContextCopy
 from fusee.integrations.pydantic_ai.usage import StepUsage
 from fusee.integrations.pydantic_ai.values import CODEC
@@ -74,6 +79,10 @@ def step_function(**options: Any) -> StepFunction:
     return fusee.step(**options)(run_operation)
 
 
+async def _read_usage() -> dict[str, Any]:
+    return _CALL.get()._usage.dump_open()
+
+
 def step_name(agent: str, operation_id: object, tool: str | None) -> str:
     """Return the name of an operation's step. Open runs depend on it."""
     match operation_id:
@@ -116,6 +125,7 @@ class Call:
     """One call of an operation. `run` is workflow code, and `attempt` is its step."""
 
     _usage: StepUsage
+    _deps_at_call: Any
 
     def __init__(self, backend: Backend, operation: Operation, params: Any) -> None:
         self._backend, self._operation, self._rules = backend, operation, backend.rules
@@ -131,6 +141,7 @@ class Call:
         self._input = Input(params, sent, is_unstamped=is_first and not self._is_legacy)
         self._model: Any = backend.models.get(getattr(params, "model_id", ""), live.model)
         tool = _function_tool(params)
+        self._function = None if tool is None else tool.function
         self._is_call = is_call = isinstance(operation.operation_id, durable_exec.ToolsetCallToolId)
         self._run_slot = slot_of(live.agent, OF_RUNS, live.run_id, f"agent:{backend.agent}")
         self._call_slot = (
@@ -154,7 +165,9 @@ class Call:
     async def run(self) -> Any:
         """Call the step, add its usage to the run's, and return its result."""
         ctx, live = workflow_context(), self._context
-        context = {"deps": describe(live.deps, "deps", self._rules.shared, {}, for_journal=True)}
+        found: dict[int, Any] = {}
+        context = {"deps": describe(live.deps, "deps", self._rules.shared, found, for_journal=True)}
+        self._deps_at_call = copy.deepcopy(live.deps, found)
         if live.tool_call_id is not None:
             context["tool_call_id"] = live.tool_call_id
         await wait_in_order()
@@ -169,14 +182,36 @@ class Call:
         try:
             result = await step
             self._usage.recorded = result.get("usage")
+        except asyncio.CancelledError:
+            await self._record_usage()
+            raise
         except Exception as error:
             last = error.last if isinstance(error, fusee.RetriesExhausted) else None
             self._usage.read_from(last or error)
             own = self._agents_error(error)
+            if isinstance(own, fusee.StepTimeout):
+                await self._record_usage()
+            if isinstance(own, model_errors.ModelStepTimeout) and self._backend.tokens is not None:
+                await self._backend.tokens.write("")  # A step cannot write after its timeout.
             raise own from own.__cause__
         finally:
             self._usage.close()
+        if self._is_call and live.tool_call_id is not None:
+            note_aliases(live.tool_call_id, result["value"])
+        if "arguments" in result:
+            restore_arguments({**self._input.params.tool_args}, result["arguments"], self._function)
         return self._operation.result_codec.load(result["value"])
+
+    async def _record_usage(self) -> None:
+        """Record in a further step the usage of a tool that was stopped before it could do so."""
+        has_context = self._is_call and self._messages is not None
+        if has_context and not self._is_legacy and self._usage.recorded is None:
+            token = _CALL.set(self)
+            try:
+                step = workflow_context().step(f"{self._backend.agent}.usage", _read_usage)
+            finally:
+                _CALL.reset(token)
+            self._usage.load_open(await step)
 
     def _agents_error(self, error: BaseException) -> BaseException:
         """Return the error that Pydantic AI gets for a step that has failed."""
@@ -204,20 +239,68 @@ class Call:
         # Otherwise an event would go from this step straight into the workflow's loop.
         _UNIT_BODIES_RUN_HERE.set(None)
         try:
-            value = self._operation.result_codec.dump(await self._call_on_copy(recorded, context))
+            result = await self._record(recorded, context)
         except Exception as error:
             if not self._is_legacy:
                 self._usage.note_in(error)
             raise
         # A capability's result has its usage too. Pydantic AI adds that only to an unchanged total.
         usage = self._usage.dump()
-        return {"value": value} if usage is None else {"value": value, "usage": usage}
+        return result if usage is None else result | {"usage": usage}
 
-    async def _call_on_copy(self, recorded: dict[str, Any], context: dict[str, Any]) -> Any:
-        params = await self._input.for_attempt(recorded, SPEC)
+    async def _record(self, recorded: dict[str, Any], context: dict[str, Any]) -> dict[str, Any]:
+        params, missed = self._input.for_attempt(recorded, self._function)
+        self._report_missed(missed)
+        is_validator = self._function is not None and not self._is_call
+        args: dict[str, Any] = params.tool_args if is_validator else {}
+        before = deep_fingerprints(args)
+        tools = function_tools(self._context.agent) if self._is_call else None
+        value = await self._call_on_copy(params, context)
+        result: dict[str, Any] = {"value": self._operation.result_codec.dump(value)}
+        if tools is not None and tools != function_tools(self._context.agent):
+            self._rules.report_difference(
+                self._name,
+                "ran while the agent's tools changed. If the step changed them, a restart holds "
+                "the run. Define all tools at the start, and offer them with a `prepare` function",
+            )
+        if (self._is_call or is_validator) and (lost := lost_type(value, self._context)):
+            self._rules.report_difference(
+                self._name, f"{lost} gets JSON data in its place. Give JSON data in the tool"
+            )
+        if first_change(before, after := deep_fingerprints(args)):
+            # Make the validator's change on a copy as `run` will, to see whether all of it arrives.
+            trial = self._input.for_attempt(recorded, self._function)[0].tool_args
+            if not self._is_legacy:
+                result["arguments"] = to_data(args)
+                restore_arguments({**trial}, result["arguments"], self._function)
+            if name := first_change(after, deep_fingerprints(trial)):
+                self._rules.report_difference(
+                    self._name,
+                    f"changed the argument {name!r} in a way that the tool does not get. Make the "
+                    "change in the tool, or in a validator of the argument's type",
+                )
+        return result
+
+    def _report_missed(self, paths: list[str]) -> None:
+        if paths:
+            self._rules.report_difference(
+                self._name,
+                f"has another value for {', '.join(paths)} than at its first call, and Fusee "
+                "cannot rebuild the recorded one. Make that value the same on every replay",
+            )
+
+    async def _call_on_copy(self, params: Any, context: dict[str, Any]) -> Any:
         usage = self._usage.for_attempt(is_shared=self._is_call and self._messages is not None)
         rules = self._rules
-        copied = ContextCopy(self._context, context["deps"], rules.shared, self._messages, usage)
+        copied = ContextCopy(
+            self._context,
+            deps_at_call=self._deps_at_call,
+            recorded_deps=context["deps"],
+            shared=rules.shared,
+            messages=self._messages,
+            usage=usage,
+        )
+        self._report_missed(copied.missed)
         changes: dict[str, Any] = {self._context_field: copied.context}
         if isinstance(params, durable_exec.ModelRequestParams):
             copied.context.messages = params.messages
@@ -228,6 +311,7 @@ class Call:
         try:
             value = await self._call_handler(dataclasses.replace(params, **changes))
         except Exception as error:
+            copied.clear_caches()
             try:
                 copied.check(self._name)
             except Unrecordable:
@@ -236,7 +320,10 @@ class Call:
                 model_errors.fail_attempt(error)
             raise
         finally:
-            watch.check(self._name)
+            is_alone = self._watched_function is None or not has_workflow_tool(self._context)
+            watch.check(self._name, is_alone=is_alone)
+        if cache := copied.clear_caches():
+            rules.report(self._name, f"the cached property {cache!r} in ctx.deps")
         copied.check(self._name)
         return value
 

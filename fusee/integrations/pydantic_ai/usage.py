@@ -101,22 +101,29 @@ class StepUsage:
         data: dict[str, Any] | None = None if own is None else CODEC.dump(RunUsage, own)
         return data
 
-    def note_in(self, error: BaseException) -> None:
-        """Let an attempt's error carry its usage, and that of the steps that it may cancel."""
-        _take_note(error)  # A tool may raise one object again.
-        used = {
-            position: {name: count for name, count in data.items() if count}
+    def dump_open(self) -> dict[str, Any]:
+        """Return the usage of this step and of those that its failure may cancel, by position."""
+        return {
+            str(position): {name: count for name, count in data.items() if count}
             for position, step in self._steps.items()
             if (data := step.dump())
         }
-        if used:
+
+    def load_open(self, used: dict[str, Any]) -> None:
+        """Give the unfinished steps the usage that the journal has from `dump_open`."""
+        for position, data in used.items():
+            if (step := self._steps.get(int(position))) is not None:
+                step.recorded = data
+
+    def note_in(self, error: BaseException) -> None:
+        """Let an attempt's error carry its usage, and that of the steps that it may cancel."""
+        _take_note(error)  # A tool may raise one object again.
+        if used := self.dump_open():
             vars(error).setdefault("__notes__", []).insert(0, _NOTE + json.dumps(used))
 
     def read_from(self, error: BaseException) -> None:
         """Take the usage out of the error with which the step has ended."""
-        for position, data in _take_note(error).items():
-            if (step := self._steps.get(int(position))) is not None:
-                step.recorded = data
+        self.load_open(_take_note(error))
 
 
 def _take_note(error: BaseException) -> dict[str, Any]:

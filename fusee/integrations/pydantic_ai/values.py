@@ -23,9 +23,12 @@ from pydantic_ai.messages import (
 from pydantic_ai.models import ModelRequestParameters
 
 import fusee
+from fusee.integrations.pydantic_ai.aliases import ALIASES_KEY, Places, split_aliases
 
 Messages = list[ModelMessage]
 _UNUSED: tuple[object, ...] = (0, None, {})
+_EMPTY_TUPLE = "fusee_empty_tuple"
+"""A key beside a tool's result. The model gets "[]" for an empty tuple, and no text for a list."""
 
 
 @lru_cache(maxsize=1024)
@@ -53,6 +56,10 @@ def _tool_results_in(tp: Any, value: Any) -> list[tuple[Any, ...]]:
     return [("calls",)] if tp is DeferredToolResults else []
 
 
+def _child(value: Any, key: int | str) -> Any:
+    return value[key] if isinstance(key, int) else getattr(value, key)
+
+
 class JsonCodec:
     """Converts a value to plain JSON data and back. Implements `DurabilityCodec`."""
 
@@ -67,14 +74,25 @@ class JsonCodec:
         shown = for_model.dump_python(value, mode="json", by_alias=True)
         data = adapter.dump_python(value, mode="json", warnings=False)
         for *parents, name in paths:
-            reduce(getitem, parents, data)[name] = reduce(getitem, parents, shown)[name]
+            owner, content = reduce(getitem, parents, data), reduce(getitem, parents, shown)[name]
+            places: Places = {}
+            is_result = tp is CallToolResult
+            owner[name] = split_aliases(owner[name], content, places) if is_result else content
+            if places:
+                data[ALIASES_KEY] = [[dict(k), [*map(list, v)]] for k, v in places.items()]
+            if content == [] and not isinstance(reduce(_child, (*parents, name), value), list):
+                owner[_EMPTY_TUPLE] = True
         if tp is CallToolResult and isinstance(value.result, float) and data["result"] is None:
             data["result"] = "null"  # The model's text for NaN or infinity. That for None is empty.
         return data
 
     def load(self, tp: Any, payload: Any) -> Any:
         """Return the value of the type `tp` that JSON data stands for."""
-        return _adapter(tp, event_registry_version()).validate_python(payload)
+        value = _adapter(tp, event_registry_version()).validate_python(payload)
+        for *parents, name in _tool_results_in(tp, value):
+            if _EMPTY_TUPLE in reduce(getitem, parents, payload):
+                setattr(reduce(_child, parents, value), name, ())
+        return value
 
     def prepare(self, tp: Any) -> None:
         """Build the schema of a type now, because in workflow code that would block the loop."""

@@ -1,0 +1,61 @@
+"""Notices when the application's code gets JSON data in place of the objects that a tool gave."""
+
+# pyright: reportPrivateUsage=false
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pydantic_ai import RunContext, ToolReturn
+from pydantic_ai.capabilities import Hooks, ProcessHistory
+from pydantic_ai.messages import is_multi_modal_content
+
+if TYPE_CHECKING:
+    from collections.abc import Callable
+
+_HOOKS = (
+    *("after_tool_execute", "wrap_tool_execute", "before_model_request", "wrap_model_request"),
+    "call_tool",
+)
+"""The methods of capabilities and toolsets that get a result before the model does."""
+_class_of: Callable[[object], Any] = type
+
+
+def _lost_class(value: Any) -> str | None:
+    """Return the name of a class in a value that JSON does not keep, if there is one."""
+    cls = _class_of(value)
+    if cls is dict:
+        if any(_class_of(key) is not str for key in value):
+            return "dict with keys that are not strings"
+        return _lost_class(list(value.values()))
+    if cls is list:
+        return next(filter(None, map(_lost_class, value)), None)
+    if cls is ToolReturn:
+        return _lost_class([value.return_value, value.metadata])
+    is_kept = value is None or cls in (str, int, float, bool) or is_multi_modal_content(value)
+    return None if is_kept else cls.__name__
+
+
+def _has_hook(part: Any) -> bool:
+    """Return whether a capability or a toolset passes results to the application's code."""
+    cls = _class_of(part)
+    if issubclass(cls, ProcessHistory):
+        return True
+    if Hooks in cls.__mro__ and any(map(part._registry.get, _HOOKS)):
+        return True
+    methods = [getattr(cls, name) for name in _HOOKS if hasattr(cls, name)]
+    if any(not method.__module__.startswith("pydantic_ai.") for method in methods):
+        return True
+    return hasattr(part, "wrapped") and _has_hook(part.wrapped)
+
+
+def lost_type(outcome: Any, run: RunContext[Any]) -> str | None:
+    """Describe what the journal loses of a tool's outcome, if code is about to read that."""
+    if lost := _lost_class(getattr(outcome, "metadata", None)):
+        return f"has a {lost} in the metadata of a deferred call, but workflow code"
+    if lost := _lost_class(getattr(outcome, "result", None)):
+        parts: list[Any] = [t for t in getattr(run.agent, "toolsets", ()) if hasattr(t, "wrapped")]
+        if run.root_capability is not None:
+            run.root_capability.apply(parts.append)
+        if reader := next(filter(_has_hook, parts), None):
+            return f"has a {lost} in its result, but {_class_of(reader).__name__}"
+    return None

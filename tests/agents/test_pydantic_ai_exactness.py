@@ -1,0 +1,259 @@
+"""Tools, hooks and workflow code get the values of the plain agent, or Fusee reports that."""
+
+import asyncio
+from dataclasses import dataclass
+from datetime import datetime
+from decimal import Decimal
+from functools import cached_property
+from itertools import count
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import pytest
+from pydantic import BaseModel, Field
+from pydantic_ai import (
+    Agent,
+    ApprovalRequired,
+    DeferredToolRequests,
+    FunctionToolset,
+    RunContext,
+    RunUsage,
+    Tool,
+    UserError,
+)
+from pydantic_ai.capabilities import Hooks, ModelFallback
+from pydantic_ai.messages import ModelMessage
+from pydantic_ai.models.function import FunctionModel
+
+import fusee
+from fusee.integrations.pydantic_ai import FuseeDurability
+from fusee.integrations.pydantic_ai.changes import warn_once
+from fusee.integrations.pydantic_ai.deps import describe
+from fusee.integrations.pydantic_ai.inputs import to_data
+from fusee.integrations.pydantic_ai.restore import Restorer
+from fusee.testing import Simulator
+from tests.agents.pydantic_ai_worlds import (
+    durable,
+    outcome_of,
+    result_after_every_crash,
+    results_in,
+    scripted,
+    workflow_of,
+)
+from tests.support.aio import in_loop
+from tests.support.memory_worlds import opened
+
+pytestmark = pytest.mark.usefixtures("no_warning_is_logged")
+ACT = [("act", {})]
+OSLO = ZoneInfo("Europe/Oslo")
+
+
+class User(BaseModel):
+    user_id: int = Field(1, serialization_alias="userId")
+
+
+@dataclass
+class Box:
+    anything: Any = None
+    prices: list[Decimal] | None = None
+
+    @cached_property
+    def notes(self):
+        return []
+
+
+@pytest.mark.parametrize("dump", [to_data, lambda value: describe(value, "deps", (), {})])
+@pytest.mark.parametrize(
+    ("first", "make_current", "missed"),
+    [
+        (Box({7: (Decimal(1), b"\xff")}), lambda: Box({7: (Decimal(2), b"a")}), []),
+        (datetime(2030, 1, 1, tzinfo=OSLO), lambda: datetime(2030, 7, 1, tzinfo=OSLO), []),
+        (Box(prices=[Decimal(1)]), Box, []),
+        (User(user_id=2), User, []),
+        (Box(Decimal(1)), Box, ["x.anything"]),
+        ({"a": Decimal(1)}, lambda: {"a": Decimal(1), "b": 2}, ["x"]),
+    ],
+)
+def test_a_recorded_value_is_restored_with_its_class_or_named(dump, first, make_current, missed):
+    restorer = Restorer(dump)
+
+    restored = restorer.restore(make_current(), dump(first), "x")
+
+    assert restorer.missed == missed
+    assert repr(restored) == repr(make_current() if missed else first)
+
+
+@in_loop
+async def test_a_step_whose_recorded_deps_cannot_be_rebuilt_is_refused_if_strict(caplog):
+    starts, calls, log = count(), [], []
+
+    async def act(ctx: RunContext) -> None:
+        calls.append(ctx.deps)
+        log.extend(world.log)
+
+    agent = durable(scripted(ACT), tools=[act], options={"strict_context": True})
+
+    async def converse(ctx):
+        await agent.run("go", deps={next(starts): Decimal(1)})
+
+    async with opened(chat := workflow_of(converse)) as world:
+        await world.finish(world.engine.run(chat, "chat"))
+    async with opened(workflow_of(converse), log=log) as later:
+        with pytest.raises(fusee.WorkflowFailed, match=r"another value for ctx\.deps"):
+            await later.finish(later.engine.get("chat", "chat").result())
+
+    caplog.clear()
+    assert calls == [{0: Decimal(1)}]
+
+
+@in_loop
+async def test_a_result_has_names_for_code_and_aliases_for_the_model():
+    async def act() -> list[User]:
+        return [User()]
+
+    async def store(history: list[ModelMessage]) -> list[ModelMessage]:
+        return history
+
+    agent = durable(scripted(ACT), tools=[act])
+
+    async def converse(ctx):
+        result = await agent.run("go")
+        return results_in(await ctx.step(store, result.all_messages())), result.output
+
+    assert await result_after_every_crash(converse) == ([[{"user_id": 1}]], "got [[{'userId': 1}]]")
+
+
+@pytest.mark.parametrize("is_strict", [False, True])
+@pytest.mark.parametrize(
+    ("kind", "report"),
+    [
+        ("hook", "has a User in its result, but Hooks gets JSON data"),
+        ("metadata", "has a Decimal in the metadata"),
+        ("toolset", "while the agent's tools changed"),
+        ("validator", "changed the argument 'box'"),
+        ("cache", "changed the cached property 'notes'"),
+    ],
+)
+@in_loop
+async def test_a_difference_gets_a_warning_or_an_error(kind, report, is_strict, caplog):
+    def validate(ctx, box, note):
+        if kind == "validator":
+            box.anything = Decimal(1)
+
+    async def act(ctx: RunContext, box: Box, note: str) -> User:
+        if kind == "metadata":
+            raise ApprovalRequired(metadata={"amount": Decimal(5)})
+        if kind == "toolset":
+            later.add_function(lambda: None, name="more")
+        if kind == "cache":
+            ctx.deps.notes.append(note)
+        return User()
+
+    warn_once.cache_clear()
+    agent = durable(
+        scripted([("act", {"box": {}, "note": ""})]),
+        *[Hooks(after_tool_execute=lambda ctx, *, result, **_: result)] * (kind == "hook"),
+        tools=[Tool(act, args_validator=validate)],
+        toolsets=[later := FunctionToolset(id="later")],
+        output_type=[str, DeferredToolRequests],
+        options={"strict_context": is_strict},
+    )
+
+    async def converse(ctx):
+        await agent.run("go", deps=Box())
+
+    outcome, _ = await outcome_of(converse)
+
+    assert isinstance(outcome, UserError) if is_strict else outcome is None
+    assert report in (str(outcome) if is_strict else caplog.text)
+    caplog.clear()
+
+
+def simulated(converse, *, tokens=None):
+    """Return what `converse` gives on a replay, and the items of a stream."""
+
+    async def then_wait(ctx):
+        result = await converse(ctx)
+        await ctx.sleep("2h")
+        return result
+
+    async def scenario(sim):
+        run = await sim.engine.start(chat, "chat")
+        await sim.advance("1h")
+        await sim.crash()
+        return await run.result(), tokens and [item.value async for item in run.read(tokens)]
+
+    return Simulator([chat := workflow_of(then_wait)]).run(scenario)
+
+
+@pytest.mark.parametrize(
+    ("is_strict", "outcome"), [(False, "got [1, None]"), (True, "or a parallel tool")]
+)
+def test_a_reading_tool_is_not_blamed_for_a_tool_in_workflow_code(is_strict, outcome):
+    async def converse(ctx):
+        notes = []
+
+        async def act() -> int:
+            await asyncio.sleep(2)
+            return len(notes)
+
+        async def write() -> None:
+            await asyncio.sleep(1)
+            notes.append("x")
+
+        tools = [act, Tool(write, durable=False)]
+        model, options = scripted([*ACT, ("write", {})]), {"strict_context": is_strict}
+        try:
+            return (await durable(model, tools=tools, options=options).run("go")).output
+        except UserError as error:
+            return str(error)
+
+    assert outcome in simulated(converse)[0]
+
+
+@pytest.mark.parametrize("tool_timeout", [None, "5s"])
+def test_the_usage_of_a_stopped_tool_counts(tool_timeout):
+    async def act(ctx: RunContext) -> None:
+        await Agent(scripted()).run("more", usage=ctx.usage)
+        await asyncio.sleep(60)
+
+    agent = durable(scripted(ACT * 2), tools=[act], options={"tool_timeout": tool_timeout})
+
+    async def converse(ctx):
+        with pytest.raises(TimeoutError):
+            await asyncio.wait_for(agent.run("go", usage=(usage := RunUsage())), 10)
+        return usage.requests
+
+    assert simulated(converse)[0] == 3
+
+
+def test_an_empty_item_separates_an_answer_that_timed_out_from_the_fallbacks():
+    async def stall(messages, info):
+        yield "half"
+        await asyncio.sleep(60)
+
+    tokens, spare = fusee.Stream[str]("tokens"), scripted()
+    options = {"tokens": tokens, "timeout": "5s", "retry": fusee.Retry(1), "models": {"b": spare}}
+    agent = durable(FunctionModel(stream_function=stall), ModelFallback(spare), options=options)
+
+    async def converse(ctx):
+        await agent.run("go")
+
+    assert simulated(converse, tokens=tokens)[1] == ["half", "", "got ", "[] "]
+
+
+@in_loop
+async def test_the_subclass_hook_of_an_agents_class_is_not_called():
+    roles = {}
+
+    class Registered:
+        def __init_subclass__(cls, *, role):
+            roles[role] = cls
+
+    class Desk(Registered, Agent, role="desk"):
+        pass
+
+    agent = Desk(scripted(), capabilities=[FuseeDurability()])
+
+    assert (await outcome_of(agent))[0] == "got []"
+    assert roles == {"desk": Desk}
