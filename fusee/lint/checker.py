@@ -15,6 +15,7 @@ from fusee.lint.rules import (
     replay_branches,
     set_order,
     shared_objects,
+    step_state,
 )
 from fusee.lint.sources import Module, Project, python_files
 from fusee.lint.workflow_code import workflow_functions
@@ -31,6 +32,7 @@ _CHECKS = (
     patches.check,
     replay_branches.check,
     shared_objects.check,
+    step_state.check,
 )
 
 

@@ -27,6 +27,7 @@ class Rule(StrEnum):
     REPEATED_PATCH = "repeated-patch"
     REPLAY_BRANCH = "replay-branch"
     SHARED_OBJECT = "shared-object"
+    STEP_STATE = "step-state"
     UNREADABLE = "unreadable"
 
 

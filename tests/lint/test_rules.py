@@ -64,6 +64,42 @@ async def pause(ctx):
 async def flow(ctx: Context, order: Order, names: list[str], labels: "frozenset[str]"):
 """
 BODIES = {
+    "steps that change the workflow's state": """
+        class Booking:
+            def __init__(self):
+                self.charge_id = self.session = None
+                self.seats = []
+            async def charge(self): self.charge_id = "ch_1"
+            async def refund(self): return self.charge_id
+            async def reserve(self): self.seats.append(1)
+            async def connect(self): self.session = self.session or object()
+        undo, total, seen, tries, table = [], 0, {}, 0, Customer()
+        trip = Booking()
+        done = []
+        async def book(): done.append("flight")
+        async def count():
+            nonlocal total
+            total += 1
+        async def note(): seen["a"] = 1
+        async def harmless(undo: list[str]):
+            nonlocal tries
+            tries += 1
+            done = []
+            done.append(1)
+            undo.append(1)
+            table.insert(1)
+            events["a"] = 1
+        await ctx.step(book)  # ! step-state
+        await ctx.step(count)  # ! step-state
+        await ctx.step("note", functools.partial(note))  # ! step-state
+        await ctx.step("pop", lambda: names.pop())  # ! step-state
+        await ctx.step(trip.charge)  # ! step-state
+        await ctx.step("reserve", lambda: trip.reserve())  # ! step-state
+        await ctx.step(trip.refund)
+        await ctx.step(trip.connect)
+        await ctx.step(harmless, undo)
+        return done, total, seen, names, table, events, trip.seats
+    """,
     "sources of sets": """
         class Batch(Order):
             orders: list[Order]

@@ -1,0 +1,139 @@
+"""Find a step that changes the workflow's state, as a closure or as a method of a local object.
+
+A replay does not call the step, so the change is lost. State that no workflow code reads is left
+alone, such as a client that a step opens on first use.
+"""
+
+from __future__ import annotations
+
+import ast
+from typing import TYPE_CHECKING
+
+from fusee.lint.finding import Rule, Violation
+from fusee.lint.origins import last_name, origins
+from fusee.lint.sources import Function, Scope, own_nodes, parameters
+from fusee.lint.workflow_code import has_decorator
+
+if TYPE_CHECKING:
+    from collections.abc import Iterator
+
+    from fusee.lint.sources import Module
+    from fusee.lint.workflow_code import WorkflowFunction
+
+_CHANGING_METHODS = frozenset({
+    "add", "append", "appendleft", "clear", "discard", "extend", "insert", "pop", "popitem",
+    "popleft", "remove", "reverse", "setdefault", "sort", "update",
+})  # fmt: skip
+_CONTAINERS = ("counter", "defaultdict", "deque", "dict", "list", "ordereddict", "set")
+_DISPLAYS = ast.List | ast.Dict | ast.Set | ast.ListComp | ast.DictComp | ast.SetComp
+
+
+def check(function: WorkflowFunction) -> Iterator[Violation]:
+    """Yield each step of the function that changes state which is read outside that step."""
+    for node in function.nodes:
+        if isinstance(node, Scope):
+            for call in function.step_calls_with(node):
+                yield from _report(call, _changed_by_closure(function, node))
+        elif isinstance(node, ast.Attribute) and (step := function.step_call_of(node)):
+            yield from _report(step, _changed_by_method(function, node))
+
+
+def _report(call: ast.Call, changed: Iterator[str]) -> Iterator[Violation]:
+    if name := next(changed, None):
+        yield Violation(
+            call,
+            Rule.STEP_STATE,
+            f"this step changes {name}, but a replay does not call the step; return the value, and"
+            " make the change in the workflow",
+        )
+
+
+def _changed_by_closure(function: WorkflowFunction, closure: Scope) -> Iterator[str]:
+    inside = set(ast.walk(closure))
+    for variable in _changed_variables(function, function.module, closure):
+        bindings = _workflow_bindings(function, variable)
+        if bindings and inside.isdisjoint(bindings):
+            uses = ast.walk(next(function.module.scopes(bindings[0])))
+            if any(_reads(one, variable.id) for one in uses if one not in inside):
+                yield variable.id
+    for node in own_nodes(closure):
+        match node:
+            case ast.Call(func=ast.Attribute(value=ast.Name() as owner) as method):
+                if inside.isdisjoint(_workflow_bindings(function, owner)):
+                    yield from _changed_by_method(function, method)
+            case _:
+                pass
+
+
+def _changed_by_method(function: WorkflowFunction, method: ast.Attribute) -> Iterator[str]:
+    owner = method.value
+    if not isinstance(owner, ast.Name) or not _workflow_bindings(function, owner):
+        return
+    for home, defined in function.project.members(function.module, method):
+        if isinstance(defined, Function) and parameters(defined):
+            for variable in _changed_variables(function, home, defined):
+                field = home.parents[variable]
+                if (
+                    variable.id == parameters(defined)[0].arg
+                    and isinstance(field, ast.Attribute)
+                    and _is_field_read(function, method, field.attr)
+                ):
+                    yield f"{owner.id}.{field.attr}"
+
+
+def _is_field_read(function: WorkflowFunction, step: ast.Attribute, field: str) -> bool:
+    """Return whether the function reads a field of a step's object, or hands the object on."""
+    for node in ast.walk(function.scope):
+        if _reads(node, ast.unparse(step.value)):
+            use = function.parent(node)
+            if not isinstance(use, ast.Attribute) or use.attr == field:
+                return True
+            for _, method in function.project.members(function.module, use):
+                contexts = {
+                    type(one.ctx)
+                    for one in ast.walk(method)
+                    if isinstance(one, ast.Attribute) and one.attr == field
+                }
+                if use.attr != step.attr and contexts == {ast.Load}:
+                    return True
+    return False
+
+
+def _reads(node: ast.AST, name: str) -> bool:
+    return isinstance(node, ast.Name) and node.id == name and isinstance(node.ctx, ast.Load)
+
+
+def _workflow_bindings(function: WorkflowFunction, name: ast.Name) -> list[ast.AST]:
+    """Return the bindings of a name that are in the function or in a workflow around it."""
+    project, module = function.project, function.module
+    return [
+        binding
+        for binding in project.local_bindings(module, name)
+        if any(
+            scope is function.scope or has_decorator(project, module, scope, "workflow")
+            for scope in module.scopes(binding)
+        )
+    ]
+
+
+def _changed_variables(
+    function: WorkflowFunction, module: Module, scope: Scope
+) -> Iterator[ast.Name]:
+    """Yield the variable at the start of each expression that a scope assigns or changes."""
+    for node in own_nodes(scope):
+        target: ast.AST = node
+        if isinstance(node, ast.Attribute) and node.attr in _CHANGING_METHODS:
+            # The client of a database has such methods too.
+            if not any(_is_container(one) for _, one in origins(function, module, node.value)):
+                continue
+        elif not isinstance(getattr(node, "ctx", None), ast.Store | ast.Del):
+            continue
+        while isinstance(target, ast.Attribute | ast.Subscript):
+            target = target.value
+        if isinstance(target, ast.Name):
+            yield target
+
+
+def _is_container(origin: ast.expr) -> bool:
+    named = origin.func if isinstance(origin, ast.Call) else origin
+    return isinstance(origin, _DISPLAYS) or last_name(named).lower() in _CONTAINERS
