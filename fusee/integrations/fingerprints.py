@@ -102,14 +102,23 @@ def deep_fingerprints(values: dict[str, Any]) -> dict[str, Any]:
 @functools.lru_cache(maxsize=_WARNINGS_MAX)
 def warn_unrecorded(source: str, changed: str) -> None:
     """Log once that `source`, such as "tool 'add'", has changed a deep fingerprint."""
-    with suppress(Exception):  # A log handler that raises must not fail a tool after its effect.
-        _log.warning(
-            "%s changed %s, which the journal does not record, so the change is lost after a "
-            "restart. That is harmless for a cache; return other state from the tool. "
-            "strict_context=True turns this warning into an error",
-            source,
-            changed,
-        )
+    _warn(
+        f"{source} changed {changed}, which the journal does not record, so the change is lost "
+        "after a restart. That is harmless for a cache; return other state from the tool"
+    )
+
+
+@functools.lru_cache(maxsize=_WARNINGS_MAX)
+def warn_once(problem: str) -> None:
+    """Log another problem once that `strict_context` would make an error."""
+    _warn(problem)
+
+
+def _warn(problem: str) -> None:
+    # A log handler that raises must not fail a tool after its effect. Fusee's own safe logger is
+    # private, and the agent integrations use only public names.
+    with suppress(Exception):
+        _log.warning("%s. strict_context=True turns this warning into an error", problem)
 
 
 def _deep_fingerprint(root: Any) -> list[Any]:

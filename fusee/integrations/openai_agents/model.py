@@ -27,7 +27,6 @@ from agents import (
     ModelResponse,
     ModelRetryAdviceRequest,
     ModelSettings,
-    ModelTimeoutError,
     OpenAIResponsesWSModel,
     ProgrammaticToolCallingTool,
     Usage,
@@ -42,6 +41,7 @@ import fusee
 from fusee.integrations.frameworks import is_transient_status, own_error, retry_after
 from fusee.integrations.openai_agents.order import Batch, workflow_context
 from fusee.integrations.openai_agents.scope import DurabilityError, Scope
+from fusee.integrations.openai_agents.time_limit import TimeLimit
 from fusee.integrations.openai_agents.tools import prepare_tools
 from fusee.integrations.openai_agents.values import adapter_for, too_large
 
@@ -132,7 +132,8 @@ class StepModel(Model):
             definitions,
             scope.options.tokens,
             with_events,
-            scope.model_timeout,
+            TimeLimit(scope.model_timeout, scope.model_retry) if scope.model_timeout else None,
+            getattr(scope.options.model["retry"], "attempts", 1),
             scope.batch,
         )
         step, name = ctx.options(**scope.options.model).step, f"{scope.agent.name}.model"
@@ -177,7 +178,8 @@ class _Request:
     definitions: tuple[ModelSettings, list[Any], Any, list[Any], Any]
     tokens: fusee.Stream[str] | None
     with_events: bool
-    timeout: float | None
+    time_limit: TimeLimit | None
+    attempts: int | None
     batch: Batch
 
     async def send(
@@ -187,23 +189,38 @@ class _Request:
         rest: dict[str, Any] = dict.fromkeys(("previous_response_id", "conversation_id", "prompt"))
         rest |= conversation
         stamp = self.batch.stamp(rest.pop(_ASKED, None))
-        limit = asyncio.timeout(self.timeout)
+        time_limit = self.time_limit
+        if time_limit and time_limit.remaining() <= 0:
+            await self._expire(time_limit, rest)
+        limit = asyncio.timeout(time_limit.remaining() if time_limit else None)
         try:
             async with limit:
                 record = await self._ask(instructions, input, rest)
         except (fusee.FuseeError, fusee.RetryAfter, fusee.NonRetryable):
             raise
         except Exception as error:
-            if self.timeout is not None and limit.expired():
-                late = ModelTimeoutError(self.timeout)
-                raise fusee.NonRetryable(str(late)) from late
+            if time_limit and limit.expired():
+                raise await self._expire(time_limit, rest) from None
             is_transient, delay = self._advice(error)
             if not is_transient:
                 raise fusee.NonRetryable(f"{type(error).__name__}: {error}") from error
             if delay is not None:
+                is_last = fusee.current_step().attempt == self.attempts
+                if time_limit and not is_last and delay >= time_limit.remaining():
+                    await self._expire(time_limit, rest)
                 raise retry_after(delay, error) from error
             raise
         return record if stamp is None else record | {_ASKED: stamp}
+
+    async def _expire(self, time_limit: TimeLimit, rest: dict[str, Any]) -> Exception:
+        # Like the SDK, do not repeat a request that may have advanced a stored conversation.
+        is_stateful = rest["previous_response_id"] or rest["conversation_id"]
+        may_repeat = not (is_stateful or self._has_effects())
+        return await time_limit.expire(may_repeat=may_repeat, is_stream=self.with_events)
+
+    def _has_effects(self) -> bool:
+        hosted = (HostedMCPTool, ProgrammaticToolCallingTool)
+        return any(isinstance(tool, hosted) for tool in self.definitions[1])
 
     async def _ask(
         self, instructions: str | None, input: Any, rest: dict[str, Any]
@@ -244,8 +261,7 @@ class _Request:
     def _advice(self, error: Exception) -> tuple[bool, float | None]:
         """Return whether another attempt may succeed, and the delay that the provider asks for."""
         status, code = getattr(error, "status_code", None), getattr(error, "code", None)
-        has_effects = (HostedMCPTool, ProgrammaticToolCallingTool)
-        if status != 429 and any(isinstance(tool, has_effects) for tool in self.definitions[1]):
+        if status != 429 and self._has_effects():
             return False, None  # The provider may have called a tool.
         if code in ("insufficient_quota", "conversation_locked"):
             return code == "conversation_locked", None

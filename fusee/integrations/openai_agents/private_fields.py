@@ -18,12 +18,13 @@ from typing import Any
 from pydantic import BaseModel, RootModel
 
 from fusee.integrations.fingerprints import is_record, record_fields
+from fusee.integrations.openai_agents.objects import excluded
 
 _REFERENCE = "$private"
 
 
 class PrivateFields:
-    """The fields whose names begin with an underscore, as they were at the call of a tool."""
+    """The fields of dataclasses that are excluded or begin with an underscore, at a tool's call."""
 
     def __init__(self) -> None:
         self._data: dict[str, Any] = {}
@@ -47,22 +48,23 @@ class PrivateFields:
             path: The path of the owner.
         """
         path = f"{path}/{key!r}"
-        children = list(members(value, data))
+        children = list(_members(value, data))
         if isinstance(value, set | frozenset) and children:
             children.sort(key=lambda child: json.dumps(data[child[0]]))
             data[:] = [data[index] for index, _ in children]
             children = [(index, item) for index, (_, item) in enumerate(children)]
         for name, item in children:
             data[name] = self.hide(value, name, item, data[name], is_new=is_new, path=path)
-        if not (isinstance(key, str) and key.startswith("_") and is_record(owner)):
+        if not is_record(owner) or isinstance(owner, BaseModel):  # Its "_id" is an alias.
             return data
-        if isinstance(owner, BaseModel):  # That is an alias, such as "_id".
+        cls: Any = type(owner)
+        if not (str(key).startswith("_") or key in excluded(cls)):
             return data
         identity = (key, json.dumps(data))
         if not is_new:
             self._data[path] = data
             self._paths.setdefault(identity, path)
-        if path in self._data and self._data[path] == data:
+        if path in self._data and json.dumps(self._data[path]) == identity[1]:
             return {_REFERENCE: path}
         # The tool may have moved the owner, as within a list.
         return {_REFERENCE: self._paths[identity]} if identity in self._paths else data
@@ -78,12 +80,12 @@ class PrivateFields:
         return {key: self.reveal(item) for key, item in data.items()}
 
 
-def members(value: Any, data: Any) -> Iterator[tuple[Any, Any]]:
+def _members(value: Any, data: Any) -> Iterator[tuple[Any, Any]]:
     """Yield the parts of a value, each with its key or index in the value's JSON data."""
     if not isinstance(data, dict | list):
         return
     if isinstance(value, RootModel):
-        yield from members(value.root, data)
+        yield from _members(value.root, data)
     elif isinstance(data, list):
         if isinstance(value, list | tuple | set | frozenset | deque) and len(value) == len(data):
             yield from enumerate(value)

@@ -36,6 +36,7 @@ from fusee.integrations.openai_agents.order import current_order
 from fusee.integrations.openai_agents.scope import CURRENT, DurabilityError, Options, Scope
 from fusee.integrations.openai_agents.session import StepSession
 from fusee.integrations.openai_agents.tools import (
+    adapt_time_limits,
     loud_errors,
     prepare_tool,
     prepare_tools,
@@ -185,8 +186,8 @@ class _Hooks(RunHooks[Any]):
         self._config.model = StepModel(model, scope) if isinstance(model, Model) else given
         settings = self._settings
         if not scope.order.is_legacy:
-            # The SDK's timer would be an operation, which a deploy could not add or remove.
-            scope.model_timeout = settings.timeout or agent.model_settings.timeout
+            own = agent.model_settings.resolve(scope.config.model_settings)
+            scope.model_timeout, scope.model_retry = own.timeout, own.retry
         self._config.model_settings = settings.resolve(_NO_TIMER if scope.model_timeout else None)
 
 
@@ -268,6 +269,9 @@ def _given_config(value: Any) -> RunConfig:
     if settings is not None and settings.timeout == _NO_TIMER.timeout:
         timeout = outer.model_settings.timeout if outer.model_settings else None
         settings = dataclasses.replace(settings, timeout=timeout)
+    if settings is not None and settings.retry is not None and settings.retry.max_retries == 0:
+        retry = outer.model_settings.retry if outer.model_settings else None
+        settings = dataclasses.replace(settings, retry=retry)
     return dataclasses.replace(
         config, model=model, model_provider=outer.model_provider, model_settings=settings
     )
@@ -275,4 +279,5 @@ def _given_config(value: Any) -> RunConfig:
 
 set_default_agent_runner(_Runner(get_default_agent_runner()))
 adapt_server_classes()
+adapt_time_limits()
 build_schemas()

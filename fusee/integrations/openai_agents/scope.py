@@ -8,7 +8,7 @@ from contextvars import ContextVar
 from dataclasses import dataclass, field
 from typing import Any
 
-from agents import Agent, RunConfig
+from agents import Agent, ModelRetrySettings, RunConfig
 from agents.exceptions import _HandoffGuardrailConfigError
 
 import fusee
@@ -58,6 +58,8 @@ class Scope:
     """The outputs of tools that already have the form in which the model gets them, by `id`."""
     model_timeout: float | None = None
     """The value of `ModelSettings.timeout`, if the step enforces it in place of the SDK."""
+    model_retry: ModelRetrySettings | None = None
+    """The value of `ModelSettings.retry`, which decides what follows that timeout."""
     listings: dict[int, tuple[str, list[Any]]] = field(default_factory=dict[int, Any])
     """The digest and the tools that each MCP server has listed last, by the server's `id`."""
 

@@ -13,14 +13,15 @@ import copy
 import dataclasses
 import functools
 import inspect
-from collections.abc import Awaitable, Callable, Generator, Iterable
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterable
+from contextlib import asynccontextmanager, contextmanager, nullcontext, suppress
 from contextvars import ContextVar
 from typing import Any, NoReturn
 
 import agents
 from agents import FunctionTool, RunContextWrapper, Usage
 from agents.function_schema import function_schema
+from agents.run_internal import tool_execution
 from agents.tool_context import ToolContext
 
 import fusee
@@ -29,28 +30,33 @@ from fusee.integrations.fingerprints import (
     deep_fingerprints,
     fingerprints,
     first_change,
+    warn_once,
     warn_unrecorded,
 )
 from fusee.integrations.frameworks import own_error
+from fusee.integrations.openai_agents.objects import Copies
 from fusee.integrations.openai_agents.order import workflow_context
 from fusee.integrations.openai_agents.scope import DurabilityError, Scope, current_scope
-from fusee.integrations.openai_agents.state import ContextState
+from fusee.integrations.openai_agents.state import ContextState, undeclared
 from fusee.integrations.openai_agents.usage import (
     UsageOfAttempt,
     add_usage,
-    attach_usage,
-    attached_usage,
     copy_usage,
 )
 from fusee.integrations.openai_agents.values import (
     Outputs,
     adapter_for,
+    attach,
+    attached,
     too_large,
 )
 
 Invoke = Callable[[Any, str], Awaitable[Any]]
 
 ORIGINAL = "_fusee_original"
+_STEP = "_fusee_tool_step"
+_USAGE, _CHANGES = "fusee_usage", "fusee_changes"
+"""The attributes in which the error of a tool carries its records."""
 _STEP_ATTRIBUTES = frozenset(vars(fusee.step(lambda: None)))
 """What `@fusee.step` adds to a function."""
 _HOSTED_TOOLS = (
@@ -127,7 +133,23 @@ def prepare_tool(tool: FunctionTool) -> None:
     owner, name = _place_of_function(tool)
     invoke = getattr(owner, name)
     if tool._agent_instance is None and not hasattr(invoke, ORIGINAL):
-        replace_function(owner, name, invoke, _ToolStep(tool, invoke).call)
+        step = _ToolStep(tool, invoke)
+        replace_function(owner, name, invoke, step.call)
+        setattr(getattr(owner, name), _STEP, step)
+
+
+def adapt_time_limits() -> None:
+    """Let a sequential tool wait for its turn before the SDK starts the tool's timer."""
+    name = "_invoke_function_tool_with_metadata"
+    invoke = getattr(tool_execution, name)
+
+    async def call(*, function_tool: FunctionTool, context: Any, **rest: Any) -> Any:
+        step = getattr(getattr(*_place_of_function(function_tool)), _STEP, None)
+        is_timed = function_tool.timeout_seconds is not None
+        async with step.turn(context) if step and is_timed else nullcontext():
+            return await invoke(function_tool=function_tool, context=context, **rest)
+
+    replace_function(tool_execution, name, invoke, call)
 
 
 def _place_of_function(tool: FunctionTool) -> tuple[Any, str]:
@@ -167,6 +189,7 @@ class _Call:
 
 _CALL: ContextVar[_Call] = ContextVar("fusee_openai_agents_call")
 """A step inherits the context variables that its call had."""
+_HAS_TURN = ContextVar("fusee_openai_agents_has_turn", default=False)
 
 
 async def _run_tool(arguments: str, context: dict[str, Any]) -> dict[str, Any]:
@@ -178,7 +201,7 @@ class _ToolStep:
     """The step of one tool."""
 
     def __init__(self, tool: FunctionTool, invoke: Invoke) -> None:
-        self._name, self._invoke = tool.name, invoke
+        self._tool, self._name, self._invoke = tool, tool.name, invoke
         self._takes_context, self._outputs = True, Outputs(tool)
         self._step: Callable[..., Awaitable[dict[str, Any]]] = _run_tool
         self._watched_function: object = None
@@ -205,11 +228,24 @@ class _ToolStep:
         """Call the step from workflow code, and apply what the tool has changed."""
         scope = current_scope()
         await scope.wait_in_order(context)
-        if scope.options.sequential_tools and self._takes_context and context.context is not None:
-            async with scope.order.exclusive(context.context):
-                await scope.wait_in_order(context)
-                return await self._call(scope, context, arguments)
-        return await self._call(scope, context, arguments)
+        async with self.turn(context):
+            return await self._call(scope, context, arguments)
+
+    @asynccontextmanager
+    async def turn(self, context: RunContextWrapper[Any]) -> AsyncGenerator[None]:
+        """Keep other sequential tools away from the context, unless this call already does."""
+        scope = current_scope()
+        shares = self._takes_context and context.context is not None
+        if not (scope.options.sequential_tools and shares) or _HAS_TURN.get():
+            yield
+            return
+        async with scope.order.exclusive(context.context):
+            await scope.wait_in_order(context)
+            _HAS_TURN.set(True)
+            try:
+                yield
+            finally:
+                _HAS_TURN.set(False)
 
     async def _call(self, scope: Scope, context: RunContextWrapper[Any], arguments: str) -> Any:
         name = context.qualified_tool_name if isinstance(context, ToolContext) else self._name
@@ -239,19 +275,17 @@ class _ToolStep:
                 record = await operation
             except Exception as error:
                 last = error.last if isinstance(error, fusee.RetriesExhausted) else error
-                add_usage(context.usage, attached_usage(last))
+                add_usage(context.usage, attached(last, _USAGE) or ())
+                with _fitting_types(name):
+                    state.apply(attached(last, _CHANGES) or {})
                 if isinstance(error, fusee.PayloadTooLarge) and "_run_tool" in error.where:
                     raise too_large("its result", error) from None
                 if last is error:
                     raise
                 raise (own := own_error(error)) from own.__cause__
-        try:
-            state.apply(record.get("context", {}))
+        with _fitting_types(name):
+            state.apply(record)
             output = self._outputs.load(record, scope.agent)
-        except ValueError as error:
-            raise DurabilityError(
-                f"the recorded result of tool '{name}' no longer fits its types: {error}"
-            ) from error
         add_usage(context.usage, record.get("usage", ()))
         if isinstance(context, ToolContext):
             context._custom_data = record.get("custom_data")
@@ -264,67 +298,142 @@ class _ToolStep:
         context: Any = copy.copy(call.context)
         context._function_tool_arguments = None
         if not self._takes_context and self._watched_function is None:
-            output = await self._invoke(context, arguments)
-            return self._outputs.dump(output, context, agent)
+            with self._watching_agent(agent):
+                output = await self._invoke(context, arguments)
+            return self._dump(output, context, agent)
         context.run_config = scope.config
         context.turn_input = list(context.turn_input)
         context.approve_tool = context.reject_tool = self._refuse_decision
-        context.context = call.state.copy(fields)
+        context.context = call.state.copy(fields, copies := Copies())
         usage = context.usage = copy_usage(call.usage, UsageOfAttempt)
         try:
-            with self._watching(call, context, fields):
+            with self._watching_agent(agent), self._watching(call, context, copies):
                 output = await self._invoke(context, arguments)
         except Exception as error:
             call.added += usage.records()
             if not scope.order.is_legacy:
-                attach_usage(error, call.added)
+                attach(error, _USAGE, call.added)
+            if not isinstance(error, DurabilityError):
+                self._report(_attach_changes(error, call.state, context.context, fields, copies))
             raise
 
-        record = self._outputs.dump(output, context, agent)
-        if changes := call.state.changes(context.context, fields):
-            record["context"] = changes
+        changes, lost = call.state.changes(context.context, fields, copies)
+        self._report(lost)
+        record = self._dump(output, context, agent) | changes
         if added := call.added + usage.records():
             record["usage"] = added
         if custom_data := getattr(context, "_custom_data", None):
             record["custom_data"] = custom_data
         return record
 
+    def _dump(self, output: Any, context: Any, agent: agents.Agent[Any]) -> dict[str, Any]:
+        """Return the record of an output, and report if a decision would rest on another value."""
+        record, behavior = self._outputs.dump(output, context, agent), agent.tool_use_behavior
+        may_stop = behavior == "stop_on_first_tool" or (
+            isinstance(behavior, dict) and self._name in behavior["stop_at_tool_names"]
+        )
+        is_final = may_stop and agent.output_type not in (None, str)
+        is_read = is_final or callable(agent.tool_use_behavior) or self._tool.tool_output_guardrails
+        if is_read and not self._outputs.is_exact(record, output, agent):
+            _warn_or_refuse(
+                f"tool '{self._name}' returned a {type(output).__name__} that cannot be recorded "
+                "exactly, so guardrails and the final output get another value, usually its text; "
+                "annotate the tool with the exact type of its result"
+            )
+        return record
+
     @contextmanager
-    def _watching(self, call: _Call, context: Any, fields: dict[str, Any]) -> Generator[None]:
-        """Report each change of an attempt that workflow code would not see after a restart."""
-        public, private = self._fingerprints(call, context)
-        lost = None
+    def _watching_agent(self, agent: agents.Agent[Any]) -> Generator[None]:
+        """Report a change of the agent, which a replay would not repeat."""
+        before = _definition(agent)
         try:
             yield
-        except Exception:
-            if call.state.has_changed(context.context, fields):
-                lost = "the context in an attempt that failed"
-            raise
         finally:
-            public_now, private_now = self._fingerprints(call, context)
-            lost = first_change(private, private_now) or lost
-            is_strict = current_scope().options.strict_context
-            if changed := first_change(public, public_now) or (is_strict and lost):
-                raise DurabilityError(
-                    f"tool '{self._name}' changed {changed}, which cannot be recorded and would "
-                    "differ after a restart; keep such state in an annotated field of a context "
-                    "that is a dataclass or a pydantic model, and change it in a tool that "
-                    "returns, or keep the object in a global"
+            if changed := first_change(before, _definition(agent)):
+                _warn_or_refuse(
+                    f"the {changed} of agent '{agent.name}' changed while tool '{self._name}' ran. "
+                    "A replay does not call the tool, so the run may be held after a restart; "
+                    "change the context, and read it in is_enabled or in dynamic instructions"
                 )
-            if lost:
-                warn_unrecorded(f"tool '{self._name}'", lost)
 
-    def _fingerprints(self, call: _Call, context: Any) -> tuple[dict[str, Any], dict[str, Any]]:
+    @contextmanager
+    def _watching(self, call: _Call, context: Any, copies: Copies) -> Generator[None]:
+        """Report each change of an attempt that workflow code would not see after a restart."""
+        public, private = self._fingerprints(call, context, copies)
+        try:
+            yield
+        finally:
+            public_now, private_now = self._fingerprints(call, context, copies)
+            self._report(first_change(public, public_now), is_error=True)
+            self._report(first_change(private, private_now))
+
+    def _report(self, changed: str | None, *, is_error: bool = False) -> None:
+        if changed and (is_error or current_scope().options.strict_context):
+            raise DurabilityError(
+                f"tool '{self._name}' changed {changed}, which cannot be recorded and would "
+                "differ after a restart; keep such state in an annotated field of a context "
+                "that is a dataclass or a pydantic model, and change it in a tool that "
+                "returns, or keep the object in a global"
+            )
+        if changed:
+            warn_unrecorded(f"tool '{self._name}'", changed)
+
+    def _fingerprints(
+        self, call: _Call, context: Any, copies: Copies
+    ) -> tuple[dict[str, Any], dict[str, Any]]:
         watched = call.state.watched(context.context)
         if self._watched_function is not None:
             watched |= captured(self._watched_function)
         prints = fingerprints(watched)
         prints["which object its context is"] = id(context.context)
         prints["the usage without usage.add()"] = UsageOfAttempt.without_added(context.usage)
-        return prints, deep_fingerprints(watched | call.state.undeclared())
+        return prints, deep_fingerprints(watched | undeclared(copies))
 
     def _refuse_decision(self, *_args: Any, **_kwargs: Any) -> NoReturn:
         raise DurabilityError(
             f"tool '{self._name}' decided on an approval in a step, which a replay would not "
             "repeat; decide in workflow code, or make it a @workflow_tool"
         )
+
+
+def _attach_changes(
+    error: Exception, state: ContextState, context: Any, fields: dict[str, Any], copies: Copies
+) -> str | None:
+    """Let an error carry the changes of a sequential tool. Returns the words for what is lost."""
+    scope, everything = current_scope(), "the context in an attempt that failed"
+    attach(error, _CHANGES, None)
+    try:
+        changes, lost = state.changes(context, fields, copies)
+    except DurabilityError:
+        return everything
+    if not changes:
+        return None
+    if not scope.options.sequential_tools:  # Released programs may rely on the rollback.
+        _warn_or_refuse(
+            f"tool '{state.tool}' changed the context and then raised, so the change is dropped; "
+            "to keep it, use durable(agent, sequential_tools=True)"
+        )
+        return None
+    return lost if not scope.order.is_legacy and attach(error, _CHANGES, changes) else everything
+
+
+def _definition(agent: agents.Agent[Any]) -> dict[str, Any]:
+    lists = ("tools", "handoffs", "mcp_servers", "output_guardrails")
+    members = {name: list(map(id, getattr(agent, name))) for name in lists}
+    return {"instructions": agent.instructions, **members}
+
+
+def _warn_or_refuse(problem: str) -> None:
+    if current_scope().options.strict_context:
+        raise DurabilityError(problem)
+    warn_once(problem)
+
+
+@contextmanager
+def _fitting_types(tool: str) -> Generator[None]:
+    try:
+        yield
+    except ValueError as error:
+        raise DurabilityError(
+            f"the recorded result of tool '{tool}' no longer fits its types: {error}"
+        ) from error

@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import dataclasses
-import json
-import zlib
 from collections.abc import Iterable
 from typing import Any
 
 from agents import Usage
 
 from fusee.integrations.openai_agents.values import adapter_for
-
-_ATTRIBUTE = "fusee_usage"
 
 
 class UsageOfAttempt(Usage):
@@ -48,16 +44,3 @@ def add_usage(usage: Usage, records: Iterable[Any]) -> None:
     """Add the records of a step, in workflow code."""
     for record in records:
         usage.add(adapter_for(Usage).validate_python(record))
-
-
-def attach_usage(error: BaseException, records: list[Any]) -> None:
-    """Let the error of a step carry records. They are compressed, because its size is limited."""
-    vars(error).pop(_ATTRIBUTE, None)  # An application may raise one object twice.
-    if records:
-        vars(error)[_ATTRIBUTE] = zlib.compress(json.dumps(records).encode())
-
-
-def attached_usage(error: BaseException | None) -> Any:
-    """Return the records that an error carries."""
-    data = getattr(error, _ATTRIBUTE, None)
-    return json.loads(zlib.decompress(data)) if isinstance(data, bytes) else ()

@@ -9,6 +9,8 @@ hold is never refused: the journal gets the text that the model would get.
 from __future__ import annotations
 
 import json
+import zlib
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any
@@ -19,9 +21,16 @@ from pydantic import TypeAdapter
 from pydantic_core import to_jsonable_python
 
 import fusee
+from fusee.integrations.openai_agents.notes import Notes
+from fusee.integrations.openai_agents.objects import Copies, identical, parts
 from fusee.integrations.openai_agents.scope import CURRENT, current_scope
+from fusee.integrations.openai_agents.tagged import decode, encode
 
 _ADAPTERS_MAX = 1024
+_ATTACHED_BYTES_MAX = 128 * 1024
+"""Well below the size at which the journal drops an attribute of an error."""
+_TAGGED_BYTES_MAX = 2 * 1024 * 1024
+"""Tags must not push a result over the limit of a payload, which its text may meet."""
 _DIRECT_CALL = ResponseFunctionToolCall(type="function_call", call_id="", name="", arguments="")
 
 ANY: TypeAdapter[Any] = TypeAdapter(Any)
@@ -60,6 +69,22 @@ def load(adapter: TypeAdapter[Any], data: Any) -> Any:
     return adapter.validate_json(json.dumps(data))
 
 
+def attach(error: BaseException, name: str, data: Any) -> bool:
+    """Let the error of a step carry JSON data. Returns false if that is too large."""
+    vars(error).pop(name, None)  # An application may raise one object twice.
+    packed = zlib.compress(json.dumps(data).encode())
+    fits = len(packed) <= _ATTACHED_BYTES_MAX
+    if data and fits:
+        vars(error)[name] = packed
+    return fits
+
+
+def attached(error: BaseException | None, name: str) -> Any:
+    """Return the data that an error carries, or None."""
+    data = getattr(error, name, None)
+    return json.loads(zlib.decompress(data)) if isinstance(data, bytes) else None
+
+
 def too_large(what: str, error: fusee.PayloadTooLarge) -> fusee.PayloadTooLarge:
     """Return an error that names a request or a tool, and not the function of its step."""
     return fusee.PayloadTooLarge(
@@ -90,15 +115,11 @@ class Outputs:
         if type(output) is str:
             return {"output": output}
         sent = self._sent(output, context)
-        adapters = {"value": self.adapter}
-        if agent.tool_use_behavior != "run_llm_again":
-            adapters["final"] = _final_adapter(agent)
-        for key, candidate in adapters.items():
+        for record in self._candidates(output, agent):
             with suppress(ValueError):
-                data = dump(candidate, output)
-                copy = load(candidate, data)
+                copy = self.load(record, agent)
                 if str(copy) == str(output) and self._sent(copy, context) == sent:
-                    return {key: data}
+                    return record
         if sent is None:
             return {"output": to_jsonable_python(output, by_alias=True, serialize_unknown=True)}
         if self._schema is not None:
@@ -108,12 +129,39 @@ class Outputs:
         # These are texts, images or files, and the SDK takes the dict of one for the object itself.
         return {"output": to_jsonable_python(output, exclude_none=True)}
 
+    def _candidates(self, output: Any, agent: Agent[Any]) -> Iterator[dict[str, Any]]:
+        """Yield the records that may give an output back with its class."""
+        is_legacy = current_scope().order.is_legacy
+        adapters = {"value": self.adapter}
+        if agent.tool_use_behavior != "run_llm_again":
+            adapters["final"] = _final_adapter(agent)
+        for key, adapter in adapters.items():
+            with suppress(ValueError):
+                record = {key: dump(adapter, output)}
+                if not is_legacy and not identical(output, copy := load(adapter, record[key])):
+                    record["note"] = Notes({}, Copies()).write("", output, copy)
+                yield record
+        with suppress(ValueError, RecursionError):
+            # In another process, the model would see the members of a set in another order.
+            if not is_legacy and not _has_set(output):
+                text = ANY.dump_json(encode(output, {}))
+                if len(text) <= _TAGGED_BYTES_MAX:
+                    yield {"tagged": json.loads(text)}
+
+    def is_exact(self, record: dict[str, Any], output: Any, agent: Agent[Any]) -> bool:
+        """Return whether workflow code gets a faithful copy of an output."""
+        return identical(
+            output, record["output"] if "output" in record else self.load(record, agent)
+        )
+
     def load(self, record: dict[str, Any], agent: Agent[Any]) -> Any:
         """Return the output of a record."""
+        if "tagged" in record:
+            return decode(record["tagged"], {})
         if "final" in record:
-            return load(_final_adapter(agent), record["final"])
+            return _with_note(load(_final_adapter(agent), record["final"]), record)
         if "value" in record:
-            return load(self.adapter, record["value"])
+            return _with_note(load(self.adapter, record["value"]), record)
         if record.get("is_serialized"):
             current_scope().serialized[id(record["output"])] = record["output"]
         return record["output"]
@@ -145,6 +193,14 @@ class _DeclaredAdapter:
 
     def dump_python(self, value: Any, **options: Any) -> Any:
         return value if _is_serialized(value) else self._adapter.dump_python(value, **options)
+
+
+def _with_note(value: Any, record: dict[str, Any]) -> Any:
+    return Notes({}, Copies()).read("", record["note"], value) if "note" in record else value
+
+
+def _has_set(value: Any) -> bool:
+    return isinstance(value, set | frozenset) or any(map(_has_set, parts(value).values()))
 
 
 def _is_serialized(value: Any) -> bool:

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 from dataclasses import dataclass, field
+from decimal import Decimal
 from pathlib import Path
 from random import Random
 
@@ -25,6 +26,7 @@ import fusee
 from fusee.integrations.openai_agents import durable
 from tests.agents.kills import DIRECTORY_VARIABLE, model_url, note_call
 from tests.agents.model_server import Reply
+from tests.agents.openai_agents.ledgers import Ledger, edit, picture
 from tests.agents.openai_agents.support import APIS, client_of
 
 tokens = fusee.Stream[str]("tokens")
@@ -36,6 +38,7 @@ class Desk:
     log: list[str] = field(default_factory=list)
     balance: int = 10
     _fee: int = 3
+    ledger: Ledger = field(default_factory=Ledger)
 
 
 class Order(BaseModel):
@@ -94,7 +97,17 @@ def tools_of(note, clerk, api):
         wrapper.context.log.append(input)
         return len(wrapper.context.log)
 
-    return [echo, order, consult], [refund, pay]
+    @function_tool
+    async def book(wrapper: RunContextWrapper[Desk], input: str) -> dict:
+        note(f"book {input}")
+        rng = Random(input)
+        for _ in range(4):
+            edit(wrapper.context.ledger, rng)
+        if rng.random() < 0.3:
+            raise KeyError(input)
+        return {"fee": Decimal("1.50"), "ledger": picture(wrapper.context.ledger)}
+
+    return [echo, order, consult], [refund, pay, book]
 
 
 class OverBudget(Exception):
@@ -102,10 +115,14 @@ class OverBudget(Exception):
 
 
 class Budget(RunHooks):
-    """Ends a run by its usage."""
+    """Ends a run by its usage, and notes the classes of the results that a hook gets."""
 
     def __init__(self, requests):
-        self.requests = requests
+        self.requests, self.bookings = requests, []
+
+    async def on_tool_end(self, context, agent, tool, result):
+        if tool.name == "book":
+            self.bookings.append(type(result).__name__)
 
     async def on_llm_start(self, context, *request):
         if context.usage.requests >= self.requests:
@@ -174,7 +191,8 @@ class Program:
         desk, usage = wrapper.context, wrapper.usage
         return {
             "output": repr(output),
-            "context": [sorted(desk.refunded), desk.log, desk.balance],
+            "context": [sorted(desk.refunded), desk.log, desk.balance, picture(desk.ledger)],
+            "bookings": sorted(hooks.bookings),
             "usage": [usage.requests, usage.input_tokens, usage.output_tokens],
         }
 

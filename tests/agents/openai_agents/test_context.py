@@ -9,7 +9,7 @@ import pytest
 from agents import RunContextWrapper, Runner, function_tool
 from pydantic import BaseModel, Field, PrivateAttr
 
-from fusee.integrations.fingerprints import warn_unrecorded
+from fusee.integrations.fingerprints import warn_once, warn_unrecorded
 from fusee.integrations.openai_agents import DurabilityError, durable
 from tests.agents.openai_agents.support import assistant, call, converse
 from tests.agents.openai_agents.test_tools import changing
@@ -85,6 +85,7 @@ def change_and_fail(wrapper, number):
 )
 def test_a_lost_change_gets_one_warning_or_an_error(make_context, change, caplog):
     warn_unrecorded.cache_clear()
+    warn_once.cache_clear()
 
     changing(change, make_context, calls=2, show=bool)
 
@@ -149,6 +150,14 @@ def test_a_private_field_stays_out_of_the_journal_when_a_tool_moves_its_owner():
     )
 
     assert chat.result == ["2", "1"]
+    assert "canary" not in repr(chat.journal)
+
+
+@pytest.mark.parametrize("cls", [Annotations, Validated])
+def test_a_tool_can_set_an_excluded_field_of_a_dataclass(cls):
+    chat = changing(lambda w, _: setattr(w.context, "key", "new"), lambda: cls("canary"))
+
+    assert chat.result == repr(cls("new"))
     assert "canary" not in repr(chat.journal)
 
 

@@ -11,7 +11,7 @@ from random import Random
 
 import pytest
 
-from fusee.integrations.openai_agents import tools
+from fusee.integrations.openai_agents import tools, values
 from fusee.integrations.openai_agents.state import ContextState
 from tests.agents.kills import MODES, Killer, model_label
 from tests.agents.model_server import ModelServer
@@ -47,12 +47,17 @@ def test_requests_calls_output_and_usage_are_those_of_the_plain_agent(seed):
 
 
 @pytest.mark.parametrize(
-    ("owner", "name"),
-    [(tools, "attach_usage"), (ContextState, "apply")],
-    ids=["usage", "context"],
+    ("owner", "name", "result"),
+    [
+        (tools, "add_usage", None),
+        (tools, "_attach_changes", None),
+        (ContextState, "apply", None),
+        (values, "_has_set", True),
+    ],
+    ids=["usage", "failure", "context", "result"],
 )
-def test_a_deliberate_bug_is_found(owner, name, monkeypatch):
-    monkeypatch.setattr(owner, name, lambda *_: None)
+def test_a_deliberate_bug_is_found(owner, name, result, monkeypatch):
+    monkeypatch.setattr(owner, name, lambda *_: result)
 
     assert any(observe(seed, is_durable=True) != observe(seed, is_durable=False) for seed in SEEDS)
 

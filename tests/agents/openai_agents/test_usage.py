@@ -5,12 +5,14 @@ import asyncio
 import pytest
 from agents import (
     Agent,
+    ModelRetrySettings,
     ModelSettings,
     ModelTimeoutError,
     RunContextWrapper,
     Runner,
     Usage,
     function_tool,
+    retry_policies,
 )
 
 import fusee
@@ -93,6 +95,31 @@ def test_the_time_limit_of_the_model_settings_ends_a_request():
 
         with pytest.raises(ModelTimeoutError, match=r"after 0\.2 seconds"):
             ask(agent)
+
+
+@pytest.mark.parametrize(
+    ("policy", "attempts"), [(retry_policies.network_error(), 2), (retry_policies.never(), 1)]
+)
+def test_a_timeout_is_retried_as_the_model_settings_ask(policy, attempts):
+    settings = ModelSettings(timeout=0.05, retry=ModelRetrySettings(max_retries=1, policy=policy))
+
+    async def code():
+        with pytest.raises(ModelTimeoutError):
+            await Runner.run(agent, "hi")
+
+    with ModelServer(lambda _: Reply("Late.", pause_after=0)) as server:
+        agent = durable(served(server, model_settings=settings), retry=AT_ONCE)
+
+        assert converse(code).journal[0].attempts == attempts
+
+
+@pytest.mark.parametrize("refusal", [Refusal(500), Refusal(429, retry_after="3000")])
+def test_the_time_limit_of_the_model_settings_covers_retries(refusal):
+    with ModelServer(lambda _: refusal) as server:
+        agent = served(server, model_settings=ModelSettings(timeout=0.2))
+
+        with pytest.raises(ModelTimeoutError):
+            ask(durable(agent, retry=fusee.Retry(None, initial="50ms")))
 
 
 def test_a_nested_agent_keeps_its_own_time_limit():

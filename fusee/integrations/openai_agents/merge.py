@@ -1,0 +1,180 @@
+"""Applies a tool's changes to a context that other code may have changed in the meantime.
+
+Each function takes the `current` value of workflow code, a copy from `before` the tool's call, and
+the value `after` it. The `path` names the value in errors.
+"""
+
+# The values are the application's, and have any type.
+# pyright: reportUnknownVariableType=false, reportUnknownArgumentType=false
+# pyright: reportUnknownMemberType=false
+
+from __future__ import annotations
+
+import copy
+from typing import Any
+
+from pydantic import BaseModel
+
+from fusee.integrations.openai_agents.objects import (
+    MISSING,
+    Copies,
+    fields_of,
+    fill,
+    has_fields,
+    identical,
+    is_object,
+    parts,
+    set_field,
+)
+from fusee.integrations.openai_agents.order import workflow_context
+from fusee.integrations.openai_agents.scope import DurabilityError
+
+_CONFLICT_PATCH = "fusee.context-conflicts"
+
+
+class MergeByValue:
+    """Makes every change in place. The replay of a record without notes depends on that."""
+
+    def __init__(self, tool: str) -> None:
+        self._tool = tool
+
+    def merge(self, path: str, current: Any, before: Any, after: Any) -> Any:
+        """Return `current` with the change from `before` to `after`."""
+        return current if before == after else self._combine(path, current, before, after)
+
+    def _combine(self, path: str, current: Any, before: Any, after: Any) -> Any:
+        if type(current) is type(before) is type(after):
+            if has_fields(current):
+                return self._combine_fields(path, current, before, after)
+            if isinstance(current, set):
+                if (before ^ after) & (before ^ current):
+                    self._refuse_same_member(path)
+                current -= before - after
+                current |= after - before
+                return current
+            if isinstance(current, list) and after[: len(before)] == before:
+                added = after[len(before) :]
+                if current != before and any(current.count(x) > before.count(x) for x in added):
+                    self._refuse_same_member(path)
+                current.extend(self._install(path, item) for item in added)
+                return current
+        if current != before:
+            raise self._conflict(path)
+        return self._replace(path, current, after)
+
+    def _combine_fields(self, path: str, current: Any, before: Any, after: Any) -> Any:
+        old, new, fields = self._fields(before), self._fields(after), self._fields(current)
+        for name in {**old, **new}:
+            values = (one.get(name, MISSING) for one in (fields, old, new))
+            merged = self.merge(f"{path}.{name}", *values)
+            if merged is not fields.get(name, MISSING):
+                if _is_frozen(current):  # Others may hold it, and rely on its value.
+                    current = copy.copy(current)
+                assign(current, name, merged)
+        return current
+
+    def _fields(self, value: Any) -> Any:
+        return fields_of(value)
+
+    def _replace(self, path: str, current: Any, after: Any) -> Any:
+        if isinstance(current, list) and isinstance(after, list):
+            current[:] = after
+            return current
+        return self._install(path, after)
+
+    def _install(self, _path: str, after: Any, /) -> Any:
+        return after
+
+    def _refuse_same_member(self, path: str) -> None:
+        # A legacy run has merged such changes, and its replay must do so again.
+        if workflow_context().patched(_CONFLICT_PATCH):
+            raise self._conflict(path)
+
+    def _conflict(self, path: str) -> DurabilityError:
+        return DurabilityError(
+            f"tool '{self._tool}' changed the context's field '{path}', which other code changed "
+            "while the tool ran, so it has acted on a stale value; let tools take turns, with "
+            "durable(agent, sequential_tools=True)"
+        )
+
+
+class MergeByIdentity(MergeByValue):
+    """Changes the objects that the tool has changed, and assigns those that it has assigned.
+
+    It combines values only where other code has changed them too.
+    """
+
+    def __init__(self, tool: str, snapshot: Copies, origins: Copies) -> None:
+        """`origins` leads from `after` to `before`, and `snapshot` from there to `current`."""
+        super().__init__(tool)
+        self._snapshot, self._origins = snapshot, origins
+        self._stale = {id(x) for x in snapshot if not snapshot.match(x, snapshot.original(x))}
+        self._installed: dict[int, Any] = {}
+
+    def merge(self, path: str, current: Any, before: Any, after: Any) -> Any:
+        """Return `current` with the change from `before` to `after`."""
+        if self._origins.match(after, before):
+            return current
+        origins = self._origins.original(after), self._snapshot.copy_of(current)
+        if is_object(before):
+            is_free = origins[1] is before and (
+                origins[0] is before or id(before) not in self._stale
+            )
+        else:
+            is_free = identical(current, before)
+        if is_free:
+            return self._install(path, after)
+        if before == after and identical(current, after) and origins[0] is origins[1]:
+            return current  # Both sides have, for example, rounded it alike.
+        if not is_object(before) or any(
+            one is not MISSING and one is not before for one in origins
+        ):
+            raise self._conflict(path)
+        if identical(before, after):  # The tool has only replaced it with a copy.
+            return current
+        return self._combine(path, copy.copy(current), before, after)
+
+    def _install(self, path: str, after: Any, /) -> Any:
+        """Return the object of workflow code for which `after` stands, with the tool's changes."""
+        if not is_object(after):
+            return after
+        if id(after) not in self._installed:
+            before = self._origins.original(after)
+            value = self._snapshot.original(before)
+            if before is MISSING:
+                value = self._fill(path, copy.copy(after), after)
+            elif not self._origins.match(after, before):
+                if id(before) in self._stale:
+                    value = self._combine(path, value, before, after)
+                else:
+                    self._fill(path, value, after)
+            self._installed[id(after)] = value
+        return self._installed[id(after)]
+
+    def _fill(self, path: str, target: Any, after: Any) -> Any:
+        items = {key: self._install(f"{path}.{key}", item) for key, item in parts(after).items()}
+        return fill(target, after, items)
+
+    def _fields(self, value: Any) -> Any:
+        return parts(value)
+
+    def _replace(self, path: str, current: Any, after: Any) -> Any:
+        if type(current) is type(after):
+            return self._fill(path, current, after)
+        return self._install(path, after)
+
+    def _refuse_same_member(self, path: str) -> None:
+        raise self._conflict(path)
+
+
+def assign(owner: Any, name: str, value: Any) -> None:
+    """Set or remove a field. In a model, a field with another value counts as set."""
+    if isinstance(owner, BaseModel) and value != fields_of(owner).get(name, MISSING):
+        owner.model_fields_set.add(name)
+    set_field(owner, name, value)
+
+
+def _is_frozen(value: Any) -> bool:
+    if isinstance(value, BaseModel):
+        return bool(value.model_config.get("frozen"))
+    return bool(getattr(getattr(value, "__dataclass_params__", None), "frozen", False))
