@@ -26,6 +26,7 @@ check_private_names(
     "agents.exceptions:_HandoffGuardrailConfigError",
     "agents.mcp.util:_MCPPolicyInvoker._invoke",
     "agents.models._openai_retry:get_openai_retry_advice",
+    "agents.run_internal.model_retry:apply_retry_attempt_usage",
     "agents.run_internal.tool_execution:_invoke_function_tool_with_metadata",
     "agents.tool:_FailureHandlingFunctionToolInvoker._invoke_tool_impl",
     "agents.tool_context:ToolContext._custom_data",

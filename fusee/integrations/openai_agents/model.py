@@ -33,6 +33,7 @@ from agents import (
 )
 from agents import usage as sdk_usage
 from agents.models._openai_retry import get_openai_retry_advice
+from agents.run_internal.model_retry import apply_retry_attempt_usage
 from openai.types.responses import ResponseOutputItem, ResponseStreamEvent
 from pydantic import BaseModel
 from pydantic_core import to_jsonable_python
@@ -210,6 +211,10 @@ class _Request:
                     await self._expire(time_limit, rest)
                 raise retry_after(delay, error) from error
             raise
+        if time_limit and time_limit.retries and "usage" in record:
+            usage = _USAGE.validate_python(record["usage"])
+            usage = apply_retry_attempt_usage(usage, time_limit.retries)
+            record["usage"] = _USAGE.dump_python(usage, mode="json")
         return record if stamp is None else record | {_ASKED: stamp}
 
     async def _expire(self, time_limit: TimeLimit, rest: dict[str, Any]) -> Exception:

@@ -27,6 +27,8 @@ class TimeLimit:
     def __init__(self, seconds: float, retry: ModelRetrySettings | None) -> None:
         self._seconds, self._retry = seconds, retry
         self._deadline: float | None = None
+        self.retries = 0
+        """How often the settings have repeated the request. The SDK counts each in the usage."""
 
     def remaining(self) -> float:
         """Return the seconds until the limit. The first call starts the clock."""
@@ -38,6 +40,7 @@ class TimeLimit:
         """Return an error for the step to retry if the settings ask for that, or raise."""
         error, self._deadline = ModelTimeoutError(self._seconds), None
         if may_repeat and await self._is_retried(error, is_stream=is_stream):
+            self.retries += 1
             return error
         raise fusee.NonRetryable(str(error)) from error
 

@@ -113,6 +113,23 @@ def test_a_timeout_is_retried_as_the_model_settings_ask(policy, attempts):
         assert converse(code).journal[0].attempts == attempts
 
 
+def test_a_request_that_timed_out_counts_in_the_usage():
+    model = scripted("Done.")
+    answer = model.get_response
+
+    async def hang_once(*args, **kwargs):
+        if fusee.current_step().attempt == 1:
+            await asyncio.Future()
+        return await answer(*args, **kwargs)
+
+    model.get_response = hang_once
+    retry = ModelRetrySettings(max_retries=1, policy=retry_policies.network_error())
+    agent = Agent("Assistant", model=model, model_settings=ModelSettings(timeout=0.5, retry=retry))
+    durable(agent, retry=AT_ONCE)
+
+    assert converse(lambda: outcome(agent)).result == ["Done.", 2, 0]
+
+
 @pytest.mark.parametrize("refusal", [Refusal(500), Refusal(429, retry_after="3000")])
 def test_the_time_limit_of_the_model_settings_covers_retries(refusal):
     with ModelServer(lambda _: refusal) as server:
