@@ -137,6 +137,8 @@ class FormatLevel(IntEnum):
     """The restart markers of a reset or a retry name all the items that it takes back."""
     OUTLASTING_STREAMS = 6
     """A run records what its readers need from earlier runs that would expire before it."""
+    MIXED_ERROR_BASES = 6
+    """An error with bases such as `RuntimeError` and `OSError` is rebuilt as its own class."""
 
 
 INITIAL_LEVEL: Final[int] = FormatLevel.INITIAL.value

@@ -30,6 +30,7 @@ from fusee.base.limits import ERROR_TEXT_BYTES_MAX
 from fusee.record.codec.plan import class_name
 from fusee.record.codec.tags import ANY, KEY
 from fusee.record.failure.libraries import validation_error
+from fusee.record.failure.new_fields import new_defaults, warn_of_rename
 from fusee.record.failure.recorded import (
     BASES_ATTRIBUTE,
     EXACT_VERSION,
@@ -39,7 +40,8 @@ from fusee.record.failure.recorded import (
     ExceptionRecord,
     cut,
     find_object,
-    is_builtin,
+    first_builtin,
+    layout_base,
     members_of,
     name_of_class,
     text_of,
@@ -133,10 +135,10 @@ class _ExactRebuilder:
             with suppress(Exception):
                 return validation_error(cls, self._values.value(node.details))
         with suppress(TypeError):
-            builtin: Any = next(base for base in cls.__mro__ if is_builtin(base))
+            builtin: Any = _allocator(cls, node)
             return cast("Exception", builtin.__new__(cls))
         # A class of an extension module can only be created by its own `__new__`.
-        return _allocate(cls, tuple(map(self._values.value, node.args)))
+        return _allocate(cls, tuple(map(self._values.value, node.args)), node)
 
     def _fill(self, exc: Exception, node: ExceptionRecord) -> None:
         is_lost = BASES_ATTRIBUTE in exc.__dict__
@@ -152,6 +154,11 @@ class _ExactRebuilder:
         for name, item in node.state.items():
             if not _is_reserved(exc, name):
                 _set_attribute(exc, name, self._values.value(item))
+        if node.converted is None:
+            warn_of_rename(type(exc), tuple(node.state))
+            for name, default in new_defaults(type(exc), node.state).items():
+                if not _is_reserved(exc, name):
+                    _set_attribute(exc, name, default)
 
 
 class _Version1Rebuilder:
@@ -185,7 +192,7 @@ class _Version1Rebuilder:
         if cls is StepFailed and BASES_ATTRIBUTE in node.state:  # Its class was missing before.
             return _step_failed(node, self._item(node.state[BASES_ATTRIBUTE]))
         if cls is not None:
-            exc = _allocate(cls, args)
+            exc = _allocate(cls, args, node)
             if exc is not None:
                 return exc
         return _step_failed(node)
@@ -263,7 +270,7 @@ def _existing_bases(names: Iterable[str]) -> tuple[type[Exception], ...]:
 
 
 def _step_failed(node: ExceptionRecord, bases: Iterable[str] = ()) -> StepFailed:
-    lost = _allocate(_stand_in(_existing_bases(bases or node.bases)), (node.text,))
+    lost = _allocate(_stand_in(_existing_bases(bases or node.bases)), (node.text,), node)
     if not isinstance(lost, StepFailed):
         lost = StepFailed(node.text)
     assign(lost, "type", node.type)
@@ -294,11 +301,16 @@ def _stand_in(bases: tuple[type[Exception], ...]) -> type[StepFailed]:
     return stand_in
 
 
-def _allocate(cls: type[Exception], args: tuple[Any, ...]) -> Exception | None:
+def _allocator(cls: type, node: ExceptionRecord) -> type:
+    return layout_base(cls) if node.mixed_bases else first_builtin(cls)
+
+
+def _allocate(
+    cls: type[Exception], args: tuple[Any, ...], node: ExceptionRecord
+) -> Exception | None:
     """Return an instance created without its constructor, or None if the class does not allow
     that."""
-    builtin = next(c for c in cls.__mro__ if is_builtin(c))
-    for maker in (cls, builtin):
+    for maker in (cls, _allocator(cls, node)):
         try:
             exc: Any = cast("Any", maker).__new__(cls, *args)
             if type(exc) is cls:

@@ -35,9 +35,11 @@ from fusee.record.failure.recorded import (
     TRACEBACK_MARK,
     ExceptionRecord,
     cut,
+    first_builtin,
     frames_in,
     is_attribute_name,
     is_builtin,
+    layout_base,
     members_of,
     name_of_class,
     repr_of,
@@ -189,6 +191,8 @@ class _ExactRecorder:
             suppress=exc.__suppress_context__,
             run_time_class=bases is not None or is_made_at_run_time(cls),
         )
+        if len(node.bases) > 1 and write_level() >= FormatLevel.MIXED_ERROR_BASES:
+            node.mixed_bases = not issubclass(first_builtin(cls), layout_base(cls))
         if issubclass(cls, BaseExceptionGroup):
             self._add_group(cast("BaseExceptionGroup[BaseException]", exc), node)
         if values.is_full:

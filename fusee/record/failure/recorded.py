@@ -75,6 +75,9 @@ class ExceptionRecord(msgspec.Struct, omit_defaults=True, rename={"number": "n"}
     """The errors of pydantic's `ValidationError`."""
     converted: Any = None
     """What the converter returned, if the application has registered one for the class."""
+    mixed_bases: bool = False
+    """Whether `layout_base` creates the instance. It is set from format level 6 on, if that is not
+    the first built-in base. Without it, such a class may arrive as `StepFailed`."""
 
 
 FrameOrigin = Literal["application", "library", "fusee"]
@@ -220,6 +223,16 @@ def name_of_class(cls: type) -> str:
 def is_builtin(cls: type) -> bool:
     """Return whether the class is written in C."""
     return not cls.__flags__ & _HEAP_TYPE
+
+
+def first_builtin(cls: type) -> type:
+    """Return the first class in the MRO that is written in C."""
+    return next(base for base in cls.__mro__ if is_builtin(base))
+
+
+def layout_base(cls: type) -> type:
+    """Return the class written in C whose memory layout the instances have."""
+    return cls if is_builtin(cls) else layout_base(cls.__base__ or object)
 
 
 def clean(text: str) -> str:

@@ -5,7 +5,7 @@ gets the best form that fits it: itself, an instance rebuilt from its fields, or
 docs/internals/failures.md lists the tags.
 
 Reading imports nothing and runs no constructor, validator or property of a class that the stored
-data names. Only a converter that the application has registered is called.
+data names. It calls only registered converters, and the default factories of new fields.
 """
 
 from __future__ import annotations
@@ -31,12 +31,13 @@ from fusee.record.codec.scalars import write
 from fusee.record.codec.tags import ANY, KEY
 from fusee.record.failure.credentials import MASK, Redactor, is_credential
 from fusee.record.failure.libraries import LibraryValue, inspect_object, is_lazy_text
+from fusee.record.failure.new_fields import new_defaults, warn_of_rename
 from fusee.record.failure.recorded import (
     FAILURE_TAG,
     clean,
     cut,
     find_object,
-    is_builtin,
+    first_builtin,
     name_of_class,
     repr_of,
     slots_of,
@@ -278,7 +279,7 @@ class ValueWriter:
         is_named = isinstance(find_object(name_of_class(cls)), type)
         if is_named and issubclass(cls, Enum):
             return self._enum(value)
-        base = _builtin_base(cls)
+        base = first_builtin(cls)
         plain = _PLAIN_VALUE[base](value) if base in _PLAIN_VALUE else None
         is_text = base is str and not issubclass(cls, Enum)
         if is_text and repr(plain)[1:-1] not in repr_of(value):
@@ -396,10 +397,6 @@ def _hides_text(value: Any) -> bool:
     return isinstance(value, str) and not isinstance(value, Enum)
 
 
-def _builtin_base(cls: type) -> type:
-    return next(base for base in cls.__mro__ if is_builtin(base))
-
-
 def _is_rebuildable(cls: type[Any]) -> bool:
     """Return whether a class only holds data, so that setting its fields restores an instance."""
     members = {name for base in cls.__mro__ for name in vars(base)}
@@ -408,14 +405,14 @@ def _is_rebuildable(cls: type[Any]) -> bool:
         return False
     if issubclass(cls, msgspec.Struct):
         return type(cls) is type(msgspec.Struct) and "__post_init__" not in members
-    base = _builtin_base(cls)
+    base = first_builtin(cls)
     if base is object:
         return not members.isdisjoint(_RECORD_MARKS)
     return base in _PLAIN_VALUE or cls is SimpleNamespace
 
 
 def _allocate(cls: type, plain: Any) -> Any:
-    base: Any = _builtin_base(cls)
+    base: Any = first_builtin(cls)
     return base.__new__(cls, plain) if base in _PLAIN_VALUE else base.__new__(cls)
 
 
@@ -521,8 +518,11 @@ class ValueReader:
         cls = find_object(name)
         if isinstance(cls, type) and _is_rebuildable(cls):
             with suppress(TypeError, AttributeError):  # A deploy has changed the class.
+                warn_of_rename(cls, tuple(fields or state))
                 if fields is None or tuple(fields) == cast("Any", cls)._fields:
                     return _restore(cls, plain, state)
+                if (items := _by_name(cls, dict(zip(fields, plain, strict=True)))) is not None:
+                    return _restore(cls, items, state)
         if fields is not None:
             return make_snapshot(
                 SnapshotContents(
@@ -532,14 +532,23 @@ class ValueReader:
         return make_snapshot(SnapshotContents(name, attributes=state)) if plain is None else plain
 
 
+def _by_name(cls: Any, recorded: dict[str, Any]) -> tuple[Any, ...] | None:
+    """Return the items of a named tuple that has changed, or None if a field has no value."""
+    known = cls._field_defaults | recorded
+    return tuple(known[name] for name in cls._fields) if known.keys() >= {*cls._fields} else None
+
+
 def _restore(cls: type[Any], plain: Any, state: dict[str, Any]) -> Any:
     if issubclass(cls, msgspec.Struct):
-        return cls(**state)  # It has no `__post_init__`, and a Struct cannot have an `__init__`.
+        # It has no `__post_init__`, and a Struct cannot have an `__init__`.
+        if cls.__dictoffset__:  # The state may have attributes that never were fields.
+            return cls(**state)
+        return cls(**{name: state[name] for name in cls.__struct_fields__ if name in state})
     value = _allocate(cls, plain)
     slots = slots_of(cls)
-    for name, item in state.items():
+    for name, item in (state | new_defaults(cls, state)).items():
         if name in slots:
             slots[name].__set__(value, item)
-        else:
+        elif cls.__dictoffset__:  # Otherwise a deploy has removed the field.
             object.__getattribute__(value, "__dict__")[name] = item
     return value

@@ -1,0 +1,83 @@
+"""A failure is rebuilt if its classes have changed, or have several built-in bases."""
+
+import dataclasses
+from collections import namedtuple
+
+import attrs
+import msgspec
+import pydantic
+import pytest
+
+from fusee import StepFailed
+from fusee.base.format_levels import FormatLevel, call_at_level
+from fusee.record.codec import varying_defaults
+from fusee.record.failure import new_fields
+from fusee.record.failure.encode import decode_failure, encode_failure
+
+
+def dataclass(names, **options):
+    fields = [(name, list, dataclasses.field(default_factory=list)) for name in names]
+    return dataclasses.make_dataclass("Detail", fields, **options)
+
+
+CLASSES = {
+    "dataclass": dataclass,
+    "slots": lambda names: dataclass(names, slots=True),
+    "exception": lambda names: dataclass(names, bases=(Exception,)),
+    "attrs": lambda names: attrs.make_class(
+        "Detail", {name: attrs.field(factory=list) for name in names}, slots=True
+    ),
+    "model": lambda names: pydantic.create_model("Detail", **{one: (list, []) for one in names}),
+    "Struct": lambda names: msgspec.defstruct("Detail", [(name, list, []) for name in names]),
+    "tuple": lambda names: namedtuple("Detail", names, defaults=[[] for _ in names]),
+}
+
+
+@pytest.mark.parametrize("make", CLASSES.values(), ids=CLASSES)
+@pytest.mark.parametrize("names", [["new", "old", "kept"], ["kept"], ["new", "kept"]])
+def test_a_class_may_gain_and_lose_fields(make, names, monkeypatch):
+    def deploy(fields):
+        cls = make(fields)
+        cls.__module__ = __name__
+        monkeypatch.setitem(globals(), "Detail", cls)
+        return cls
+
+    warnings = []
+    new_fields._warn_once.cache_clear()
+    monkeypatch.setattr(varying_defaults, "listeners", [warnings.append])
+    data = encode_failure(ValueError(deploy(["old", "kept"])(old=[1], kept=[2])))
+    cls = deploy(names)
+
+    for _ in range(2):
+        (detail,) = decode_failure(data).args
+
+    expected = {"new": [], "old": [1], "kept": [2]}
+    assert type(detail) is cls
+    assert [getattr(detail, name) for name in names] == [expected[name] for name in names]
+    assert len(warnings) == (names == ["new", "kept"])
+
+
+class Overdue(RuntimeError, TimeoutError):
+    pass
+
+
+def test_a_class_with_two_built_in_bases_arrives_as_itself():
+    error = decode_failure(encode_failure(Overdue("late", 3)))
+
+    assert (type(error), error.args) == (Overdue, ("late", 3))
+
+
+def test_the_stand_in_for_such_a_class_has_both_bases():
+    class Local(ValueError, OSError):
+        pass
+
+    missing = encode_failure(Overdue("late")).replace(b":Overdue", b":Missing")
+    for data, cls in [(missing, Overdue), (encode_failure(Local("late")), Local)]:
+        error = decode_failure(data)
+        for one in (error, decode_failure(encode_failure(error))):
+            assert all(isinstance(one, base) for base in (StepFailed, *cls.__bases__))
+
+
+@pytest.mark.parametrize("level", range(1, FormatLevel.MIXED_ERROR_BASES))
+def test_an_earlier_format_level_keeps_its_step_failed(level):
+    assert type(decode_failure(call_at_level(level, encode_failure, Overdue()))) is StepFailed
