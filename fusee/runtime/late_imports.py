@@ -35,6 +35,7 @@ LATE_MODULES = _modules("""
     engine.streams.tail engine.streams.turn_items
     engine.streams.writes executor.item_buffer executor.items executor.namespace executor.pools
     executor.process_pool executor.worker io.host.cpus io.host.signals record.codec.json_schema
+    record.codec.changed_types
     record.codec.model_snapshots record.failure.report record.items runtime.admin_target
     sdk.interceptors sdk.queues sdk.schedules.calendar sdk.schedules.cron sdk.schedules.messages
     sdk.schedules.operations sdk.schedules.planner sdk.schedules.started sdk.schedules.state

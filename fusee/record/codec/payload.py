@@ -20,11 +20,13 @@ from fusee.base.errors import DecodeError, EncodeError, PayloadTooLarge
 from fusee.base.exits import pass_on_exit
 from fusee.base.limits import PAYLOAD_BYTES_MAX
 from fusee.record.codec import schema, varying_defaults
+from fusee.record.codec.containers import TuplePlan
 from fusee.record.codec.converters import Converter, add_converter
 from fusee.record.codec.exact import EXACT_MARK, MARK, may_have_tag, plain_payload, writes_exactly
 from fusee.record.codec.hints import label as label_of
 from fusee.record.codec.objects import ObjectPlan
 from fusee.record.codec.plan import JsonSource, Plan, PlanError, json_source, reachable
+from fusee.record.codec.pydantic_models import PydanticPlan
 from fusee.record.codec.scalars import SCALAR_PLANS, write
 from fusee.record.codec.snapshots import Snapshotter
 from fusee.record.codec.tags import ANY
@@ -33,11 +35,15 @@ from fusee.record.failure.recorded import repr_of, text_of
 if TYPE_CHECKING:
     from collections.abc import Callable
 
+    from fusee.record.codec.changed_types import Adaptation
+
     _Snapshot = Callable[[Any], tuple[bytes, Any] | None]
     _Read = Callable[[bytes | memoryview], Any]
 
 T = TypeVar("T")
 
+_WARNINGS_MAX = 16
+"""How many different warnings about changed classes one codec gives."""
 _OBJECT_MARK = b'{"$fusee":["object",'
 _read_plain = msgspec.json.Decoder().decode
 
@@ -51,11 +57,14 @@ class Codec:
     the JSON and the copy of a simple value, and None for any other.
 
     `decode_stored(data)` is `decode` for a payload that Fusee has written from an instance. The
-    validators of attrs do not refuse it, because they check only input.
+    validators of attrs do not refuse it, because they check only input. If it no longer fits, it
+    is adapted to the annotation (see `changed_types`).
     """
 
     __slots__ = (
+        "_has_classes",
         "_is_legacy",
+        "_warned",
         "annotation",
         "decode",
         "decode_stored",
@@ -69,6 +78,8 @@ class Codec:
 
     def __init__(self, annotation: Any, plan: Plan, where: str, limit: int) -> None:
         self._is_legacy = False
+        self._has_classes = any(map(_has_fields, reachable(plan)))
+        self._warned: tuple[str, ...] = ()
         self.annotation = annotation
         self.label = label_of(annotation)
         self.plan = plan
@@ -78,10 +89,10 @@ class Codec:
         read, read_tagged = _readers(annotation, plan)
         decode = _decoder(read, read_tagged, plan, self.label, where)
         self.decode = varying_defaults.watching_defaults(decode, plan, where)
-        self.decode_stored = self.decode
         if _has_only_validators(plan):
             read, read_tagged = _or_else(read, self._lift), _or_else(read_tagged, self._lift)
-            self.decode_stored = _decoder(read, read_tagged, plan, self.label, where)
+        decode = _decoder(read, read_tagged, plan, self.label, where, self._adapted)
+        self.decode_stored = varying_defaults.watching_defaults(decode, plan, where)
         self.roundtrip = _roundtripper(read, read_tagged, plan, self.snapshot, where, limit)
 
     def check_legacy(self) -> None:
@@ -100,9 +111,55 @@ class Codec:
         """Return the value of a payload, with the checks that apply to its source."""
         token = json_source.set(source)
         try:
-            return _decoder(self._lift, self._lift, self.plan, self.label, self.where)(data)
+            adapt = self._adapted if source is JsonSource.DELIVERED_SIGNAL else None
+            return _decoder(self._lift, self._lift, self.plan, self.label, self.where, adapt)(data)
         finally:
             json_source.reset(token)
+
+    def review(self, value: Any, data: bytes, *, is_own: bool = False) -> Any:
+        """Return the value that a replay has decoded, and warn if it may differ from the original.
+
+        `is_own` says that the payload was written under this annotation, as a local step's result
+        is. Only then is the value corrected: the first reader of another sender's JSON may have
+        dropped the same field, and a replay must agree with it.
+        """
+        if not self._has_classes or value is None:
+            return value
+        if (taken := self.snapshot(value)) is not None and taken[0] == data:
+            return value
+        if (found := self._compare(data)) is None:
+            return value
+        self._warn(found.ambiguities)
+        if not (found.moves or found.losses):
+            return value
+        with suppress(EncodeError):
+            if self.encode(value) == data:  # The class writes this JSON itself.
+                return value
+        self._warn(found.losses)
+        if is_own and found.payload is not None:
+            return self.decode_stored(found.payload)
+        self._warn(found.moves)
+        return value
+
+    def _compare(self, data: bytes | memoryview) -> Adaptation | None:
+        from fusee.record.codec.changed_types import Adaptation  # A late import (LI-1).
+
+        try:
+            return Adaptation(self.annotation, data)
+        except Exception:  # The payload is damaged or too deep, or a class cannot be inspected.
+            return None
+
+    def _adapted(self, data: bytes | memoryview) -> bytes | None:
+        """Return a payload that has failed to decode in today's form, unless that loses a value."""
+        found = self._compare(data)
+        return None if found is None or found.losses else found.payload
+
+    def _warn(self, texts: list[str]) -> None:
+        for text in texts:
+            if text not in self._warned and len(self._warned) < _WARNINGS_MAX:
+                self._warned += (text,)
+                for warn in varying_defaults.listeners:
+                    warn(f"{self.where}: {text}")
 
     def _lift(self, data: bytes | memoryview) -> Any:
         return self.plan.lift(_read_plain(data))
@@ -259,6 +316,11 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
     return read, read_tagged
 
 
+def _has_fields(plan: Plan) -> bool:
+    is_named_tuple = isinstance(plan, TuplePlan) and plan.base is not tuple
+    return is_named_tuple or isinstance(plan, (ObjectPlan, PydanticPlan))
+
+
 def _has_only_validators(plan: Plan) -> bool:
     """Return whether msgspec checks more than `lift` does, and only by validators of attrs."""
     nodes = reachable(plan)
@@ -278,7 +340,9 @@ def _or_else(read: _Read, lift: _Read) -> _Read:
     return read_or_lift
 
 
-def _decoder(read: _Read, read_tagged: _Read, plan: Plan, label: str, where: str) -> _Read:
+def _decoder(
+    read: _Read, read_tagged: _Read, plan: Plan, label: str, where: str, adapt: _Read | None = None
+) -> _Read:
     def decode(data: bytes | memoryview) -> Any:
         """Return the value of a payload."""
         try:
@@ -286,6 +350,9 @@ def _decoder(read: _Read, read_tagged: _Read, plan: Plan, label: str, where: str
             return read_tagged(data) if has_tag else read(data or b"null")
         except BaseException as exc:
             pass_on_exit(exc)
+            if adapt is not None and (adapted := adapt(data)) is not None:
+                with suppress(DecodeError):
+                    return _decoder(read, read_tagged, plan, label, where)(adapted)
             raise _decode_error(exc, data, plan, label, where) from exc
 
     return decode
