@@ -19,7 +19,7 @@ from fusee.loop.tasks import OperationFuture, WorkflowFuture
 from fusee.loop.workflow_loop import WorkflowLoop
 
 if TYPE_CHECKING:
-    from collections.abc import Iterator
+    from collections.abc import Callable, Iterator
     from types import FrameType
 
     from fusee.loop.tasks import WorkflowTask
@@ -90,12 +90,18 @@ def task_in_shared_wait(loop: WorkflowLoop) -> WorkflowTask[Any] | None:
     return None
 
 
-def may_be_woken_from_outside(loop: WorkflowLoop) -> bool:
-    """Return whether a task waits for an object that is not the run's, or that it has given out."""
+def may_be_woken_from_outside(
+    loop: WorkflowLoop, is_application: Callable[[FrameType], bool]
+) -> bool:
+    """Return whether a task waits for an object that is not the run's, or that it has given out.
+
+    Only the application's own waits count for the latter. A library may keep its internal events in
+    registries and context variables, without ever setting them from outside.
+    """
     if task_in_shared_wait(loop) is not None:
         return True
     # Whatever reaches a lock, an event or a queue also reaches the futures of its waiters.
-    awaited = {id(_leaf(task)) for task in loop.tasks if _waits_for_object(task)}
+    awaited = {id(_leaf(task)) for task in loop.tasks if _waits_for_object(task, is_application)}
     return bool(awaited) and has_escaped(loop, awaited)
 
 
@@ -103,9 +109,12 @@ def _leaf(task: WorkflowTask[Any]) -> object:
     return getattr(task, "_fut_waiter", None)
 
 
-def _waits_for_object(task: WorkflowTask[Any]) -> bool:
+def _waits_for_object(task: WorkflowTask[Any], is_application: Callable[[FrameType], bool]) -> bool:
     """Return whether a task waits for a lock, an event, a queue or a future of the user's code."""
     if type(_leaf(task)) is not WorkflowFuture or not (frames := list(awaited_frames(task))):
+        return False
+    callers = [f for _, f in frames if not str(f.f_globals.get("__name__")).startswith(_LIBRARIES)]
+    if not callers or not is_application(callers[-1]):
         return False
     _, frame = frames[-1]
     module, is_wait_for = str(frame.f_globals.get("__name__")), "wait_for" in frame.f_code.co_name

@@ -65,7 +65,7 @@ from fusee.sdk.ops.values import ValueSource
 from fusee.sdk.queries import Queries
 from fusee.sdk.run_log import RunLog
 from fusee.sdk.shared_waits import hold_for_refusals, refused_wait, shared_wait_site
-from fusee.sdk.source import call_site, definition_site, wait_or_raise_site
+from fusee.sdk.source import call_site, definition_site, is_application_frame, wait_or_raise_site
 from fusee.sdk.step import NO_OPTIONS
 from fusee.sdk.unawaited import track_op
 
@@ -487,7 +487,8 @@ class Activation:
 
     def waits_for_shared_object(self) -> bool:
         """Return whether a task waits for a lock, an event or a future that others can reach."""
-        return may_be_woken_from_outside(self.loop)
+        module = self._workflow.__module__
+        return may_be_woken_from_outside(self.loop, lambda f: is_application_frame(f, module))
 
     def condition_sites(self) -> tuple[str, ...]:
         """Return the first few places at which the code waits in `ctx.condition`."""

@@ -31,6 +31,13 @@ def is_users_code(code: CodeType) -> bool:
     return not name.startswith((_OURS, "<"))
 
 
+def is_application_frame(frame: FrameType, workflow_module: str) -> bool:
+    """Return whether a frame is in the workflow's package, or in code that is not installed."""
+    package = str(frame.f_globals.get("__name__")).partition(".")[0]
+    is_own = package == workflow_module.partition(".")[0]
+    return is_own or not _is_installed(frame.f_code.co_filename)
+
+
 def _is_installed(name: str) -> bool:
     return any(part in name for part in _INSTALLED)
 
