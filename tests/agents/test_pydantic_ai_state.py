@@ -31,6 +31,7 @@ from pydantic_ai.external_events import wait_for_external_event
 from pydantic_ai.toolsets import FunctionToolset
 
 import fusee
+from fusee.record.codec.payload import codec_for, register_classes
 from fusee.testing import Simulator
 from tests.agents.pydantic_ai_worlds import (
     durable,
@@ -573,3 +574,16 @@ async def test_a_partial_decision_counts_if_the_output_or_a_handler_takes_the_re
 
     assert error is None if rest else "each of these IDs" in str(error)
     assert [step.name for step in steps].count("helper.tool.act") == effects
+
+
+@dataclass
+class Receipt:
+    cents: int
+
+
+def test_a_stored_history_keeps_its_classes_if_a_result_in_it_is_an_object():
+    register_classes(Receipt, where="a result")
+    history = [pydantic_ai.ModelRequest([pydantic_ai.ToolReturnPart("pay", Receipt(5), "call")])]
+    codec = codec_for(list[pydantic_ai.ModelMessage], where="a history")
+
+    assert codec.decode(codec.encode(history)) == history

@@ -302,7 +302,7 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
 
     def read_tagged(view: bytes | memoryview) -> Any:
         data = bytes(view)
-        if not is_open and _OBJECT_MARK in data and writes_exactly():
+        if not is_open and _is_untyped_object(data) and writes_exactly():
             # An object was written without annotation, as for a signal that is sent by its name.
             # A class would take the tag for an unknown field, and give every field its default.
             with suppress(PlanError):
@@ -314,6 +314,11 @@ def _readers(annotation: Any, plan: Plan) -> tuple[_Read, _Read]:
         return lift(data)
 
     return read, read_tagged
+
+
+def _is_untyped_object(data: bytes) -> bool:
+    """Return whether a payload has an object's tag outside the details of its models."""
+    return _OBJECT_MARK in data and _OBJECT_MARK in plain_payload(data)
 
 
 def _has_fields(plan: Plan) -> bool:
