@@ -295,9 +295,10 @@ class Activation:
             )
         facts = self.machine.facts
         identity = RunIdentity(facts.workflow_id, facts.ordinal, facts.workflow, facts.version)
+        is_replay = (history := self.machine.history) is not None and history.has_turns
         try:
             args, kwargs = self._workflow.signature.decode_call(
-                input_payload, facts.fusee, self._note_rename
+                input_payload, facts.fusee, self._note_rename, is_replay
             )
         except DecodeError as error:
             self.machine.mismatch = error
@@ -448,7 +449,9 @@ class Activation:
             self._block.error = error
         called = CodeAction.raised(error, wait_or_raise_site(error))
         hold = self._workflow.hold_reason(error)
-        self.ending = RunOutcome(Status.FAILED, encode_failure(error), called, hold)
+        self.ending = RunOutcome(
+            Status.FAILED, call_at_level(self.format_level, encode_failure, error), called, hold
+        )
 
     def _drain_handlers(self, cause: FuseeError | None) -> bool:
         """Return whether handlers keep the run open. A `cause` cancels them first."""

@@ -40,6 +40,10 @@ class OpOwner(Protocol):
     loop: WorkflowLoop
     format_level: int
 
+    def is_replaying(self) -> bool:
+        """Return whether the code repeats a recorded turn."""
+        ...
+
     def op_cancelled(self, op: Op[Any]) -> None:
         """Note that the code has cancelled an operation."""
         ...
@@ -198,12 +202,16 @@ class Op(OperationFuture[T]):
         if self.codec is None:
             return False, None
         try:
-            return False, self.codec.decode(arrival.payload)
+            value = self.codec.decode(arrival.payload)
         except DecodeError:
             if arrival.outcome is not Outcome.SIGNAL:
                 return False, self.codec.decode_stored(arrival.payload)
             # Plain JSON from an operator may have met a constraint that depends on the clock.
             return False, self.codec.decode_from(JsonSource.DELIVERED_SIGNAL, arrival.payload)
+        if self.codec.has_classes and self.owner.is_replaying():
+            is_own = isinstance(self, StepOp) and self.kind is STEP and not self.spec.pool
+            return False, self.codec.review(value, arrival.payload, is_own=is_own)
+        return False, value
 
 
 class WaitOp(Op[T]):

@@ -62,13 +62,13 @@ class Codec:
     """
 
     __slots__ = (
-        "_has_classes",
         "_is_legacy",
         "_warned",
         "annotation",
         "decode",
         "decode_stored",
         "encode",
+        "has_classes",
         "label",
         "plan",
         "roundtrip",
@@ -78,7 +78,7 @@ class Codec:
 
     def __init__(self, annotation: Any, plan: Plan, where: str, limit: int) -> None:
         self._is_legacy = False
-        self._has_classes = any(map(_has_fields, reachable(plan)))
+        self.has_classes = any(map(_has_fields, reachable(plan)))
         self._warned: tuple[str, ...] = ()
         self.annotation = annotation
         self.label = label_of(annotation)
@@ -123,7 +123,7 @@ class Codec:
         is. Only then is the value corrected: the first reader of another sender's JSON may have
         dropped the same field, and a replay must agree with it.
         """
-        if not self._has_classes or value is None:
+        if not self.has_classes or value is None:
             return value
         if (taken := self.snapshot(value)) is not None and taken[0] == data:
             return value

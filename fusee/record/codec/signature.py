@@ -352,16 +352,20 @@ class CallSignature:
         data: bytes | memoryview,
         release: str = "",
         on_rename: Callable[[str], None] | None = None,
+        is_replay: bool = False,
     ) -> tuple[tuple[Any, ...], dict[str, Any]]:
         """Return the arguments of a call that a release has recorded. Raises `DecodeError`.
 
         `on_rename` gets a message if a parameter takes its default, but seems to have been renamed.
+        `is_replay` says that the code has received these arguments before.
         """
         members = self._members(data)
         placed: _Placed = []
         for param in self._params:
             raw = members.get(param.key)
-            if raw is not None:
+            if raw is not None and is_replay:
+                placed.append((param, _replayed(param.codec, bytes(raw))))
+            elif raw is not None:
                 codec = param.codec
                 decode = codec.decode_stored if release == UNVALIDATED_RELEASE else codec.decode
                 placed.append((param, decode(bytes(raw))))
@@ -676,6 +680,13 @@ def _as_given(placed: _Placed, given: Mapping[str, Any]) -> tuple[tuple[Any, ...
         else:
             kwargs[param.name] = value
     return tuple(args), kwargs
+
+
+def _replayed(codec: Codec, data: bytes) -> Any:
+    try:
+        return codec.review(codec.decode(data), data)
+    except DecodeError:
+        return codec.decode_stored(data)
 
 
 def _as_call(placed: Iterable[tuple[_Param, Any]]) -> tuple[tuple[Any, ...], dict[str, Any]]:

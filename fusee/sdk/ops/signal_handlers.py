@@ -87,7 +87,7 @@ class SignalHandler:
     def read_recorded(self, payload: bytes) -> Any:
         """Decode the value of a signal that this handler has got before."""
         try:
-            return self.codec.decode(payload)
+            return self.codec.review(self.codec.decode(payload), payload)
         except DecodeError:
             # Plain JSON from an operator may have met a constraint that depends on the clock.
             return self.codec.decode_from(JsonSource.DELIVERED_SIGNAL, payload)

@@ -228,7 +228,8 @@ class Updates:
         codec = handler._update.codecs[0]  # pyright: ignore[reportPrivateUsage]
         token = replayed_module.set(self._module)
         try:
-            return codec.decode(payload)
+            value = codec.decode(payload)
+            return codec.review(value, payload) if self._activation.machine.replaying else value
         except DecodeError:
             # Plain JSON from an operator may have met a constraint that depends on the clock.
             return codec.decode_from(JsonSource.DELIVERED_SIGNAL, payload)
@@ -252,7 +253,7 @@ class Updates:
             if error is None:
                 recorded = Completed(position, Outcome.VALUE, machine.now_us, task.result())
             else:
-                failure = encode_failure(error)
+                failure = call_at_level(self._activation.format_level, encode_failure, error)
                 recorded = Completed(position, Outcome.FAILURE, machine.now_us, failure)
             machine.out.append(recorded)
         elif (error is None) != (recorded.outcome == Outcome.VALUE):
