@@ -79,6 +79,21 @@ def test_a_changed_input_is_a_warning_and_a_moved_one_a_difference(start_fusee, 
     assert "recorded an input of step 'charge'" in result["different"]["order-1/1"]
 
 
+def test_a_renamed_field_is_a_warning(start_fusee, tmp_path):
+    for module, field in {"app": "cents", "changed": "amount"}.items():
+        step = (
+            f"import msgspec\nclass Quote(msgspec.Struct):\n    {field}: int = 0\n"
+            "async def quote() -> Quote:\n    return Quote(5)\n"
+        )
+        (tmp_path / f"{module}.py").write_text(step + APP.replace("step(charge)", "step(quote)"))
+    subprocess.run([sys.executable, "app.py"], cwd=tmp_path, check=True)
+
+    process = start_fusee("replay", "data", "changed:everything", cwd=tmp_path)
+
+    assert process.communicate()[1].count("Quote.amount gets its default") == 1
+    assert process.returncode == 0
+
+
 def test_bad_arguments_are_refused(fusee, tmp_path):
     assert fusee("replay", tmp_path, "no_colon").exit_code == 2
     assert fusee("replay", tmp_path / "missing", "tests.support.dev_shop:checkout").exit_code == 9

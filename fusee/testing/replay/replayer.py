@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from fusee.base.errors import KeyMissing, RunNotFound
+from fusee.base.logging import logger
 from fusee.io.encryption.keys import KeySource, load_keys
 from fusee.sdk.interceptors import Interceptor
 from fusee.sdk.registry import Registry
@@ -133,6 +134,8 @@ class Replayer:
             for key, text in replayed.different.items():
                 different.setdefault(key, f"{text} (with PYTHONHASHSEED={hash_seed})")
         first = found[0]
+        for text in first.warnings:
+            logger("fusee.workflow").warning(text)
         same = first.same + len(first.different) - len(different)
         changed = {
             key: text

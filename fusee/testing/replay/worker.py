@@ -32,6 +32,7 @@ from fusee.loop.asyncgens import AsyncgenHooks
 from fusee.loop.current_loop import RunningLoop
 from fusee.loop.install import install_run_semantics
 from fusee.offline.runs import OfflineDirectory
+from fusee.record.codec import varying_defaults
 from fusee.record.kinds import Stage, Status
 from fusee.runtime.backends.standalone import open_memory_backend
 from fusee.runtime.loader import Loader
@@ -73,6 +74,8 @@ class ReplayResult(msgspec.Struct):
     """The ID of an encryption key that a run needs, and that was not given."""
     changed_inputs: dict[str, str] = {}
     """By run key, how the inputs of a run in `same` differ."""
+    warnings: list[str] = []
+    """What a subprocess has noticed about stored values whose classes have changed."""
 
 
 class NoSteps:
@@ -239,7 +242,10 @@ def main() -> None:
     sys.path[:] = task.path
     workflows = [workflow_at(module, name) for module, name in task.workflows]
     interceptors = pickle.loads(task.interceptors) if task.interceptors else ()
+    warnings: list[str] = []
+    varying_defaults.listeners.append(warnings.append)
     replayed = replay_directory(Path(task.directory), workflows, task.keys, None, interceptors)
+    replayed.warnings = warnings
     answer = msgspec.json.encode(replayed)
     # Put the result on the last line, after anything that imported modules have printed.
     sys.stdout.flush()
