@@ -117,6 +117,8 @@ class History(msgspec.Struct):
     """See `add_writer`."""
     written: tuple[int, TurnWritten] | None = None
     """The last such record, after how many outcomes the code had received by then."""
+    reviews: dict[object, int] = {}
+    """By codec, how many outcomes in a row the replay has reviewed without a correction."""
 
     @property
     def has_turns(self) -> bool:

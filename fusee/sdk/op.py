@@ -7,7 +7,7 @@ from collections.abc import Callable, Generator
 from contextlib import suppress
 from contextvars import Context as VarContext
 from contextvars import copy_context
-from typing import Any, Protocol, Self, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Protocol, Self, TypeVar, cast
 
 from fusee.base.errors import DecodeError, StepCancelled
 from fusee.base.format_levels import NEWEST_CODEC_LEVEL, call_at_level
@@ -24,11 +24,18 @@ from fusee.sdk.ops.continue_as_new import UnseenSignals
 from fusee.sdk.retry import Retry
 from fusee.sdk.step import StepOptions, StepSpec
 
+if TYPE_CHECKING:
+    from fusee.engine.run_state import RunState
+    from fusee.journal.machine import Machine
+
 T = TypeVar("T")
 
 _future_init = cast("Any", Future).__init__
 STEP = OpKind.STEP
 _FAILURE, _TIMED_OUT = Outcome.FAILURE, Outcome.TIMED_OUT
+
+REVIEWS_MAX = 64
+"""A replay stops looking for a changed class after this many results of one step in a row."""
 
 NO_DEFAULT: Any = object()
 """Marks a wait without a default, whose timeout raises `TimeoutError`."""
@@ -39,10 +46,8 @@ class OpOwner(Protocol):
 
     loop: WorkflowLoop
     format_level: int
-
-    def is_replaying(self) -> bool:
-        """Return whether the code repeats a recorded turn."""
-        ...
+    machine: Machine
+    run_state: RunState
 
     def op_cancelled(self, op: Op[Any]) -> None:
         """Note that the code has cancelled an operation."""
@@ -208,10 +213,16 @@ class Op(OperationFuture[T]):
                 return False, self.codec.decode_stored(arrival.payload)
             # Plain JSON from an operator may have met a constraint that depends on the clock.
             return False, self.codec.decode_from(JsonSource.DELIVERED_SIGNAL, arrival.payload)
-        if self.codec.has_classes and self.owner.is_replaying():
-            is_own = isinstance(self, StepOp) and self.kind is STEP and not self.spec.pool
-            return False, self.codec.review(value, arrival.payload, is_own=is_own)
-        return False, value
+        codec, history = self.codec, self.owner.machine.history
+        if history is None or not codec.has_classes or value is None:
+            return False, value
+        count = history.reviews.get(codec, 0)
+        if count >= REVIEWS_MAX and self.owner.run_state.skips_inputs:
+            return False, value
+        is_own = isinstance(self, StepOp) and self.kind is STEP and not self.spec.pool
+        reviewed = codec.review(value, arrival.payload, is_own=is_own)
+        history.reviews[codec] = count + 1 if reviewed is value else 0
+        return False, reviewed
 
 
 class WaitOp(Op[T]):

@@ -4,6 +4,7 @@ import pytest
 from pydantic import Field, create_model
 
 from fusee import Context, Engine, workflow
+from fusee.sdk.op import REVIEWS_MAX
 from tests.support.aio import in_loop, until
 
 
@@ -46,3 +47,29 @@ async def test_a_field_keeps_its_value_or_the_log_warns(
         assert await run.result() == result
 
     assert caplog.text.count("the stored field 'cents' is dropped") == warnings
+
+
+@in_loop
+async def test_every_result_of_a_long_loop_is_corrected(tmp_path):
+    def summing(field):
+        cls = create_model("Price", cents=(int, field))
+
+        async def load() -> cls:
+            return cls(cents=1)
+
+        @workflow(name="total")
+        async def total(ctx: Context) -> int:
+            prices = [await ctx.step("load", load) for _ in range(REVIEWS_MAX + 5)]
+            await ctx.wait_for("go")
+            return sum(price.cents for price in prices)
+
+        return total
+
+    old, new = summing(0), summing(Field(0, alias="sum"))
+    async with Engine.open(tmp_path, workflows=[old]) as engine:
+        run = await engine.start(old, "r")
+        await until(run.describe, lambda info: any(op.name == "go" for op in info.pending))
+
+    async with Engine.open(tmp_path, workflows=[new]) as engine:
+        await engine.get(new, "r").signal("go")
+        assert await engine.get(new, "r").result() == REVIEWS_MAX + 5
