@@ -64,7 +64,32 @@ async def speaker(ctx: Context) -> None:
     await ctx.wait_for(app.go)
 
 
-WORKFLOWS = [payment, payroll, growing, speaker]
+@workflow(retention=app.KEPT)
+async def announcer(ctx: Context, rounds: int) -> str:
+    await words.write(str(rounds))
+    if rounds:
+        return ctx.continue_as_new(rounds - 1)
+    return await ctx.wait_for(app.go)
+
+
+class LateError(RuntimeError, TimeoutError):
+    pass
+
+
+async def be_late() -> None:
+    raise LateError(await stamp("late"))
+
+
+@workflow(retention=app.KEPT)
+async def catcher(ctx: Context) -> str | None:
+    try:
+        await ctx.step(be_late)
+    except LateError as error:
+        await ctx.wait_for(app.go)
+        return str(error)
+
+
+WORKFLOWS = [payment, payroll, growing, speaker, announcer, catcher]
 
 
 async def at_rest(run):
@@ -81,6 +106,7 @@ async def record_runs(engine):
     for definition, names in (
         (payroll, ["moved", "accepted", "accepted-and-reset"]),
         (growing, ["growing"]),
+        (catcher, ["mixed-bases"]),
         (speaker, ["reset-then", "reset-now"]),
     ):
         for name in names:
@@ -93,6 +119,9 @@ async def record_runs(engine):
         await at_rest(await replayed.retry(accept_inputs=True))
     await at_rest(await replayed.reset(to=3))
     await at_rest(await engine.get(speaker, "reset-then").reset(to=2, repeat_effects=True))
+
+    await engine.start(announcer, "continued-stream", 1)
+    await at_rest(engine.get(announcer, "continued-stream"))
 
     superseded = await engine.start(payment, "superseded")
     await superseded.signal(app.go, "decline")
@@ -124,6 +153,10 @@ async def check_runs_finish(engine):
     assert info.held == "moved-input"
     for name in ("accepted", "accepted-and-reset"):
         assert await finish(engine.get(payroll, name)) == ["north then", "south then"]
+
+    assert await finish(engine.get(catcher, "mixed-bases")) == "late then"
+    await finish(run := first_run(engine, announcer, "continued-stream"))
+    assert [item.value async for item in run.read(words)] == ["1", "0"]
 
     counts = [f"{turn + 1} then" for turn in range(TURNS)]
     assert await finish(engine.get(growing, "growing")) == [*counts, f"{TURNS + 1} now"]
