@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from functools import cached_property
 from itertools import chain
 from typing import TYPE_CHECKING
@@ -105,15 +106,15 @@ class _Search:
         if (info := self._info(ordinal)) is None:
             return None
         steps, base = _ResumedSteps(self._table, self._id, ordinal), offset_of(ordinal, 0)
-        restarted: set[int] = set()
+        markers: Counter[int] = Counter()
         start, end = info.last - 1, info.last
         while end >= info.first:
             for number, position, is_item in reversed(list(self._records(ordinal, start, end))):
                 offset = base + number
                 if not is_item:
-                    restarted.add(position)
+                    markers[position] += 1
                 elif offset <= void_after.get(position, offset) and (
-                    position not in restarted or position in steps.after_restart
+                    not markers[position] or markers[position] <= steps.restarts[position]
                 ):
                     for before, group in groups_after(self._table, self._id, ordinal, number - 1):
                         groups = [(base + before, group)]
@@ -157,16 +158,21 @@ class _ResumedSteps:
         return {one.position for one in copied if type(one) is Heartbeat and one.details}
 
     @cached_property
-    def after_restart(self) -> set[int]:
-        """The positions that had details at a restart marker."""
+    def restarts(self) -> Counter[int]:
+        """By position, how many of the last restart markers came when the step had details."""
         run = self._table.peek(*self._key)
         detailed: set[int] = set()
-        resumed: set[int] = set()
+        writers: dict[int, str] = {}
+        resumed: Counter[int] = Counter()
         for record in () if run is None else chain.from_iterable(records_of(run)):
             if type(record) is Heartbeat and record.details:
                 detailed.add(record.position)
-            elif type(record) is StepWriter and not record.streams and record.position in detailed:
-                resumed.add(record.position)
+            elif type(record) is StepWriter:
+                # After a marker that names no writer, the first call that writes names itself.
+                is_first_write = record.writer and not writers.get(record.position)
+                writers[record.position] = record.writer
+                if record.position in detailed and not (record.streams or is_first_write):
+                    resumed[record.position] += 1
         return resumed
 
 

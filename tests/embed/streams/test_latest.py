@@ -73,3 +73,37 @@ async def test_a_failed_attempt_counts_only_if_the_next_resumes(details, expecte
         for _ in range(2):  # The second time, the store has the items.
             assert await run.latest(tokens) == expected
             await engine.count()
+
+
+@pytest.mark.parametrize(
+    ("attempts", "expected"),
+    [
+        (["say", "beat", ""], "code"),
+        (["say url", "beat", "url", "url"], "code"),
+        (["say", "say beat", "", ""], "attempt 2"),
+        (["say url beat", "url", "url"], "attempt 1"),
+    ],
+    ids=str,
+)
+@in_loop
+async def test_details_do_not_bring_back_an_item_that_was_void_before_them(attempts, expected):
+    @fusee.step(retry=fusee.Retry(len(attempts), initial="1ms"))
+    async def act() -> None:
+        step = fusee.current_step()
+        for action in attempts[step.attempt - 1].split():
+            if action == "beat":
+                step.heartbeat(1)
+            else:
+                await (tokens if action == "say" else url).write(f"attempt {step.attempt}")
+        if step.attempt < len(attempts):
+            raise ConnectionError
+
+    @fusee.workflow
+    async def flow(ctx: Context) -> None:
+        await tokens.write("code")
+        await ctx.step(act)
+
+    async with Engine.open(":memory:", workflows=[flow]) as engine:
+        await engine.run(flow, "a")
+
+        assert await engine.get(flow, "a").latest(tokens) == expected
