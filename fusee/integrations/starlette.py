@@ -13,7 +13,7 @@ from fusee.base.errors import FuseeError
 from fusee.embed.run_handle import Run
 from fusee.sdk.streams import stream_of
 from fusee.web.errors import status_of
-from fusee.web.events import OpenResponses
+from fusee.web.events import MEDIA_TYPE, EventResponse, OpenResponses
 from fusee.web.stream_events import StreamEvents
 
 if TYPE_CHECKING:
@@ -43,7 +43,10 @@ class EventSourceResponse(Response):
         restarts: Which restart events to send, as in `Run.read`.
         encode: Takes an item's value, and returns the data to send as JSON, as FastAPI's
             `jsonable_encoder` does. By default an event has the JSON that Fusee stores.
+        status_code: The status of a response with events. A browser's `EventSource` needs 200.
     """
+
+    media_type = MEDIA_TYPE
 
     def __init__(
         self,
@@ -54,10 +57,11 @@ class EventSourceResponse(Response):
         max_open: int | None = None,
         restarts: bool | Literal["all"] = True,
         encode: Callable[[Any], object] | None = None,
+        status_code: int = 200,  # FastAPI reads this default for its OpenAPI document.
     ) -> None:
         if not isinstance(cast("object", run), Run):
             raise TypeError(f"{run!r} is no fusee.Run: pass engine.get(workflow, workflow_id)")
-        self.status_code = 200
+        self.status_code = status_code
         self.background: BackgroundTask | None = None
         self.raw_headers: list[tuple[bytes, bytes]] = []
         self._run, self._stream = run, stream_of(stream)
@@ -90,6 +94,8 @@ class EventSourceResponse(Response):
             raise HTTPException(status_of(error), type(error).__name__) from error
         except ValueError as error:
             raise HTTPException(400, str(error)) from error
+        if isinstance(response, EventResponse):
+            response.status_code = self.status_code
         response.raw_headers += self.raw_headers
         await response(scope, receive, send)
         if self.background is not None:

@@ -81,7 +81,8 @@ class EventResponse(Response):
         """Send the response. It ends early if the client leaves or stalls, or the server stops."""
         self._open.add(self)
         try:
-            await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
+            status, headers = self.status_code, self.raw_headers
+            await send({"type": "http.response.start", "status": status, "headers": headers})
             await self._send_body(scope, receive, send)
         finally:
             self._open.discard(self)

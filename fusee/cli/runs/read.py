@@ -49,6 +49,11 @@ _NAMES_SHOWN_MAX = 20
     metavar="SECONDS",
     help="The polling interval of --follow.",
 )
+@click.option(
+    "--all-restarts",
+    is_flag=True,
+    help="In JSON and TSV, also mark a reset or a retry if only workflow code has written.",
+)
 @target_options
 @output_option
 def read(
@@ -58,6 +63,7 @@ def read(
     follow: bool,
     after: int,
     period_s: float,
+    all_restarts: bool,
     target: Target,
     output: str,
 ) -> None:
@@ -68,7 +74,7 @@ def read(
 
     def ask(name: str, number: int | None) -> tuple[ReadItemsRequest, ItemPage]:
         request = ReadItemsRequest(
-            name, number, stream, after, all_restarts=output not in (JSON, TSV)
+            name, number, stream, after, all_restarts=all_restarts or output not in (JSON, TSV)
         )
         try:
             return request, target.call(request)
