@@ -173,6 +173,11 @@ class Request(CallStruct, Generic[R], frozen=True):
         """Whether this very request may change anything."""
         return self.traits.changes
 
+    @property
+    def is_unlimited(self) -> bool:
+        """Whether this very request may wait without a time limit."""
+        return self.traits.is_unlimited
+
     def with_actor(self, by: str, reason: str) -> Self:
         """Return the request with `by` and `reason`, if it has these fields and they are empty."""
         request: Any = self
@@ -1107,6 +1112,8 @@ class ReadItemsRequest(Request[ItemPage], frozen=True, tag="read-items"):
     """Return groups in place of entries. A worker decrypts them, because its server cannot."""
     all_restarts: bool = False
     """Also mark a reset in a stream that no step has written. An older release ignores this."""
+    before_resets: bool = False
+    """Begin before the resets and retries that lead to `ordinal`. An older release ignores this."""
 
     traits = Traits(
         changes=False,
@@ -1116,6 +1123,11 @@ class ReadItemsRequest(Request[ItemPage], frozen=True, tag="read-items"):
         is_unlimited=True,
         feature="reading a stream",
     )
+
+    @property
+    def is_unlimited(self) -> bool:
+        """A request that waits for no item fails in an outage, like any other read."""
+        return self.wait_ms != 0
 
     def after_page(self, page: ItemPage) -> Self:
         """Return the request for what follows a page."""

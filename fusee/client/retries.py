@@ -104,7 +104,7 @@ class RetryingCaller(ABC):
         if retry == "since":
             is_id_new = not request.identity
             return self._call_since(first, is_id_new=is_id_new)
-        return self._execute(first, is_unlimited=request.traits.is_unlimited)
+        return self._execute(first, is_unlimited=request.is_unlimited)
 
     async def _call_same_run(self, request: Request[T]) -> T:
         """Fix the ordinal now, so that a retry cannot reach a later run of the ID."""
@@ -115,7 +115,7 @@ class RetryingCaller(ABC):
             except RunNotFound as error:
                 return request.result_without_run(error)
             request = replace(request, ordinal=newest)
-        return await self._execute(request, is_unlimited=request.traits.is_unlimited)
+        return await self._execute(request, is_unlimited=request.is_unlimited)
 
     async def _call_since(self, request: Request[T], *, is_id_new: bool) -> T:
         """Note the newest run now, so that a retry cannot deliver a message to a second run."""
@@ -129,7 +129,7 @@ class RetryingCaller(ABC):
                 since = await self._newest(workflow_id)
             except RunNotFound as error:
                 since = error.gone or 1
-        return await self._execute(request, is_unlimited=request.traits.is_unlimited, since=since)
+        return await self._execute(request, is_unlimited=request.is_unlimited, since=since)
 
     def _newest(self, workflow_id: str) -> Coroutine[Any, Any, int]:
         return self._execute(NewestRequest(workflow_id))

@@ -36,7 +36,13 @@ def _search(table: RunTable, request: ReadItemsRequest, level: int) -> Iterator[
     workflow_id, ordinal, stream = request.workflow_id, request.ordinal, request.stream
     if not request.is_latest:
         wanted = workflow_id, ordinal, stream, request.after, request.last
-        yield find_page(table, *wanted, level=level, all_restarts=request.all_restarts)
+        yield find_page(
+            table,
+            *wanted,
+            level=level,
+            all_restarts=request.all_restarts,
+            before_resets=request.before_resets,
+        )
     elif stream is None:
         raise ValueError("the request for the newest item names no stream")
     else:

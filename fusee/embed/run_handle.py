@@ -67,7 +67,16 @@ class Run(Generic[R]):
     A handle is cheap and holds no state of the run. Cancelling a call on it never cancels the run.
     """
 
-    __slots__ = ("_after", "_client", "_codec", "id", "input_differs", "ordinal", "started_by_me")
+    __slots__ = (
+        "_after",
+        "_client",
+        "_codec",
+        "_is_from_reset",
+        "id",
+        "input_differs",
+        "ordinal",
+        "started_by_me",
+    )
 
     def __init__(
         self,
@@ -87,6 +96,8 @@ class Run(Generic[R]):
         """
         self._client = client
         self._codec = codec
+        self._is_from_reset = False
+        """Whether `reset` or `retry` has returned the handle, which then reads only new items."""
         self.id = workflow_id
         """The workflow ID."""
         self.ordinal = ordinal
@@ -257,7 +268,7 @@ class Run(Generic[R]):
         from fusee.embed.streams import StreamReader  # Late imports (LI-1).
         from fusee.sdk.streams import stream_of
 
-        return StreamReader(
+        reader: StreamReader[Any] = StreamReader(
             self._client,
             self.id,
             self.ordinal,
@@ -266,6 +277,7 @@ class Run(Generic[R]):
             restarts=restarts,
             follows=self._after,
         )
+        return reader._without_earlier_runs() if self._is_from_reset else reader  # pyright: ignore[reportPrivateUsage]
 
     @overload
     async def latest(self, stream: StreamSource[T], /, *, timeout: Duration | None = None) -> T: ...
@@ -368,7 +380,7 @@ class Run(Generic[R]):
         member = self.ordinal or newest
         request = RetryRequest(self.id, newest, None, member, accepts_inputs=accept_inputs)
         ordinal = (await self._client.call(attributed(request, reason))).ordinal
-        return Run(self._client, self.id, ordinal, self._codec)
+        return self._successor(self.id, ordinal)
 
     async def reset(
         self,
@@ -430,7 +442,12 @@ class Run(Generic[R]):
         reset = ResetRequest(self.id, ordinal, None, to, reapply, version, confirmed_to)
         request = attributed(reset if new_id is None else reset.into(new_id), reason)
         ordinal = (await self._client.call(request)).ordinal
-        return Run(self._client, new_id or self.id, ordinal, self._codec)
+        return self._successor(new_id or self.id, ordinal)
+
+    def _successor(self, workflow_id: str, ordinal: int) -> Run[R]:
+        run: Run[R] = Run(self._client, workflow_id, ordinal, self._codec)
+        run._is_from_reset = True
+        return run
 
     async def _control(self, verb: ControlVerb, reason: str) -> None:
         await self._client.call(attributed(ControlRequest(self.id, self.ordinal, verb), reason))

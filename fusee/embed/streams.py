@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import math
 from collections import deque
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Generic, Literal, Self, TypeVar, cast
@@ -100,11 +101,18 @@ class StreamReader(Generic[T_co]):
         self._has_restarts = restarts
         self._follows = None if after else follows
         self._request: ReadItemsRequest | None = ReadItemsRequest(
-            workflow_id, ordinal, stream.name, after or 0, all_restarts=restarts == "all"
+            workflow_id,
+            ordinal,
+            stream.name,
+            after or 0,
+            all_restarts=restarts == "all",
+            before_resets=True,
         )
         """The next request, or None once the chain has ended."""
         self._entries: deque[ItemEntry] = deque()
         self._lock = asyncio.Lock()
+        self._poll: asyncio.Task[bool] | None = None
+        """The request of `wait`. It outlasts a timeout, which may be shorter than a round trip."""
 
     def __aiter__(self) -> Self:
         return self
@@ -127,21 +135,59 @@ class StreamReader(Generic[T_co]):
         and the offset before a response begins.
 
         Args:
-            timeout: How long to wait. With 0, the reader asks only for what the stream has now.
+            timeout: How long to wait. With 0, the reader asks only for what the stream has now,
+                and raises `NoQuorum` if no answer comes.
         """
         timeout_s = seconds(timeout)
         with suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s or None):
-                await self._fill(ITEM_WAIT_MS_MAX if timeout_s else 0)
+            if timeout_s:
+                await self._poll_for(timeout_s)
+            else:
+                self._cancel_poll()
+                await self._fill(0, repeats=False)
         return bool(self._entries) or self._request is None
 
-    async def _fill(self, wait_ms: int = ITEM_WAIT_MS_MAX) -> bool:
-        """Return whether there are entries. Unless `wait_ms` is 0, wait for them or for the end."""
+    async def _poll_for(self, timeout_s: float) -> None:
+        loop = asyncio.get_running_loop()
+        until_s, left_s = loop.time() + timeout_s, timeout_s
+        while left_s > 0 and not self._entries and self._request is not None:
+            if (poll := self._poll) is None:
+                wait_ms = math.ceil(min(left_s * 1000, ITEM_WAIT_MS_MAX))
+                poll = self._poll = loop.create_task(self._fill(wait_ms, repeats=False))
+                # asyncio would log the error of a reader that nobody uses again.
+                poll.add_done_callback(lambda task: task.cancelled() or task.exception())
+            try:
+                await asyncio.wait([poll], timeout=left_s)
+            except asyncio.CancelledError:
+                self._cancel_poll()
+                raise
+            if not poll.done():
+                return
+            if self._poll is poll:
+                self._poll = None
+                with suppress(TimeoutError):  # The chain before a debounced run is still open.
+                    poll.result()
+            left_s = until_s - loop.time()
+
+    def _without_earlier_runs(self) -> Self:
+        assert self._request is not None, "the reader is new"
+        self._request = replace(self._request, before_resets=False)
+        return self
+
+    def _cancel_poll(self) -> None:
+        if self._poll is not None:
+            self._poll.cancel()
+            self._poll = None
+
+    async def _fill(self, wait_ms: int = ITEM_WAIT_MS_MAX, *, repeats: bool = True) -> bool:
+        """Return whether there are entries. With `repeats`, ask until they or the end come."""
         async with self._lock:  # Tasks that share a reader must not each get the same page.
             while not self._entries and (request := self._request) is not None:
                 request = replace(request, wait_ms=wait_ms)
                 if self._follows:
-                    self._request = await _after_chain(self._client, request, self._follows)
+                    self._request = await _after_chain(
+                        self._client, request, self._follows, repeats=repeats
+                    )
                     self._follows = None
                     continue
                 page = _readable(request, await self._client.call(request))
@@ -151,7 +197,7 @@ class StreamReader(Generic[T_co]):
                     if self._has_restarts
                     else (entry for entry in page.entries if entry.value is not None)
                 )
-                if not (wait_ms or page.has_more):
+                if not (repeats or page.has_more):
                     break
         return bool(self._entries)
 
@@ -201,7 +247,7 @@ async def latest(
     try:
         async with limit:
             if follows:
-                request = await _after_chain(client, request, follows)
+                request = await _after_chain(client, request, follows, repeats=bool(wait_ms))
             while not (page := _readable(request, await client.call(request))).entries:
                 if page.status:
                     raise WorkflowFinished(f"{lacks}, and has ended")
@@ -209,17 +255,20 @@ async def latest(
                     raise TimeoutError
                 request = request.after_page(page)
     except TimeoutError:
-        raise TimeoutError(f"{lacks} within {timeout_s:g} s; the run continues") from None
+        doubt = ", or the engine has not answered" if limit.expired() else ""
+        raise TimeoutError(f"{lacks} within {timeout_s:g} s{doubt}; the run continues") from None
     (entry,) = page.entries
     assert entry.value is not None, "the newest item is no marker"
     return _decoded(stream, entry.value, entry.offset)
 
 
-async def _after_chain(client: Caller, request: ReadItemsRequest, ordinal: int) -> ReadItemsRequest:
+async def _after_chain(
+    client: Caller, request: ReadItemsRequest, ordinal: int, *, repeats: bool
+) -> ReadItemsRequest:
     """Wait for the end of a chain, and return the request for the run that follows it (QU-10)."""
     skip = replace(request, ordinal=ordinal, last=1, is_latest=False)
     while not (page := await client.call(skip)).status:
-        if not (skip.wait_ms or page.has_more):
+        if not (repeats or page.has_more):
             raise TimeoutError
         skip = skip.after_page(page)
     return replace(request, ordinal=page.ordinal + 1)

@@ -21,6 +21,8 @@ ENTRY_BYTES = 8
 """What an entry counts for beyond its stored bytes. With up to 512 MiB, the offsets suffice."""
 ENTRIES_MAX = 512 * KIB * KIB // ENTRY_BYTES
 """The higher numbers of a run are left for the markers of its reset (IT-9)."""
+FIRST_RUN_START = ENTRIES_MAX
+"""Stands for the offset 0 in a request, where 0 means no offset. No entry has it. From level 6."""
 GROUP_BYTES = 8 * KIB
 """A group ends at about this size, because a reader decodes and decrypts whole groups."""
 STEP_COUNTS_MAX = 64

@@ -350,7 +350,7 @@ class Continues(Record, frozen=True, tag=11):
     """The previous run's numbers of the unread signals that one of its waits had received (CN-8).
     """
     stream_ends: tuple[tuple[str, int], ...] = ()
-    """Streams, each with the offset of its last entry so far (IT-12). From level 6 on (K-4)."""
+    """Streams, each with an offset that no entry exceeds (IT-12). From level 6 on (K-4)."""
 
 
 class UpdateRequested(Record, frozen=True, tag=24):

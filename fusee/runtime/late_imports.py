@@ -31,7 +31,8 @@ LATE_MODULES = _modules("""
     engine.commands.reset engine.outcome_transfer engine.queues.admitter engine.queues.policy
     engine.queues.runs engine.queues.settings engine.reports.journal_index
     engine.reports.journal_reader engine.reports.tree engine.reports.unread_signal
-    engine.streams.append engine.streams.latest engine.streams.read engine.streams.reset_markers
+    engine.streams.append engine.streams.ends engine.streams.latest engine.streams.read
+    engine.streams.reset_markers
     engine.streams.tail engine.streams.turn_items
     engine.streams.writes executor.item_buffer executor.items executor.namespace executor.pools
     executor.process_pool executor.worker io.host.cpus io.host.signals record.codec.json_schema

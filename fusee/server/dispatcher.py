@@ -121,7 +121,7 @@ class ServerHandlers:
             if isinstance(control, requests.ControlRequest):
                 if tries >= LAPSE_TRIES:
                     raise Overloaded(_NOT_LAPSED)
-            elif tries >= NO_WORKER_TRIES and not request.traits.is_unlimited:
+            elif tries >= NO_WORKER_TRIES and not request.is_unlimited:
                 raise Overloaded(NO_WORKER)
 
     async def _record_control(

@@ -15,8 +15,10 @@ from starlette.responses import Response
 from fusee.api.requests import OFFSET_MAX
 from fusee.base.errors import EngineError, FuseeError, KeyMissing
 from fusee.base.escapes import escape_json
+from fusee.base.format_levels import FormatLevel
 from fusee.engine.encryption import key_error
 from fusee.engine.reports.describe import RunStatus, status_word, text_of
+from fusee.record.items import FIRST_RUN_START
 from fusee.record.kinds import Status
 from fusee.web.events import HEADERS, MEDIA_TYPE, EventResponse
 
@@ -29,6 +31,8 @@ if TYPE_CHECKING:
 
 LAST_EVENT_HEADER = "Last-Event-ID"
 END_ID = "end"
+_FIRST_RUN_ID = "00"
+"""The start of an ID's first run. "0" names no run, and an older release reads this as "0"."""
 KEEP_ALIVE_S = 15.0
 _RETRY = "retry: 1000\n"
 _LINE_BREAKS = str.maketrans("\r\n", "  ")  # In JSON they can only be white space.
@@ -83,7 +87,9 @@ class StreamEvents:
         request, last_id = self.request, headers.get(LAST_EVENT_HEADER, "").strip()
         if last_id == END_ID:
             return Response(status_code=204, headers=HEADERS)  # An EventSource stops at this.
-        if last_id:
+        if last_id == _FIRST_RUN_ID:
+            request = self._from_first_run()
+        elif last_id:
             request = replace(request, after=_offset_of(last_id))
         try:
             page = await read_page(self.caller, request)
@@ -97,12 +103,17 @@ class StreamEvents:
             self._events(page)  # A client would reconnect for ever at a value that fails.
         return EventResponse(self._chunks(request, page), self.counted_in)
 
+    def _from_first_run(self) -> ReadItemsRequest:
+        if self.caller.format_level >= FormatLevel.OUTLASTING_STREAMS:
+            return replace(self.request, after=FIRST_RUN_START)
+        return replace(self.request, ordinal=self.request.ordinal or 1, after=0)
+
     async def _chunks(
         self, request: ReadItemsRequest, page: ItemPage
     ) -> AsyncGenerator[bytes, None]:
         until_s, skips = time.monotonic() + self.wait_s, self.follows and not request.after
         # With an ID from the start, a client that reconnects stays with this chain.
-        first_id = "" if skips or page.entries else f"id: {page.after}\n"
+        first_id = "" if skips or self._sent(page) else f"id: {page.after or _FIRST_RUN_ID}\n"
         yield f"{_RETRY}{first_id}\n".encode()
         with suppress(FuseeError):  # The client reconnects, and then gets the error's status.
             while True:
@@ -129,9 +140,11 @@ class StreamEvents:
                 entry.offset,
                 event_of(entry, self.convert),
             )
-            for entry in page.entries
-            if self.restarts or entry.value is not None
+            for entry in self._sent(page)
         )
+
+    def _sent(self, page: ItemPage) -> list[ItemEntry]:
+        return [entry for entry in page.entries if self.restarts or entry.value is not None]
 
 
 async def read_page(caller: Caller, request: ReadItemsRequest, wait_s: float = 0) -> ItemPage:

@@ -33,6 +33,7 @@ from fusee.web.access import AccessPolicy
 from fusee.web.events import EventResponse, OpenResponses
 from fusee.web.server import WebServer
 from fusee.web.stream_events import StreamEvents
+from tests.embed.streams.reading import speaker
 from tests.encryption.canaries import KEY
 from tests.support import talk
 from tests.support.aio import in_loop
@@ -46,10 +47,10 @@ AWKWARD = ["a\n\nevent: end\ndata: 1\n\n", "\r\nb\r", "\u2028\u2029\x85\x1c\x00"
 
 
 @contextmanager
-def serving(directory=":memory:", **settings):
+def serving(directory=":memory:", workflows=talk.WORKFLOWS, **settings):
     (port,) = free_ports(1)
     address = f"127.0.0.1:{port}"
-    with Engine.open(directory, workflows=talk.WORKFLOWS, api=address, **settings) as engine:
+    with Engine.open(directory, workflows=workflows, api=address, **settings) as engine:
         yield engine.sync, Client(port)
 
 
@@ -121,6 +122,21 @@ def test_text_stays_text_and_no_proxy_buffers_it(served):
     assert reply.headers["content-type"] == "text/event-stream; charset=utf-8"
     assert reply.headers["x-accel-buffering"] == "no"
     assert "no-store" in reply.headers["cache-control"]
+
+
+@pytest.mark.parametrize("query", ["", "?run=2"])
+def test_a_client_that_reconnects_before_its_first_item_misses_no_run(query):
+    with serving(workflows=[speaker]) as (engine, api):
+        run, url = engine.start(speaker, "a"), f"http://127.0.0.1:{api.port}{api.prefix}"
+        (last_id,) = re.findall(r"id: (.*)", api.get("/runs/a/streams/url?wait=0").data.decode())
+        for order in ("url one", "continue", "url two", "end"):
+            run.signal("order", order)
+        run.result()
+
+        headers = {"Last-Event-ID": last_id}
+        reply = httpx.get(f"{url}/runs/a/streams/url{query}", headers=headers, trust_env=False)
+
+    assert summary(events_in(reply.content)) == ["one", "two", "<end>"]
 
 
 def test_a_client_resumes_after_any_event_also_along_a_chain(served):
@@ -277,7 +293,7 @@ async def test_an_idle_stream_gets_comments():
 
         await (await events.response({}))({"method": "GET"}, asyncio.Event().wait, send)
 
-    assert chunks[1:5] == [b"retry: 1000\nid: 0\n\n", *[b": keep-alive\n\n"] * 3]
+    assert chunks[1:5] == [b"retry: 1000\nid: 00\n\n", *[b": keep-alive\n\n"] * 3]
 
 
 def test_a_client_that_never_reads_gets_a_bounded_amount_and_is_dropped(caplog):
@@ -313,7 +329,7 @@ async def test_a_route_of_fastapi_returns_a_stream():
     fastapi = pytest.importorskip("fastapi")
     app, finished = fastapi.FastAPI(), []
 
-    @app.get("/{chat}")
+    @app.get("/{chat}", response_class=EventSourceResponse)
     async def route(chat: str, after: int = 0):
         response = EventSourceResponse(engine.get(talk.talk, chat), talk.words, after=after)
         response.set_cookie("seen", "1")
@@ -333,6 +349,8 @@ async def test_a_route_of_fastapi_returns_a_stream():
     assert summary(events_in(resumed.content)) == ["b", "<end>"]
     assert (missing.status_code, missing.json()) == (404, {"detail": "RunNotFound"})
     assert negative.status_code == 400
+    described = app.openapi()["paths"]["/{chat}"]["get"]["responses"]["200"]
+    assert list(described["content"]) == ["text/event-stream"]
 
 
 @in_loop

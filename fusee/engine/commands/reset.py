@@ -428,6 +428,10 @@ def _start_successor(
     started = replace(old, at_us=plan.at_us, version=version or old.version)
     known = b"" if source.continues is None else source.continues.known
     continues = Continues(plan.at_us, source.first_ordinal, known=known)
+    if started.format_level >= FormatLevel.OUTLASTING_STREAMS:
+        from fusee.engine.streams.ends import ends_at_reset  # A late import (LI-1).
+
+        continues = replace(continues, stream_ends=ends_at_reset(source, records))
     options = options_of(records, plan, timeout_us, is_open=bool(parts))
     first = [started, continues, plan, *options]
     run = core.table.add(source.workflow_id, started)

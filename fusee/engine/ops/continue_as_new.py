@@ -66,10 +66,13 @@ def start_next_run(
     left = [signals.received[number] for number in numbers]
     known = _known_after(core, run, set(numbers))
     continues = Continues(now_us, run.first_ordinal, len(left), known, tuple(sorted(unseen)))
-    if run.streams or run.writers is not None or (run.continues and run.continues.stream_ends):
-        from fusee.engine.streams.append import stream_ends  # A late import (LI-1).
+    inherits_ends = run.continues is not None and (
+        run.continues.stream_ends or run.facts().format_level < FormatLevel.OUTLASTING_STREAMS
+    )
+    if run.streams or run.writers is not None or inherits_ends:
+        from fusee.engine.streams.ends import ends_at_continue  # A late import (LI-1).
 
-        continues = replace(continues, stream_ends=stream_ends(core, run))
+        continues = replace(continues, stream_ends=ends_at_continue(core, run))
     core.table.close(run, Status.CONTINUED)
     if (parent := run.facts().parent) is not None:
         started = replace(started, parent=parent)

@@ -7,10 +7,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from fusee.base.format_levels import FormatLevel
 from fusee.base.limits import WEIGHED_BYTES_MIN
 from fusee.record.group import ENCODED_MARKS, ITEMS, encode_records
-from fusee.record.items import StreamTotals, offset_of, pack
+from fusee.record.items import StreamTotals, pack
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -21,7 +20,6 @@ if TYPE_CHECKING:
     from fusee.record.items import Write
     from fusee.record.kinds import AnyRecord
 
-STREAM_ENDS_MAX = 16
 _MARK = ENCODED_MARKS[ITEMS]
 
 
@@ -31,16 +29,6 @@ def totals_of(core: Core, run: RunState) -> StreamTotals:
         committed = core.table.stream_totals(run.workflow_id, run.ordinal)
         run.streams = StreamTotals() if committed is None else committed.copy()
     return run.streams
-
-
-def stream_ends(core: Core, run: RunState) -> tuple[tuple[str, int], ...]:
-    """Return `Continues.stream_ends` for a run's successor: the streams that were written last."""
-    if core.log.format_level < FormatLevel.OUTLASTING_STREAMS:
-        return ()
-    ends = dict(run.continues.stream_ends) if run.continues else {}
-    for name, info in totals_of(core, run).streams.items():
-        ends[name] = offset_of(run.ordinal, info.last)
-    return tuple(sorted(ends.items(), key=lambda end: end[1])[-STREAM_ENDS_MAX:])
 
 
 def append_items(core: Core, run: RunState, writes: Iterable[Write]) -> Ticket:

@@ -15,10 +15,18 @@ from msgspec.structs import replace
 from fusee.base.format_levels import NEWEST_LEVEL, FormatLevel
 from fusee.base.limits import KIB
 from fusee.engine.reports.page_types import ItemEntry, ItemPage
+from fusee.engine.streams.ends import end_before
 from fusee.engine.streams.reset_markers import reset_markers
 from fusee.record.encryption.turns import Unreadable
 from fusee.record.group import group_head
-from fusee.record.items import ENTRIES_MAX, StreamTotals, decode_values, offset_of, place_of
+from fusee.record.items import (
+    ENTRIES_MAX,
+    FIRST_RUN_START,
+    StreamTotals,
+    decode_values,
+    offset_of,
+    place_of,
+)
 from fusee.record.kinds import ItemsWritten, Status
 
 if TYPE_CHECKING:
@@ -56,6 +64,7 @@ def find_page(
     *,
     level: int = NEWEST_LEVEL,
     all_restarts: bool = False,
+    before_resets: bool = False,
 ) -> ItemPage:
     """Return the next entries of a chain; see `ReadItemsRequest` for the arguments.
 
@@ -63,10 +72,12 @@ def find_page(
     that the chain has not given out.
     """
     if after:
+        after = 0 if after == FIRST_RUN_START else after
         after = _past_gone_runs(table, workflow_id, stream, after)
         ordinal, number = _place_in_chain(table, workflow_id, ordinal, after)
-    elif ordinal is None and not last:
-        ordinal, number = _before_resets(table, workflow_id, newest_ordinal(table, workflow_id)), 0
+    elif (ordinal is None or before_resets) and not last:
+        ordinal = ordinal or newest_ordinal(table, workflow_id)
+        ordinal, number = _before_resets(table, workflow_id, ordinal), 0
     else:
         ordinal, number = ordinal or newest_ordinal(table, workflow_id), 0
     for _ in range(RUNS_MAX):
@@ -214,8 +225,7 @@ def _past_gone_runs(table: RunTable, workflow_id: str, stream: str | None, offse
         return offset
     later = range(ordinal + 1, table.peek_last_ordinal(workflow_id))
     run = table.peek(workflow_id, later.start + bisect_left(later, True, key=is_kept))
-    end = dict(run.continues.stream_ends).get(stream) if run and run.continues else None
-    return offset_of(run.ordinal, 0) if run and end and end <= offset else offset
+    return offset_of(run.ordinal, 0) if run and end_before(run, stream) <= offset else offset
 
 
 def _place_in_chain(

@@ -3,7 +3,10 @@
 import pytest
 
 from fusee import RunNotFound
+from fusee.engine.streams.ends import end_before
+from fusee.record.items import FIRST_RUN_START, offset_of
 from fusee.testing import Simulator
+from sim.harness.engine_group import Group
 from tests.embed.streams.reading import (
     collect,
     errors,
@@ -15,6 +18,7 @@ from tests.embed.streams.reading import (
     url,
     values,
 )
+from tests.support.aio import in_loop
 
 
 @pytest.mark.parametrize(("order", "stream"), [("say link", tokens), ("url link", url)], ids=str)
@@ -66,3 +70,56 @@ def test_a_reader_passes_over_expired_runs_only_if_it_has_all_their_items():
             await collect(run.read(url, after=one.offset))
 
     Simulator(workflows=[speaker], seed=1).run(scenario)
+
+
+@pytest.mark.parametrize("after", [FIRST_RUN_START, offset_of(2, 0)])
+def test_a_reader_of_an_empty_stream_passes_over_expired_runs_of_its_chain(after):
+    async def scenario(sim):
+        await spoken(sim.engine, "continue", "say missed", "continue")
+        await sim.advance("8d")
+        run = sim.engine.get(speaker, "a")
+        await tell(run, "url one", "end")
+
+        assert values(await collect(run.read(url, after=after))) == ["one"]
+        with pytest.raises(RunNotFound):
+            await collect(run.read(tokens, after=after))
+        await sim.advance("8d")
+        await spoken(sim.engine, "url unrelated", "end")
+        with pytest.raises(RunNotFound):
+            await collect(run.read(url, after=after))
+
+    Simulator(workflows=[speaker], seed=1).run(scenario)
+
+
+def test_a_reader_passes_over_an_expired_reset_unless_that_has_marked_its_stream():
+    async def scenario(sim):
+        errors.append(ConnectionError())
+        first = await spoken(sim.engine, "url one", "continue", "stumble")
+        (one,), (half,) = await collect(first.read(url)), await collect(first.read(tokens))
+        run = sim.engine.get(speaker, "a")
+        await run.reset(to=1, repeat_effects=True, reapply="none")
+        await tell(run, "continue")
+        await sim.advance("8d")
+        await tell(run, "url two", "end")
+
+        assert values(await collect(run.read(url, after=one.offset))) == ["two"]
+        with pytest.raises(RunNotFound):
+            await collect(run.read(tokens, after=half.offset))
+
+    Simulator(workflows=[speaker], seed=1).run(scenario)
+
+
+@in_loop
+async def test_a_run_that_has_continued_below_level_6_may_have_written_any_stream():
+    async with (group := Group()).joined(speaker) as one:
+        one.format_level = 5
+        group.elect(one)
+        run = await spoken(one.engine, "say unrecorded", "continue", "url one")
+        await run.latest(url)
+
+        one.format_level = 6
+        await tell(run, "continue", "continue", "end")
+        await run.result()
+
+        runs = [one.engine.runtime.core.table.peek("a", ordinal) for ordinal in (2, 3, 4)]
+        assert [end_before(run, "tokens") for run in runs] == [offset_of(2, 0)] * 3
