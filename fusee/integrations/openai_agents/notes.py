@@ -4,8 +4,8 @@ JSON cannot tell an assignment from a change in place, or one object from two eq
 loses details such as a time zone. A step therefore reads its JSON back, and records a *note* on
 each difference. A note is a dict with some of these keys:
 
-    from   the path that the object had before the tool ran, or None if it is new; without this
-           key, the object is the one that its owner held under the same key
+    from   the identity that the object had before the tool ran, or None if it is new; without
+           this key, the object is the one that its owner held under the same key
     same   the path of an earlier value in this record that is the same object
     kept   the value is the one that its owner held under the same key
     value  the value, tagged
@@ -30,6 +30,7 @@ from typing import Any
 from pydantic import BaseModel
 
 from fusee.integrations.fingerprints import is_record
+from fusee.integrations.openai_agents.identities import Identities
 from fusee.integrations.openai_agents.objects import (
     MISSING,
     Copies,
@@ -39,6 +40,7 @@ from fusee.integrations.openai_agents.objects import (
     labelled,
     mark_set,
     parts,
+    reachable,
 )
 from fusee.integrations.openai_agents.tagged import decode, encode
 
@@ -49,29 +51,27 @@ class Notes:
     Attributes:
         origins: For each object of the tool, the object in `before` for which it stands. Writing
             uses it, and reading fills it.
+        identities: Those of the objects in `before`.
+        has_unknown: Whether reading has met an identity that `before` lacks.
     """
 
-    def __init__(self, before: dict[str, Any], origins: Copies) -> None:
-        self.origins = origins
-        self._objects: dict[str, Any] = {}
-        self._paths: dict[int, str] = {}
-        self._enums: dict[str, Any] = {}
+    def __init__(
+        self, before: dict[str, Any], origins: Copies, shape: list[str] | None = None
+    ) -> None:
+        self.origins, self.identities = origins, Identities(before, shape)
+        self.has_unknown = False
         self._written: dict[int, str] = {}
         self._read: dict[str, Any] = {}
-        for name, value in before.items():
-            self._index(repr(name), value)
+        self._enums: dict[str, Any] = {
+            type(one).__qualname__: type(one)
+            for value in reachable(before)
+            for one in (value if isinstance(value, dict | set | frozenset) else [value])
+            if isinstance(one, Enum)
+        }
 
-    def _index(self, path: str, value: Any) -> None:
-        for one in value if isinstance(value, dict | set | frozenset) else [value]:
-            if isinstance(one, Enum):
-                self._enums[type(one).__qualname__] = type(one)
-        if is_object(value):
-            self._objects[path] = value
-            self._paths.setdefault(id(value), path)
-            for label, _, item in labelled(value):
-                self._index(f"{path}/{label}", item)
-
-    def write(self, path: str, value: Any, loaded: Any, held: Any = MISSING) -> dict[str, Any]:
+    def write(
+        self, path: str, value: Any, loaded: Any, held: Any = MISSING, owner: Any = None
+    ) -> dict[str, Any]:
         """Return the note with which `read` comes closest to `value`.
 
         Args:
@@ -79,14 +79,18 @@ class Notes:
             value: What the tool has left there.
             loaded: What its JSON gives back.
             held: What was there before the tool ran.
+            owner: What holds the value. The identity of a record covers those of its fields.
         """
         note: dict[str, Any] = {}
         if is_object(value):
             if self._written.setdefault(id(value), path) != path:
                 return {"same": self._written[id(value)]}
             origin = self.origins.original(value)
-            if origin is not (held if is_object(held) else MISSING):
-                note["from"] = self._paths.get(id(origin))
+            is_implied = (
+                origin is held and owner is not None and (origin is MISSING or is_record(owner))
+            )
+            if not is_implied:
+                note["from"] = self.identities.of(origin)
             held = origin
         if isinstance(value, set) or not _same_kind(value, loaded):
             if not identical(value, loaded):
@@ -98,10 +102,10 @@ class Notes:
             note |= self._tag("keys", list(value))
         if held is MISSING and (type(value) is not type(loaded) or isinstance(value, deque)):
             note |= self._tag("empty", fill(copy.copy(value), value, {}))
-        old, copies = parts(held), {label: item for label, _, item in labelled(loaded)}
+        old, copies = _named_parts(held), {label: item for label, _, item in labelled(loaded)}
         for label, key, item in labelled(value):
             others = copies.get(label, MISSING), old.get(key, MISSING)
-            if inner := self.write(f"{path}/{label}", item, *others):
+            if inner := self.write(f"{path}/{label}", item, *others, value):
                 note.setdefault("parts", {})[label] = inner
         return note
 
@@ -116,7 +120,8 @@ class Notes:
         if "same" in note:
             return self._read.get(note["same"], loaded)
         if "from" in note:
-            held = self._objects.get(note["from"], MISSING)
+            held = self.identities.find(note["from"])
+            self.has_unknown |= held is MISSING and note["from"] is not None
         if "value" in note:
             loaded = decode(note["value"], self._enums)
         elif "kept" in note and held is not MISSING:
@@ -128,11 +133,15 @@ class Notes:
         if "keys" in note:
             keys = decode(note["keys"], self._enums)
             loaded = dict(zip(keys, parts(loaded).values(), strict=True))
-        old, inner = parts(held), note.get("parts", {})
+        old, inner = _named_parts(held), note.get("parts", {})
+        added = self.identities.added_fields(held)
         items = {
             key: self.read(f"{path}/{label}", inner.get(label, {}), item, old.get(key, MISSING))
             for label, key, item in labelled(loaded)
+            if key not in added
         }
+        for name, item in added.items():
+            items[name] = self.origins.make(item)
         like = loaded if held is MISSING else held
         target = decode(note["empty"], self._enums) if "empty" in note else copy.copy(like)
         value = self._read[path] = fill(target, loaded, items)
@@ -141,6 +150,11 @@ class Notes:
         if held is not MISSING:
             self.origins.add(value, held)
         return value
+
+
+def _named_parts(value: Any) -> dict[Any, Any]:
+    """Return the parts of a record or a dict. A replay may have others at a list's positions."""
+    return parts(value) if is_record(value) or isinstance(value, dict) else {}
 
 
 def _same_kind(a: Any, b: Any) -> bool:

@@ -61,6 +61,13 @@ def parts(value: Any) -> dict[Any, Any]:
     return {name: fields[name] for name in names if name in fields and name not in excluded(cls)}
 
 
+def reachable(value: Any) -> Iterator[Any]:
+    """Yield a value and everything within it, once for each path that leads there."""
+    yield value
+    for item in parts(value).values():
+        yield from reachable(item)
+
+
 def other_attributes(record: Any) -> dict[str, Any]:
     """Return the attributes of a record that are neither its parts nor cached properties."""
     known = parts(record)

@@ -11,14 +11,15 @@ such a field. A private value is recorded only if a tool has made it, because no
 from __future__ import annotations
 
 import json
+import re
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Any
 
 from pydantic import BaseModel, RootModel
 
 from fusee.integrations.fingerprints import is_record, record_fields
-from fusee.integrations.openai_agents.objects import excluded
+from fusee.integrations.openai_agents.objects import excluded, reachable
 
 _REFERENCE = "$private"
 
@@ -31,6 +32,8 @@ class PrivateFields:
         """By the path of each field."""
         self._paths: dict[tuple[str, str], str] = {}
         """By a field's name and its JSON text, the first path that has it."""
+        self.owners: dict[str, tuple[Any, str]] = {}
+        """By the path of each field, its record and its name."""
 
     def hide(
         self, owner: Any, key: Any, value: Any, data: Any, *, is_new: bool, path: str = ""
@@ -62,22 +65,32 @@ class PrivateFields:
             return data
         identity = (key, json.dumps(data))
         if not is_new:
-            self._data[path] = data
+            self._data[path], self.owners[path] = data, (owner, key)
             self._paths.setdefault(identity, path)
         if path in self._data and json.dumps(self._data[path]) == identity[1]:
             return {_REFERENCE: path}
         # The tool may have moved the owner, as within a list.
         return {_REFERENCE: self._paths[identity]} if identity in self._paths else data
 
-    def reveal(self, data: Any) -> Any:
-        """Invert `hide`."""
+    def reveal(self, data: Any, moved: Mapping[str, str]) -> Any:
+        """Invert `hide`. `moved` has the present path for a recorded one."""
         if not self._data or not isinstance(data, dict | list):
             return data
         if isinstance(data, list):
-            return [self.reveal(item) for item in data]
-        if len(data) == 1 and isinstance(path := data.get(_REFERENCE), str) and path in self._data:
-            return self.reveal(self._data[path])
-        return {key: self.reveal(item) for key, item in data.items()}
+            return [self.reveal(item, moved) for item in data]
+        if (path := _path_in(data)) and (path := moved.get(path, path)) in self._data:
+            return self.reveal(self._data[path], {})
+        return {key: self.reveal(item, moved) for key, item in data.items()}
+
+
+def positional_references(data: Any) -> list[str]:
+    """Return the references in JSON data whose paths lead through a position in a list."""
+    return [path for one in reachable(data) if (path := _path_in(one)) and re.search(r"/\d", path)]
+
+
+def _path_in(data: Any) -> str | None:
+    path = data.get(_REFERENCE) if isinstance(data, dict) and len(data) == 1 else None
+    return path if isinstance(path, str) else None
 
 
 def _members(value: Any, data: Any) -> Iterator[tuple[Any, Any]]:

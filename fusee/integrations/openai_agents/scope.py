@@ -12,6 +12,7 @@ from agents import Agent, ModelRetrySettings, RunConfig
 from agents.exceptions import _HandoffGuardrailConfigError
 
 import fusee
+from fusee.integrations.fingerprints import warn_once
 from fusee.integrations.openai_agents.order import Batch, Order
 
 
@@ -59,7 +60,7 @@ class Scope:
     model_timeout: float | None = None
     """The value of `ModelSettings.timeout`, if the step enforces it in place of the SDK."""
     model_retry: ModelRetrySettings | None = None
-    """The value of `ModelSettings.retry`, which decides what follows that timeout."""
+    """The value of `ModelSettings.retry`, which can make the step retry more errors."""
     listings: dict[int, tuple[str, list[Any]]] = field(default_factory=dict[int, Any])
     """The digest and the tools that each MCP server has listed last, by the server's `id`."""
 
@@ -81,3 +82,10 @@ def current_scope() -> Scope:
             "call it in a step, and do not replace the SDK's default runner"
         )
     return scope
+
+
+def warn_or_refuse(problem: str) -> None:
+    """Log a problem once, or raise `DurabilityError` if the agent has `strict_context`."""
+    if (scope := CURRENT.get()) is not None and scope.options.strict_context:
+        raise DurabilityError(problem)
+    warn_once(problem)

@@ -13,6 +13,7 @@ with the step and only *watched*: a change of it is reported.
 from __future__ import annotations
 
 import copy
+from collections import Counter
 from contextlib import suppress
 from functools import lru_cache
 from typing import Any
@@ -20,6 +21,7 @@ from typing import Any
 from pydantic import BaseModel, TypeAdapter
 
 from fusee.integrations.fingerprints import is_record
+from fusee.integrations.openai_agents.identities import Identities
 from fusee.integrations.openai_agents.merge import MergeByIdentity, MergeByValue, assign
 from fusee.integrations.openai_agents.notes import Notes
 from fusee.integrations.openai_agents.objects import (
@@ -30,11 +32,13 @@ from fusee.integrations.openai_agents.objects import (
     fields_of,
     has_fields,
     identical,
+    is_object,
     other_attributes,
+    reachable,
     set_field,
 )
-from fusee.integrations.openai_agents.private_fields import PrivateFields
-from fusee.integrations.openai_agents.scope import DurabilityError
+from fusee.integrations.openai_agents.private_fields import PrivateFields, positional_references
+from fusee.integrations.openai_agents.scope import DurabilityError, warn_or_refuse
 from fusee.integrations.openai_agents.values import ANY, adapter_for, dump, load
 
 
@@ -64,6 +68,36 @@ class ContextState:
                     self._adapters[name] = adapter
         self._snapshot, fields = Copies(), fields_of(context)
         self._before = {name: self._snapshot.make(fields[name]) for name in self.recorded}
+
+    def reconcile(self, recorded: dict[str, Any]) -> dict[str, Any]:
+        """Return the fields for an attempt whose input an earlier process may have recorded.
+
+        A field keeps its recorded value, unless JSON alone cannot rebuild its objects.
+        """
+        if self._is_legacy or recorded == self.recorded:
+            return recorded
+        fields = recorded | self.recorded
+        mutable = (x for x in reachable(self._before) if is_object(x) and not isinstance(x, tuple))
+        uses = Counter(map(id, mutable))
+        for name, value in self._before.items():
+            if name not in recorded or recorded[name] == fields[name]:
+                continue
+            with suppress(ValueError):  # A deploy may only have added or removed a field.
+                if is_object(value) and self._load(name, recorded[name]) == value:
+                    continue
+            is_shared = any(uses[id(one)] > 1 for one in reachable(value))
+            if is_shared or positional_references(recorded[name]):
+                self._report_difference(name, "the tool gets the present value")
+            else:
+                fields[name] = recorded[name]
+        return fields
+
+    def _report_difference(self, name: str, consequence: str) -> None:
+        warn_or_refuse(
+            f"the context's field '{name}' differs from when tool '{self.tool}' was first called, "
+            f"so {consequence}; build the context as before, and guard a change of it with "
+            "ctx.patched()"
+        )
 
     def copy(self, recorded: dict[str, Any], copies: Copies) -> Any:
         """Return the context for one attempt of the step, and add its objects to `copies`."""
@@ -118,10 +152,16 @@ class ContextState:
             for name, change in changed.items()
             if change
         }
+        record["shape"] = sorted(notes.identities.shape)
+        owners = self._private_owners(notes.identities)
+        if used := {p: owners[p] for p in positional_references(changed) if p in owners}:
+            record["private"] = used
         after, origins = self._read(record)
         for name, value in after.items():
             if not identical(value, fields.get(name, MISSING)):
                 return record, f"the class or another detail of a value in the field '{name}'"
+            if is_object(self._before.get(name)) and not self._is_copied(name, recorded):
+                return record, f"a copy of the value that the field '{name}' had before a restart"
         for one in copies:
             if origins.copy_of(copies.original(one)) is MISSING and copies.is_changed(one):
                 return record, f"a {type(one).__name__} that it also removed from the context"
@@ -170,11 +210,30 @@ class ContextState:
 
     def _read(self, record: dict[str, Any]) -> tuple[dict[str, Any], Copies]:
         """Return the changed fields of a record, and the origins of their objects."""
-        notes, after = Notes(self._before, Copies()), {}
+        notes, after = Notes(self._before, Copies(), record.get("shape")), {}
+        paths = {owner: path for path, owner in self._private_owners(notes.identities).items()}
+        try:
+            moved = {path: paths[owner] for path, owner in record.get("private", {}).items()}
+        except KeyError:
+            raise DurabilityError(
+                f"the recorded change of tool '{self.tool}' needs a private field of a list item "
+                "that the context no longer has; build the context as before"
+            ) from None
         for name, change in record["context"].items():
-            note = record["notes"].get(name, {})
-            after[name] = notes.read(repr(name), note, *self._loaded_and_held(name, change))
+            note, revealed = record["notes"].get(name, {}), self._private.reveal(change, moved)
+            after[name] = notes.read(repr(name), note, *self._loaded_and_held(name, revealed))
+            if notes.has_unknown:
+                notes.has_unknown = False
+                self._report_difference(name, "a copy of the recorded value replaces it")
         return after, notes.origins
+
+    def _private_owners(self, identities: Identities) -> dict[str, str]:
+        """Return for the path of each private field a name that does not depend on positions."""
+        return {
+            path: f"{identity}.{name}"
+            for path, (owner, name) in self._private.owners.items()
+            if (identity := identities.of(self._snapshot.copy_of(owner)))
+        }
 
     def _loaded_and_held(self, name: str, change: list[Any]) -> tuple[Any, Any]:
         return self._load(name, change[0]) if change else MISSING, self._before.get(name, MISSING)
@@ -186,7 +245,7 @@ class ContextState:
         return self._private.hide(self._context, name, value, data, is_new=is_new)
 
     def _load(self, name: str, data: Any) -> Any:
-        return load(self._adapters.get(name, ANY), self._private.reveal(data))
+        return load(self._adapters.get(name, ANY), self._private.reveal(data, {}))
 
 
 def undeclared(copies: Copies) -> dict[str, Any]:

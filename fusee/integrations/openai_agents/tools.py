@@ -30,13 +30,17 @@ from fusee.integrations.fingerprints import (
     deep_fingerprints,
     fingerprints,
     first_change,
-    warn_once,
     warn_unrecorded,
 )
 from fusee.integrations.frameworks import own_error
 from fusee.integrations.openai_agents.objects import Copies
 from fusee.integrations.openai_agents.order import workflow_context
-from fusee.integrations.openai_agents.scope import DurabilityError, Scope, current_scope
+from fusee.integrations.openai_agents.scope import (
+    DurabilityError,
+    Scope,
+    current_scope,
+    warn_or_refuse,
+)
 from fusee.integrations.openai_agents.state import ContextState, undeclared
 from fusee.integrations.openai_agents.usage import (
     UsageOfAttempt,
@@ -304,6 +308,7 @@ class _ToolStep:
         context.run_config = scope.config
         context.turn_input = list(context.turn_input)
         context.approve_tool = context.reject_tool = self._refuse_decision
+        fields = call.state.reconcile(fields)
         context.context = call.state.copy(fields, copies := Copies())
         usage = context.usage = copy_usage(call.usage, UsageOfAttempt)
         try:
@@ -335,7 +340,7 @@ class _ToolStep:
         is_final = may_stop and agent.output_type not in (None, str)
         is_read = is_final or callable(agent.tool_use_behavior) or self._tool.tool_output_guardrails
         if is_read and not self._outputs.is_exact(record, output, agent):
-            _warn_or_refuse(
+            warn_or_refuse(
                 f"tool '{self._name}' returned a {type(output).__name__} that cannot be recorded "
                 "exactly, so guardrails and the final output get another value, usually its text; "
                 "annotate the tool with the exact type of its result"
@@ -350,7 +355,7 @@ class _ToolStep:
             yield
         finally:
             if changed := first_change(before, _definition(agent)):
-                _warn_or_refuse(
+                warn_or_refuse(
                     f"the {changed} of agent '{agent.name}' changed while tool '{self._name}' ran. "
                     "A replay does not call the tool, so the run may be held after a restart; "
                     "change the context, and read it in is_enabled or in dynamic instructions"
@@ -409,7 +414,7 @@ def _attach_changes(
     if not changes:
         return None
     if not scope.options.sequential_tools:  # Released programs may rely on the rollback.
-        _warn_or_refuse(
+        warn_or_refuse(
             f"tool '{state.tool}' changed the context and then raised, so the change is dropped; "
             "to keep it, use durable(agent, sequential_tools=True)"
         )
@@ -421,12 +426,6 @@ def _definition(agent: agents.Agent[Any]) -> dict[str, Any]:
     lists = ("tools", "handoffs", "mcp_servers", "output_guardrails")
     members = {name: list(map(id, getattr(agent, name))) for name in lists}
     return {"instructions": agent.instructions, **members}
-
-
-def _warn_or_refuse(problem: str) -> None:
-    if current_scope().options.strict_context:
-        raise DurabilityError(problem)
-    warn_once(problem)
 
 
 @contextmanager
