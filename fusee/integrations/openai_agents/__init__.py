@@ -24,6 +24,8 @@ check_private_names(
     "agents:OpenAIResponsesModel._supports_default_prompt_cache_key",
     "agents:RunState._current_agent",
     "agents.exceptions:_HandoffGuardrailConfigError",
+    "agents.mcp:MCPServerManager._run_connect",
+    "agents.mcp:MCPServerStdio._apply_dynamic_tool_filter",
     "agents.mcp.util:_MCPPolicyInvoker._invoke",
     "agents.models._openai_retry:get_openai_retry_advice",
     "agents.run_internal.model_retry:apply_retry_attempt_usage",

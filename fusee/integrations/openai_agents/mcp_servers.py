@@ -17,16 +17,24 @@ from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
-from agents.mcp import MCPServer, MCPServerSse, MCPServerStdio, MCPServerStreamableHttp
+from agents.mcp import (
+    MCPServer,
+    MCPServerManager,
+    MCPServerSse,
+    MCPServerStdio,
+    MCPServerStreamableHttp,
+)
 from mcp import types
 from pydantic import BaseModel
 
 import fusee
+from fusee.integrations.fingerprints import deep_fingerprints
 from fusee.integrations.frameworks import own_error
 from fusee.integrations.openai_agents.order import workflow_context
-from fusee.integrations.openai_agents.scope import CURRENT, current_scope
+from fusee.integrations.openai_agents.scope import CURRENT, warn_or_refuse
 from fusee.integrations.openai_agents.tools import ORIGINAL, replace_function
 
+_CLASSES = (MCPServerStdio, MCPServerSse, MCPServerStreamableHttp)
 _CONNECTION = "_fusee_connection"
 _RESULTS: dict[str, type[BaseModel]] = {
     "call_tool": types.CallToolResult,
@@ -39,6 +47,7 @@ _RESULTS: dict[str, type[BaseModel]] = {
 """The requests that workflow code can make itself, as in dynamic instructions."""
 _URL = re.compile(r"(https?://)(?:[^/?#]*@)?([^?#]*).*", re.IGNORECASE)
 """Its groups leave out the parts that may hold credentials."""
+_IS_LISTING = contextvars.ContextVar("fusee_openai_agents_is_listing", default=False)
 
 
 def prepare_server(server: MCPServer) -> None:
@@ -48,13 +57,14 @@ def prepare_server(server: MCPServer) -> None:
         return
 
     async def call(run_context: Any = None, agent: Any = None) -> list[types.Tool]:
-        scope = current_scope()
-        digest, tools = scope.listings.get(id(server), ("", []))
+        scope = CURRENT.get()
+        listings = scope.listings if scope else {}
+        digest, tools = listings.get(id(server), ("", []))
         # The server's name can differ between machines, so it is not a part of the step's name.
-        step, name = f"{scope.agent.name}.list_mcp_tools", _name_of(server)
+        step = f"{scope.agent.name}.list_mcp_tools" if scope else "mcp.list_tools"
         listing = _Listing(list_tools, run_context, agent)
-        if changed := await _step(step, listing.run, name, digest):
-            _, tools = scope.listings[id(server)] = changed
+        if changed := await _step(step, listing.run, _name_of(server), digest):
+            _, tools = listings[id(server)] = changed
         return [types.Tool.model_validate(tool) for tool in tools]
 
     replace_function(server, "list_tools", list_tools, call)
@@ -71,7 +81,11 @@ class _Listing:
     @fusee.step(read_only=True)
     async def run(self, server: str, known: str) -> tuple[str, list[Any]] | None:
         """Return the digest and the tools, or None if the digest is the `known` one."""
-        listed = await self.list_tools(self.run_context, self.agent)
+        token = _IS_LISTING.set(True)
+        try:
+            listed = await self.list_tools(self.run_context, self.agent)
+        finally:
+            _IS_LISTING.reset(token)
         tools = [_dump(tool) for tool in listed]
         digest = hashlib.sha256(json.dumps(tools).encode()).hexdigest()
         return None if digest == known else (digest, tools)
@@ -169,11 +183,59 @@ def adapt_server_classes() -> None:
         if _CONNECTION in vars(server):
             vars(server)[_CONNECTION].leave()
 
-    for cls in (MCPServerStdio, MCPServerSse, MCPServerStreamableHttp):
+    for cls in _CLASSES:
         replace_function(cls, "connect", cls.connect, connect)
         replace_function(cls, "cleanup", cls.cleanup, cleanup)
         for name in ("list_tools", *_RESULTS):
             setattr(cls, name, _adapted(name, getattr(cls, name)))
+        _watch_filter(cls)
+    _adapt_manager(MCPServerManager)
+
+
+def _watch_filter(cls: Any) -> None:
+    """Report a `tool_filter` that changes the run context, which a replay would not repeat."""
+    apply = cls._apply_dynamic_tool_filter
+
+    @functools.wraps(apply)
+    async def watched(self: MCPServer, tools: Any, run_context: Any, agent: Any) -> Any:
+        values = {"context": run_context.context} if _IS_LISTING.get() else {}
+        before = deep_fingerprints(values)
+        kept = await apply(self, tools, run_context, agent)
+        if deep_fingerprints(values) != before:
+            warn_or_refuse(
+                f"the context changed while the tool_filter of MCP server '{_name_of(self)}' ran. "
+                "A replay does not call the filter, so its changes are lost after a restart; "
+                "change the context in a hook or a tool"
+            )
+        return kept
+
+    cls._apply_dynamic_tool_filter = watched
+
+
+def _adapt_manager(cls: Any) -> None:
+    """Record whether each server of a manager connects, because it drops those that do not."""
+    enter = cls._run_connect
+
+    async def connect(manager: MCPServerManager, target: MCPServer) -> None:
+        @fusee.step(read_only=True)
+        async def probe(server: str) -> None:
+            limit = asyncio.timeout(manager.connect_timeout_seconds)
+            async with limit, vars(target)[_CONNECTION].use(target):
+                pass
+
+        if not isinstance(target, _CLASSES):
+            await enter(manager, target)
+            return
+        # The SDK's parallel workers set a task factory, which workflow code cannot do.
+        await target.connect()
+        try:
+            await _step("mcp.connect", probe, _name_of(target))
+        except (Exception, asyncio.CancelledError):
+            if manager.connect_in_parallel:  # Otherwise the manager cleans up.
+                await target.cleanup()
+            raise
+
+    replace_function(cls, "_run_connect", enter, connect)
 
 
 def _adapted(name: str, method: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:

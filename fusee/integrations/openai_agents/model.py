@@ -21,6 +21,7 @@ from agents import (
     AgentsException,
     FunctionTool,
     HostedMCPTool,
+    ItemHelpers,
     Model,
     ModelBehaviorError,
     ModelProvider,
@@ -41,6 +42,7 @@ from pydantic_core import to_jsonable_python
 import fusee
 from fusee.integrations.frameworks import is_transient_status, own_error, retry_after
 from fusee.integrations.openai_agents.order import Batch, workflow_context
+from fusee.integrations.openai_agents.retry_policy import RetryPolicy
 from fusee.integrations.openai_agents.scope import DurabilityError, Scope
 from fusee.integrations.openai_agents.time_limit import TimeLimit
 from fusee.integrations.openai_agents.tools import prepare_tools
@@ -128,12 +130,14 @@ class StepModel(Model):
             model_settings = dataclasses.replace(model_settings, timeout=scope.model_timeout)
         prepare_tools(tool for tool in tools if not isinstance(tool, FunctionTool))
         definitions = (model_settings, tools, output_schema, handoffs, tracing)
+        policy = RetryPolicy(scope.model_retry, is_stream=with_events)
         request = _Request(
             self._model,
             definitions,
             scope.options.tokens,
             with_events,
-            TimeLimit(scope.model_timeout, scope.model_retry) if scope.model_timeout else None,
+            policy,
+            TimeLimit(scope.model_timeout, policy) if scope.model_timeout else None,
             getattr(scope.options.model["retry"], "attempts", 1),
             scope.batch,
         )
@@ -179,6 +183,7 @@ class _Request:
     definitions: tuple[ModelSettings, list[Any], Any, list[Any], Any]
     tokens: fusee.Stream[str] | None
     with_events: bool
+    policy: RetryPolicy
     time_limit: TimeLimit | None
     attempts: int | None
     batch: Batch
@@ -203,7 +208,7 @@ class _Request:
             if time_limit and limit.expired():
                 raise await self._expire(time_limit, rest) from None
             is_transient, delay = self._advice(error)
-            if not is_transient:
+            if not (is_transient or (self._may_repeat(rest) and await self.policy.repeats(error))):
                 raise fusee.NonRetryable(f"{type(error).__name__}: {error}") from error
             if delay is not None:
                 is_last = fusee.current_step().attempt == self.attempts
@@ -211,17 +216,19 @@ class _Request:
                     await self._expire(time_limit, rest)
                 raise retry_after(delay, error) from error
             raise
-        if time_limit and time_limit.retries and "usage" in record:
+        if self.policy.retries and "usage" in record:
             usage = _USAGE.validate_python(record["usage"])
-            usage = apply_retry_attempt_usage(usage, time_limit.retries)
+            usage = apply_retry_attempt_usage(usage, self.policy.retries)
             record["usage"] = _USAGE.dump_python(usage, mode="json")
         return record if stamp is None else record | {_ASKED: stamp}
 
     async def _expire(self, time_limit: TimeLimit, rest: dict[str, Any]) -> Exception:
+        return await time_limit.expire(may_repeat=self._may_repeat(rest))
+
+    def _may_repeat(self, rest: dict[str, Any]) -> bool:
         # Like the SDK, do not repeat a request that may have advanced a stored conversation.
         is_stateful = rest["previous_response_id"] or rest["conversation_id"]
-        may_repeat = not (is_stateful or self._has_effects())
-        return await time_limit.expire(may_repeat=may_repeat, is_stream=self.with_events)
+        return not (is_stateful or self._has_effects())
 
     def _has_effects(self) -> bool:
         hosted = (HostedMCPTool, ProgrammaticToolCallingTool)
@@ -234,8 +241,11 @@ class _Request:
         if self.with_events:
             source = self.model.stream_response(instructions, input, settings, *others, **rest)
             return _dump_events(await self._read(source))
-        if self.tokens is None:
+        if self.tokens is None or _overrides_only_get_response(self.model):
             response = await self.model.get_response(instructions, input, settings, *others, **rest)
+            if self.tokens is not None:
+                for text in filter(None, map(ItemHelpers.extract_text, response.output)):
+                    await self.tokens.write(text)
             return _dump_response(response)
         # Only `tokens=` makes a stream of this request, which must not cost the caller its usage.
         if settings.include_usage is None:
@@ -276,6 +286,12 @@ class _Request:
         if advice is not None and advice.suggested is not None:
             return advice.suggested, delay
         return is_transient_status(status) if isinstance(status, int) else _broke_off(error), delay
+
+
+def _overrides_only_get_response(model: Model) -> bool:
+    """Return whether a streamed request would bypass code that `Runner.run` normally calls."""
+    owners: list[Any] = [model, *type(model).__mro__]
+    return any("get_response" in vars(x) and "stream_response" not in vars(x) for x in owners)
 
 
 def _largest_item(input: Any) -> str:

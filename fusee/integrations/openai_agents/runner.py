@@ -82,7 +82,7 @@ def durable(
         tokens: The stream that gets the model's text while it arrives. Agents that take over by a
             handoff write to it too, and nested runs do not.
         retry: The retry policy of a model request. It replaces the retries of the client and of
-            `ModelSettings`. The default makes six attempts.
+            the SDK. The default makes six attempts.
         timeout: The time limit of one attempt of a model request.
         limit: A `Limit` or `RateLimit` on model requests, or a list of them.
         tool_retry: The retry policy of tools whose function has no `@fusee.step`, such as those of

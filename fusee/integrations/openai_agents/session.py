@@ -15,7 +15,7 @@ from agents.memory import is_openai_responses_compaction_aware_session
 
 import fusee
 from fusee.integrations.openai_agents.order import workflow_context
-from fusee.integrations.openai_agents.scope import DurabilityError, Scope
+from fusee.integrations.openai_agents.scope import DurabilityError, Scope, warn_or_refuse
 
 _FORWARDED = ("session_id", "session_settings", "_ignore_ids_for_matching")
 
@@ -72,7 +72,7 @@ class StepSession:
     async def _step(self, name: str, wrapper: Any, *args: Any) -> Any:
         if self._scope is not None:
             await self._scope.wait_in_order()
-        steps = _Steps(self._session, wrapper if self._takes_wrapper else None)
+        steps = _Steps(self._session, wrapper if self._takes_wrapper else None, self._known[-1:])
         return await workflow_context().step(f"session.{name}", getattr(steps, name), *args)
 
 
@@ -91,6 +91,8 @@ class _Steps:
 
     session: Session
     wrapper: Any
+    last: list[Any]
+    """The last item that the agent run has read or written, if any."""
 
     @fusee.step(read_only=True)
     async def get_items(self, limit: int | None) -> Any:
@@ -99,8 +101,16 @@ class _Steps:
     async def add_items(self, items: Any, copies: int) -> None:
         """Append items to a session that ended with this many `copies` of them."""
         written = items * (copies + 1)
-        if await self.get_items(len(written)) != written:
-            await self._call(self.session.add_items, items)
+        if (end := await self.get_items(len(written))) == written:
+            return
+        # A session that alters its items does not have the last one at all.
+        if self.last and end[-1:] != self.last and self.last[0] in await self.get_items(None):
+            warn_or_refuse(
+                "the session has later items that this agent run has not seen, as after a reset, "
+                "so its history mixes two conversations; remove those items, or keep the history "
+                "in the workflow with result.to_input_list()"
+            )
+        await self._call(self.session.add_items, items)
 
     async def pop_item(self, last: Any) -> None:
         """Remove an item from a session that ended with `last`."""

@@ -7,28 +7,20 @@ covers the step's retries in the same way.
 
 from __future__ import annotations
 
-import inspect
 import time
 
-from agents import (
-    ModelRetryNormalizedError,
-    ModelRetrySettings,
-    ModelTimeoutError,
-    RetryDecision,
-    RetryPolicyContext,
-)
+from agents import ModelTimeoutError
 
 import fusee
+from fusee.integrations.openai_agents.retry_policy import RetryPolicy
 
 
 class TimeLimit:
     """The time that one request has left. It starts again if the run has left memory."""
 
-    def __init__(self, seconds: float, retry: ModelRetrySettings | None) -> None:
-        self._seconds, self._retry = seconds, retry
+    def __init__(self, seconds: float, policy: RetryPolicy) -> None:
+        self._seconds, self._policy = seconds, policy
         self._deadline: float | None = None
-        self.retries = 0
-        """How often the settings have repeated the request. The SDK counts each in the usage."""
 
     def remaining(self) -> float:
         """Return the seconds until the limit. The first call starts the clock."""
@@ -36,21 +28,9 @@ class TimeLimit:
             self._deadline = time.monotonic() + self._seconds
         return self._deadline - time.monotonic()
 
-    async def expire(self, *, may_repeat: bool, is_stream: bool) -> ModelTimeoutError:
+    async def expire(self, *, may_repeat: bool) -> ModelTimeoutError:
         """Return an error for the step to retry if the settings ask for that, or raise."""
         error, self._deadline = ModelTimeoutError(self._seconds), None
-        if may_repeat and await self._is_retried(error, is_stream=is_stream):
-            self.retries += 1
+        if may_repeat and await self._policy.repeats(error):
             return error
         raise fusee.NonRetryable(str(error)) from error
-
-    async def _is_retried(self, error: ModelTimeoutError, *, is_stream: bool) -> bool:
-        retry, attempt = self._retry, fusee.current_step().attempt
-        if retry is None or retry.policy is None or attempt > (retry.max_retries or 0):
-            return False
-        facts = ModelRetryNormalizedError(message=str(error), is_timeout=True)
-        answer = retry.policy(
-            RetryPolicyContext(error, attempt, retry.max_retries or 0, is_stream, facts)
-        )
-        decision = await answer if inspect.isawaitable(answer) else answer
-        return decision.retry if isinstance(decision, RetryDecision) else bool(decision)

@@ -5,10 +5,10 @@ import sys
 
 import pytest
 from agents import Runner, UserError
-from agents.mcp import MCPServerStdio, MCPServerStreamableHttp
+from agents.mcp import MCPServerManager, MCPServerStdio, MCPServerStreamableHttp
 
 import fusee
-from fusee.integrations.openai_agents import durable
+from fusee.integrations.openai_agents import DurabilityError, durable
 from tests.agents.openai_agents.support import (
     AT_ONCE,
     assistant,
@@ -131,3 +131,36 @@ def test_the_credentials_in_the_address_of_a_server_are_not_recorded():
     recorded = converse(code).input("mcp.list_prompts")["server"]
 
     assert recorded == "streamable_http: http://127.0.0.1:9/mcp"
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@pytest.mark.parametrize("in_parallel", [False, True])
+def test_a_manager_drops_a_missing_server_and_the_other_lists_its_tools(in_parallel, tmp_path):
+    async def code():
+        servers = [stock_server(str(tmp_path / "missing")), stock_server()]
+        async with MCPServerManager(
+            servers, connect_timeout_seconds=120, connect_in_parallel=in_parallel
+        ) as manager:
+            (server,) = manager.active_servers
+            return [tool.name for tool in await server.list_tools()]
+
+    chat = converse(code)
+
+    assert "stock" in chat.result
+    assert chat.steps == ["mcp.connect", "mcp.connect", "mcp.list_tools"]
+
+
+@pytest.mark.real
+@pytest.mark.slow
+def test_a_filter_that_changes_the_context_is_reported():
+    server = stock_server()
+    server.tool_filter = lambda context, tool: context.run_context.context.append(tool.name)
+    agent = durable(assistant("Never.", mcp_servers=[server]), strict_context=True)
+
+    async def code():
+        async with server:
+            await Runner.run(agent, "hi", context=[])
+
+    with pytest.raises(DurabilityError, match="tool_filter"):
+        converse(code)

@@ -279,3 +279,31 @@ def test_a_rate_limit_holds_back_requests_but_not_tools():
 def test_a_websocket_model_is_refused(server):
     with pytest.raises(DurabilityError, match="use HTTP"):
         ask(durable(served(server, OpenAIResponsesWSModel)))
+
+
+def test_tokens_do_not_bypass_an_override_of_get_response(server):
+    class Redacting(APIS[0]):
+        async def get_response(self, instructions, input, *args, **kwargs):
+            return await super().get_response(instructions, "redacted", *args, **kwargs)
+
+    server.script = turns(Reply("It rains."))
+    agent = durable(served(server, Redacting), tokens=tokens)
+
+    async def main():
+        async with started(lambda: answer(agent, False)) as run:
+            await finished(run)
+            return await items_of(run)
+
+    assert asyncio.run(main()) == ["It rains."]
+    assert "Oslo" not in str(server.requests[0].body)
+
+
+@pytest.mark.parametrize(("status", "requests"), [(404, 2), (400, 1)])
+def test_the_policy_of_the_settings_can_retry_more_errors(status, requests, server):
+    server.script = lambda _: Refusal(status)
+    retry = ModelRetrySettings(max_retries=1, policy=retry_policies.http_status([404]))
+
+    with pytest.raises(openai.APIStatusError):
+        ask(durable(served(server, model_settings=ModelSettings(retry=retry)), retry=AT_ONCE))
+
+    assert len(server.requests) == requests

@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 from agents import OpenAIConversationsSession, Runner, SQLiteSession
 
-from fusee.integrations.openai_agents import DurabilityError
+from fusee.integrations.openai_agents import DurabilityError, durable
 from fusee.integrations.openai_agents.session import StepSession
 from tests.agents.openai_agents.support import (
     ask,
@@ -115,3 +115,19 @@ def test_a_session_at_the_provider_is_refused_with_the_alternative():
 
     with pytest.raises(DurabilityError, match="conversation_id="):
         ask(assistant("Hello."), session=session)
+
+
+def test_a_fork_reports_the_later_items_of_the_original(session):
+    agent = durable(assistant("One.", "Other."), strict_context=True)
+
+    async def code():
+        await Runner.run(agent, "first", session=session)
+
+    async def main():
+        async with started(code) as run:
+            request = next(e for e in (await finished(run)).journal if e.name == "Assistant.model")
+            await finished(await run.reset(to=request.position, new_id="fork", repeat_effects=True))
+
+    with pytest.raises(DurabilityError, match="later items"):
+        asyncio.run(main())
+    assert texts(session) == ["first", "One."]
