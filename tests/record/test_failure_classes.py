@@ -81,3 +81,23 @@ def test_the_stand_in_for_such_a_class_has_both_bases():
 @pytest.mark.parametrize("level", range(1, FormatLevel.MIXED_ERROR_BASES))
 def test_an_earlier_format_level_keeps_its_step_failed(level):
     assert type(decode_failure(call_at_level(level, encode_failure, Overdue()))) is StepFailed
+
+
+@dataclasses.dataclass
+class ApiError(Exception):
+    hints: tuple = dataclasses.field(default_factory=tuple)
+
+
+class MissingError(ApiError):
+    hints = ("check the ID",)
+
+    def __init__(self, key):
+        self.key = key
+
+
+def test_a_field_that_a_constructor_leaves_out_is_not_new(monkeypatch):
+    monkeypatch.setattr(varying_defaults, "listeners", [(warnings := []).append])
+
+    error = decode_failure(encode_failure(MissingError("a")))
+
+    assert (error.key, error.hints, warnings) == ("a", ("check the ID",), [])

@@ -20,7 +20,7 @@ def new_defaults(cls: type, recorded: Container[str]) -> dict[str, Any]:
     """Return the default of each field that has one and is not recorded."""
     defaults: dict[str, Any] = {}
     for name, create in _factories(cls):
-        if name not in recorded:
+        if name not in recorded and _sets_fields(cls):
             with suppress(Exception):  # The factory fails, or needs the other fields.
                 defaults[name] = create()
     return defaults
@@ -31,11 +31,17 @@ def warn_of_rename(cls: Any, recorded: tuple[str, ...]) -> None:
     names = _field_names(cls)
     new = [name for name in names if name not in recorded]
     old = [name for name in recorded if name not in names and not name.startswith("_")]
-    if new and old:
+    if new and old and _sets_fields(cls):
         _warn_once(
             f"a recorded error has {old[0]!r:.80}, but lacks {cls.__qualname__}.{new[0]}; if a"
             " deploy has renamed the field, keep the old name until such runs have ended"
         )
+
+
+def _sets_fields(cls: Any) -> bool:
+    """Return whether each instance has had all fields. A hand-written `__init__` may skip some."""
+    code = getattr(cls.__init__, "__code__", None)
+    return code is None or code.co_filename.startswith("<") or hints.is_pydantic(cls)
 
 
 @lru_cache(maxsize=256)
