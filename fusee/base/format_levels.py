@@ -127,6 +127,8 @@ class FormatLevel(IntEnum):
     """A run is held if a parameter's default would replace a recorded argument of another name."""
     UNDONE_UPDATES = 6
     """A run is held if the handler of an update that has succeeded fails on replay."""
+    READ_VALUES = 6
+    """A run records the value that its code has read from another sender's JSON."""
     AGENT_PATCHES = 6
     """The agent integrations record patches of their own, which earlier releases would ignore."""
     DELETED_SUCCESSORS = 6

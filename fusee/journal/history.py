@@ -67,6 +67,7 @@ from fusee.record.kinds import (
     UpdateRefused,
     UpdateRequested,
     UpdatesKnown,
+    ValueRead,
     WaiterAdded,
 )
 
@@ -117,6 +118,8 @@ class History(msgspec.Struct):
     """See `add_writer`."""
     written: tuple[int, TurnWritten] | None = None
     """The last such record, after how many outcomes the code had received by then."""
+    values: dict[int, bytes] = {}
+    """The payload of each `ValueRead`, by position."""
     reviews: dict[object, int] = {}
     """By codec, how many outcomes in a row the replay has reviewed without a correction."""
 
@@ -245,6 +248,8 @@ def add_record(history: History, record: AnyRecord) -> None:  # noqa: PLR0915 - 
             _add_resumption(history, record)  # Otherwise only the store and the engine use these.
         case Patched():
             history.patches.setdefault((record.position, record.patch_id), len(history.deliveries))
+        case ValueRead():
+            history.values[record.position] = record.payload
         case Reset():
             history.reset, history.accepted_to = record, record.accepted_to
             history.has_links |= record.notifies_parent

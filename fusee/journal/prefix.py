@@ -45,6 +45,7 @@ from fusee.record.kinds import (
     TurnWritten,
     UpdateRefused,
     UpdateRequested,
+    ValueRead,
     WaiterAdded,
 )
 
@@ -53,7 +54,7 @@ if TYPE_CHECKING:
 
     from fusee.record.kinds import AnyRecord
 
-_OF_CODE = Scheduled | Immediate | Delivered | Patched | StatusText | TurnWritten
+_OF_CODE = Scheduled | Immediate | Delivered | Patched | StatusText | TurnWritten | ValueRead
 _CALLS_FUNCTION = (OpKind.STEP, OpKind.COMPLETION)
 _ENDS_OUTSIDE = (*_CALLS_FUNCTION, OpKind.CHILD, OpKind.SEND, OpKind.CANCEL)
 """The kinds whose outcome is decided outside the run. After the cut, a result of one is kept. A

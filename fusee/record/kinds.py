@@ -391,6 +391,14 @@ class Patched(Record, frozen=True, tag=33):
     at_us: int
 
 
+class ValueRead(Record, frozen=True, tag=77):
+    """The value that the code has read from another sender's JSON. From format level 6 on."""
+
+    position: int
+    payload: bytes
+    at_us: int
+
+
 class Finishing(Record, frozen=True, tag=48):
     """The run has reached another `Stage`. Replay skips this record. From format level 5 on."""
 
@@ -1000,6 +1008,7 @@ AnyRecord = (
     | UpdateRefused
     | UpdatesKnown
     | Patched
+    | ValueRead
     | Finishing
     | StepDropped
     | StepWriter

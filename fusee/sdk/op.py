@@ -21,6 +21,7 @@ from fusee.record.codec.plan import JsonSource
 from fusee.record.failure.encode import decode_failure
 from fusee.record.kinds import OP_TRAITS, OpKind, Outcome
 from fusee.sdk.ops.continue_as_new import UnseenSignals
+from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.retry import Retry
 from fusee.sdk.step import StepOptions, StepSpec
 
@@ -181,7 +182,16 @@ class Op(OperationFuture[T]):
 
     def arrive(self, arrival: OpResult) -> None:
         """Complete the operation. Raises `DecodeError` if a recorded outcome no longer fits."""
-        failed, value = self._read(arrival)
+        codec, machine = self.codec, self.owner.machine
+        if codec is None or not codec.has_classes:
+            failed, value = self._read(arrival)
+        elif machine.history is not None:
+            arrival.payload = payload_to_read(machine, self.position, arrival.payload)
+            failed, value = self._read(arrival)
+        else:
+            failed, value = self._read(arrival)
+            if not failed and arrival.outcome is not _TIMED_OUT:
+                record_value(machine, self.position, codec, arrival.payload, value)
         if not self.cancelled():
             if failed:
                 set_exception(self, value)

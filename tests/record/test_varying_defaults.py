@@ -34,9 +34,12 @@ def test_only_a_missing_field_that_varies_gets_one_warning(make, factory, caplog
     install_run_semantics()
     codec = codec_for(dict[int, list[make(factory) | None]], where="a test")
 
-    codec.decode(b'{"1":[{"ref":1},null]}')
+    def replay(data):
+        codec.review(codec.decode(data), data)
+
+    replay(b'{"1":[{"ref":1},null]}')
     assert not caplog.text
 
     for _ in range(2):
-        codec.decode(b'{"1":[{},null]}')
+        replay(b'{"1":[{},null]}')
     assert caplog.text.count("a test: the stored value lacks Order.ref") == (factory in VARYING)

@@ -268,6 +268,7 @@ class JournalIndex:
         history.deliveries.clear()
         history.immediate.clear()
         history.patches.clear()
+        history.values.clear()
 
     def _forget(self, position: int) -> None:
         history = self._history

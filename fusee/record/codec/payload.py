@@ -87,12 +87,10 @@ class Codec:
         self.snapshot = Snapshotter(plan).take
         self.encode = _encoder(plan, self.snapshot, where, limit)
         read, read_tagged = _readers(annotation, plan)
-        decode = _decoder(read, read_tagged, plan, self.label, where)
-        self.decode = varying_defaults.watching_defaults(decode, plan, where)
+        self.decode = _decoder(read, read_tagged, plan, self.label, where)
         if _has_only_validators(plan):
             read, read_tagged = _or_else(read, self._lift), _or_else(read_tagged, self._lift)
-        decode = _decoder(read, read_tagged, plan, self.label, where, self._adapted)
-        self.decode_stored = varying_defaults.watching_defaults(decode, plan, where)
+        self.decode_stored = _decoder(read, read_tagged, plan, self.label, where, self._adapted)
         self.roundtrip = _roundtripper(read, read_tagged, plan, self.snapshot, where, limit)
 
     def check_legacy(self) -> None:
@@ -127,6 +125,7 @@ class Codec:
             return value
         if (taken := self.snapshot(value)) is not None and taken[0] == data:
             return value
+        varying_defaults.check_defaults(value, data, self.where)
         if (found := self._compare(data)) is None:
             return value
         self._warn(found.ambiguities)

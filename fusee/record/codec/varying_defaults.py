@@ -1,7 +1,7 @@
 """Warn when a stored value lacks a field whose default differs each time, as `uuid4()` does.
 
 Each replay then gives the code another value. The value is still read, because the code may never
-use that field. Only the codecs of classes with such a default factory pay for the check.
+use that field.
 """
 
 from __future__ import annotations
@@ -15,14 +15,10 @@ import msgspec
 
 from fusee.record.codec import hints
 from fusee.record.codec.exact import KEY, split_details
-from fusee.record.codec.objects import ObjectPlan
-from fusee.record.codec.plan import SCALARS, Plan, class_name, class_of, reachable
-from fusee.record.codec.pydantic_models import PydanticPlan
+from fusee.record.codec.plan import SCALARS, class_name, class_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
-
-    _Read = Callable[[bytes | memoryview], Any]
 
 _CONSTANT = (None, msgspec.NODEFAULT, list, dict, set, frozenset, tuple, str, bytes, int, float)
 listeners: list[Callable[[str], None]] = []
@@ -36,26 +32,11 @@ class _Field(NamedTuple):
     factory: Any
 
 
-def watching_defaults(decode: _Read, plan: Plan, where: str) -> _Read:
-    """Return `decode` with the check, or unchanged if no class of the plan needs it."""
-    if not any(_may_vary(factory) for node in reachable(plan) for factory in _factories(node)):
-        return decode
-
-    def decode_and_check(data: bytes | memoryview) -> Any:
-        value = decode(data)
-        if listeners:
-            with suppress(Exception):  # The check calls factories, and must not fail the reader.
-                for cls, field in _missing(value, msgspec.json.decode(data)):
-                    _examine(cls, field, where)
-        return value
-
-    return decode_and_check
-
-
-def _factories(plan: Plan) -> list[Any]:
-    if isinstance(plan, PydanticPlan):
-        return [node.get("default_factory") for node in plan.schema_nodes()]
-    return [field.factory for field in plan.fields] if isinstance(plan, ObjectPlan) else []
+def check_defaults(value: object, data: bytes, where: str) -> None:
+    """Warn of each field that a replayed value has got from a varying default factory."""
+    with suppress(Exception):  # The check calls factories, and must not fail the reader.
+        for cls, field in _missing(value, msgspec.json.decode(data)):
+            _examine(cls, field, where)
 
 
 def _may_vary(factory: Any) -> bool:

@@ -51,6 +51,7 @@ ENCRYPTED = frozenset(
         "TurnWritten.checksum",  # Short values could be guessed from it.
         "UpdateRefused.failure",
         "UpdateRequested.payload",
+        "ValueRead.payload",
     }
 )
 CLEAR = frozenset(

@@ -30,6 +30,7 @@ from fusee.record.kinds import (
 from fusee.record.main_module import replayed_module
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
 from fusee.sdk.ops.patches import is_past_journal
+from fusee.sdk.ops.read_values import payload_to_read, record_value
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
@@ -160,6 +161,7 @@ class SignalHandlers:
         machine.out.append(
             Completed(position, Outcome.SIGNAL, machine.now_us, number=oldest.number)
         )
+        record_value(machine, position, handler.codec, oldest.payload, value)
         return handler, value
 
     def _take_recorded(self) -> tuple[SignalHandler, Any] | None:
@@ -203,6 +205,7 @@ class SignalHandlers:
         if machine.replaying and machine.schedule(OpKind.WAIT, handler.name, b"") is not None:
             value = self._decode_recorded(handler, arrival.payload)
         if value is not UNDECODED:
+            record_value(machine, arrival.position, handler.codec, arrival.payload, value)
             machine.size_bytes += len(arrival.payload)
             activation.loop.call_soon(self._call, handler, value, context=self._variables.copy())
 
@@ -227,11 +230,11 @@ class SignalHandlers:
 
     def _decode_recorded(self, handler: SignalHandler, payload: bytes) -> Any:
         """Return the value, or set `Machine.mismatch` and return `UNDECODED`."""
-        token = replayed_module.set(self._module)
+        machine, token = self._activation.machine, replayed_module.set(self._module)
         try:
-            return handler.read_recorded(payload)
+            return handler.read_recorded(payload_to_read(machine, machine.position, payload))
         except DecodeError as error:
-            self._activation.machine.mismatch = DecodeError(
+            machine.mismatch = DecodeError(
                 f"the journal recorded a signal '{handler.name}' that no longer fits: {error}"
             )
             return UNDECODED

@@ -30,12 +30,14 @@ from fusee.record.failure.recorded import repr_of, text_of
 from fusee.record.kinds import Completed, OpKind, Outcome, Scheduled
 from fusee.record.main_module import replayed_module
 from fusee.sdk.ops.continue_as_new import IN_HANDLER
+from fusee.sdk.ops.read_values import payload_to_read, record_value
 from fusee.sdk.ops.repeated_updates import Repetitions
 
 if TYPE_CHECKING:
     from contextvars import Context as VarContext
 
     from fusee.loop.tasks import WorkflowTask
+    from fusee.record.codec.payload import Codec
     from fusee.sdk.activation import Activation
     from fusee.sdk.messages import Update
 
@@ -195,8 +197,11 @@ class Updates:
         Returns False, and sets `Machine.mismatch`, if that is impossible.
         """
         machine, handler = self._activation.machine, self.handlers[name]
+        codec = handler._update.codecs[0]  # pyright: ignore[reportPrivateUsage]
         try:
-            value = self._decode_accepted(handler, payload)
+            value = self._decode_accepted(
+                codec, payload_to_read(machine, machine.next_position, payload)
+            )
         except DecodeError as error:
             machine.mismatch = DecodeError(
                 f"the journal recorded an input of update '{name}' that no longer fits: {error}"
@@ -205,6 +210,7 @@ class Updates:
         position = machine.schedule(OpKind.UPDATE, name, payload, 0, 0, update_id)
         if position is None:
             return False
+        record_value(machine, position, codec, payload, value)
         variables = self._variables.copy()
         variables.run(IN_HANDLER.set, "update")
         if not update_id:
@@ -224,8 +230,7 @@ class Updates:
         self._activation.withdraw_continuation(result)
         return handler._update.codecs[1].encode(result)  # pyright: ignore[reportPrivateUsage]
 
-    def _decode_accepted(self, handler: UpdateHandler[Any, Any], payload: bytes) -> Any:
-        codec = handler._update.codecs[0]  # pyright: ignore[reportPrivateUsage]
+    def _decode_accepted(self, codec: Codec, payload: bytes) -> Any:
         token = replayed_module.set(self._module)
         try:
             value = codec.decode(payload)

@@ -1,0 +1,34 @@
+"""Record what the code has made of another sender's JSON, so that a replay gets the same (J-17).
+
+Plain JSON may leave out a field that a default factory or a validator fills, as with `uuid4()`.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from fusee.base.errors import PayloadError
+from fusee.base.format_levels import FormatLevel
+from fusee.record.kinds import ValueRead
+
+if TYPE_CHECKING:
+    from fusee.journal.machine import Machine
+    from fusee.record.codec.payload import Codec
+
+
+def record_value(machine: Machine, position: int, codec: Codec, sent: bytes, value: object) -> None:
+    """Record a value that the code gets for the first time, unless `sent` has all of it."""
+    if not codec.has_classes or machine.facts.format_level < FormatLevel.READ_VALUES:
+        return
+    if machine.history is not None and position <= machine.history.position_last:
+        return
+    # If the value cannot be stored, or would change when it is read again, a replay reads `sent`.
+    with suppress(PayloadError):
+        if (data := codec.encode(value)) != sent and codec.encode(codec.decode(data)) == data:
+            machine.out.append(ValueRead(position, data, machine.now_us))
+
+
+def payload_to_read(machine: Machine, position: int, sent: bytes) -> bytes:
+    """Return the value that `record_value` has recorded for a position, or else `sent`."""
+    return sent if machine.history is None else machine.history.values.get(position, sent)
