@@ -10,7 +10,7 @@ from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, SecretStr
 from pydantic_ai import (
     Agent,
     ApprovalRequired,
@@ -28,7 +28,7 @@ from pydantic_ai.models.function import FunctionModel
 import fusee
 from fusee.integrations.pydantic_ai import FuseeDurability
 from fusee.integrations.pydantic_ai.changes import warn_once
-from fusee.integrations.pydantic_ai.deps import describe
+from fusee.integrations.pydantic_ai.deps import ALWAYS_SHARED, describe
 from fusee.integrations.pydantic_ai.inputs import to_data
 from fusee.integrations.pydantic_ai.restore import Restorer
 from fusee.testing import Simulator
@@ -81,6 +81,48 @@ def test_a_recorded_value_is_restored_with_its_class_or_named(dump, first, make_
 
     assert restorer.missed == missed
     assert repr(restored) == repr(make_current() if missed else first)
+
+
+def accounts(*names):
+    return [{"name": name, "key": SecretStr(name)} for name in names]
+
+
+@pytest.mark.parametrize(
+    ("current", "expected", "missed"), [("cab", "abc", []), ("bad", "bad", ["x.anything"])]
+)
+def test_each_item_of_a_list_keeps_its_own_secret(current, expected, missed):
+    def dump(value):
+        return describe(value, "deps", ALWAYS_SHARED, {}, for_journal=True)
+
+    restorer = Restorer(dump, ALWAYS_SHARED)
+
+    restored = restorer.restore(Box(accounts(*current)), dump(Box(accounts(*"abc"))), "x")
+
+    assert (restored, restorer.missed, restorer.mixed) == (Box(accounts(*expected)), missed, [])
+
+
+def test_a_part_that_changes_with_a_restored_one_is_named():
+    restorer, box = Restorer(to_data), Box(1)
+
+    restorer.restore({"a": box, "b": box}, to_data({"a": Box(1), "b": Box(2)}), "x")
+
+    assert restorer.missed == ["x.a"]
+
+
+@pytest.mark.parametrize(
+    ("value", "recorded", "missed"),
+    [
+        ({frozenset({1, 2}), frozenset({3})}, [[3], [2, 1]], []),
+        ({(0, frozenset({1, 2}))}, [[0, [2, 1]]], []),
+        ({(1, 2)}, [[2, 1]], ["x"]),
+    ],
+)
+def test_only_the_order_within_sets_is_ignored_at_any_depth(value, recorded, missed):
+    restorer = Restorer(to_data)
+
+    restorer.restore(value, recorded, "x")
+
+    assert restorer.missed == missed
 
 
 @in_loop

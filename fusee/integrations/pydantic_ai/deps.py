@@ -95,6 +95,30 @@ def _is_hidden(cls: Any, name: str) -> bool:
     )
 
 
+def holds_unrecorded(value: Any, shared: Classes) -> bool:
+    """Return whether a value has a part that the journal lacks, such as a secret or a client."""
+    cls: type = type(cast("object", value))
+    if issubclass(cls, (enum.Enum, logging.Logger, *_TEXT_LIKE)):
+        return False
+    if issubclass(cls, (*ALWAYS_SHARED, *shared)):
+        return True
+    if issubclass(cls, (list, tuple, deque, set, frozenset)):
+        return any(holds_unrecorded(item, shared) for item in value)
+    return bool(unrecorded_members(value, shared))
+
+
+def unrecorded_members(owner: object, shared: Classes) -> set[Any]:
+    """Return the names of the members that the journal lacks, wholly or in part."""
+    members: dict[Any, Any] = members_of(owner) or getattr(owner, "__dict__", {})
+    cls: type = type(owner)
+    may_hide = not isinstance(owner, dict)
+    return {
+        name
+        for name, member in members.items()
+        if (may_hide and _is_hidden(cls, name)) or holds_unrecorded(member, shared)
+    }
+
+
 def describe(
     value: Any, path: str, shared: Classes, found: dict[int, Any], *, for_journal: bool = False
 ) -> Any:

@@ -69,6 +69,8 @@ class ContextCopy:
             deps = restorer.restore(deps, recorded_deps, "ctx.deps")
         self.missed = restorer.missed
         """The parts of `deps` that differ from the record."""
+        self.mixed = restorer.mixed
+        """The restored parts of `deps` that may not belong to the unrecorded ones beside them."""
         self._empty_caches = [
             (owner, name)
             for original, owner in found.items()
