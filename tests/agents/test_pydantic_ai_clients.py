@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from fastmcp.client.transports import StdioTransport
-from pydantic_ai import Agent, RequestUsage, RunContext, UsageLimits
+from pydantic_ai import Agent, ModelRequest, ModelResponse, RequestUsage, RunContext, UsageLimits
 from pydantic_ai.capabilities import ModelFallback, RetryOnModelErrors
 from pydantic_ai.exceptions import (
     ModelConnectionError,
@@ -168,6 +168,39 @@ async def test_a_fallback_follows_a_broken_stream_of_tokens_with_the_plain_usage
     assert "".join(read[last_marker + 1 :]) == TEXT
 
 
+class Redacting(WrapperModel):
+    async def request(self, messages, *args):
+        return await super().request([ModelRequest.user_text_prompt("redacted")], *args)
+
+
+def is_echo(response: ModelResponse) -> bool:
+    return response.text == "go"
+
+
+@pytest.mark.parametrize(
+    ("wrap", "answer"),
+    [
+        (Redacting, "redacted"),
+        (lambda model: WrapperModel(FallbackModel(Redacting(model))), "redacted"),
+        (lambda model: FallbackModel(model, scripted(), fallback_on=is_echo), "got []"),
+    ],
+)
+@in_loop
+async def test_tokens_skip_no_code_of_an_ordinary_request(wrap, answer):
+    async with (
+        served(script=lambda request: Reply(request.prompts[0])) as (_, model),
+        started(durable(wrap(model), options={"tokens": tokens})) as (world, run),
+    ):
+        assert await world.finish(run.result()) == answer
+        assert [item.value async for item in run.read(tokens)] == [answer]
+
+
+@in_loop
+async def test_the_first_model_of_a_fallback_model_keeps_its_own_retries():
+    async with served(Refusal(500, retry_after="0.001")) as (_, model):
+        assert (await outcome_of(durable(FallbackModel(model, scripted()))))[0] == TEXT
+
+
 @in_loop
 async def test_a_fallback_leaves_the_providers_client_open_for_other_runs():
     async with served(Refusal(400), Reply(TEXT), Refusal(400)) as (_, model):
@@ -307,6 +340,30 @@ async def test_workflow_code_may_enter_the_agent_and_each_mcp_step_is_retried(tm
 
     assert result == "got [3]"
     assert {step.attempts for step in steps if ".stock" in step.name} == {2}
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@pytest.mark.parametrize("keep_alive", [False, True])
+@in_loop
+async def test_a_call_in_a_new_mcp_session_is_refused_if_strict(keep_alive, tmp_path):
+    program, calls = Path(__file__).with_name("mcp_server_for_pydantic_ai.py"), tmp_path / "calls"
+    transport = StdioTransport(
+        sys.executable, [str(program), str(calls)], keep_alive=keep_alive, log_file=tmp_path / "log"
+    )
+    agent = durable(
+        scripted([("count", {"item": "tea"})], [("count", {"item": "milk"})]),
+        toolsets=[MCPToolset(transport, id="stock", init_timeout=240)],
+        options={"strict_context": True},
+    )
+
+    try:
+        outcome, _ = await outcome_of(agent)
+    finally:
+        await transport.close()
+
+    assert ("got [3, 4]" if keep_alive else "gets a new MCP session") in str(outcome)
+    assert calls.read_text().split() == (["tea", "milk"] if keep_alive else ["tea"])
 
 
 @pytest.mark.parametrize("key", [None, bytes(range(32))], ids=["plain", "encrypted"])

@@ -11,6 +11,7 @@ import pytest
 from pydantic import BaseModel, Field
 from pydantic_ai import RunContext
 
+from fusee.integrations.pydantic_ai.changes import warn_once
 from fusee.record.kinds import Scheduled
 from tests.agents.pydantic_ai_worlds import durable, scripted, started, workflow_of
 from tests.support.aio import in_loop
@@ -67,7 +68,8 @@ def nested(user, key):
 
 @pytest.mark.parametrize("make", [nested, Private, Marked, Validated, Packed, Ordinary])
 @in_loop
-async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(make):
+async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(make, caplog):
+    warn_once.cache_clear()
     seen, starts = [], count()
 
     async def act(ctx: RunContext) -> None:
@@ -92,6 +94,7 @@ async def test_a_repeated_tool_gets_the_recorded_fields_and_the_current_secret(m
         await later.finish(later.engine.get("chat", "chat").result())
 
     assert seen == [("user-0", "canary-0"), ("user-0", "canary-1")]
+    assert "user, which has changed since, beside a current secret" in caplog.text
     stored = b"".join(group for batch in later.log for group in batch)
     assert b"user-0" in stored
     assert b"canary" not in stored

@@ -21,6 +21,7 @@ check_private_names(
     "pydantic_ai.external_events:_OperationAsk.inline",
     "pydantic_ai.external_events:_wait_for_external_event",
     "pydantic_ai.models:Model._refresh_http_client",
+    "pydantic_ai.models.fallback:FallbackModel._predicates",
 )
 
 from fusee.integrations.pydantic_ai.capability import FuseeDurability  # noqa: E402

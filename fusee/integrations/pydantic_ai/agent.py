@@ -9,12 +9,11 @@ from functools import cache, wraps
 from typing import Any
 
 from pydantic_ai import Agent
-from pydantic_ai.models.fallback import FallbackModel
-from pydantic_ai.models.wrapper import WrapperModel
 from pydantic_ai.providers import Provider
 
 import fusee
 from fusee.integrations.pydantic_ai.limiters import OF_RUNS, OF_TOOLS, limiter_property
+from fusee.integrations.pydantic_ai.models import layers_of
 from fusee.integrations.pydantic_ai.workflow import ENTER_PATCH, is_legacy
 
 OUTPUT_TYPE: ContextVar[Any] = ContextVar("fusee_agent_output_type", default=None)
@@ -33,15 +32,11 @@ def adapt_providers(model: Any) -> None:
 
     Pydantic AI enters a fallback or a selected model, and closes its client when the run ends.
     """
-    if isinstance(model, WrapperModel):
-        adapt_providers(model.wrapped)
-    elif isinstance(model, FallbackModel):
-        for candidate in model.models:
-            adapt_providers(candidate)
-    elif isinstance(getattr(model, "provider", None), Provider):
-        cls: Any = model.provider.__class__
-        if cls.__aenter__.__module__ != __name__:
-            model.provider.__class__ = _provider_class(cls)
+    for layer in layers_of(model):
+        if isinstance(getattr(layer, "provider", None), Provider):
+            cls: Any = layer.provider.__class__
+            if cls.__aenter__.__module__ != __name__:
+                layer.provider.__class__ = _provider_class(cls)
 
 
 class _WithoutSubclassHook:

@@ -7,9 +7,6 @@ from typing import Any, NoReturn, cast
 from pydantic_ai import exceptions
 from pydantic_ai.durable_exec import model_error_retry_after
 from pydantic_ai.exceptions import FallbackExceptionGroup, ModelAPIError, ModelHTTPError
-from pydantic_ai.models import Model
-from pydantic_ai.models.fallback import FallbackModel
-from pydantic_ai.models.wrapper import WrapperModel
 
 import fusee
 from fusee.integrations import frameworks
@@ -38,22 +35,6 @@ class ModelStepTimeout(fusee.StepTimeout, ModelAPIError):
 
     def __reduce__(self) -> tuple[type, tuple[str, str]]:
         return type(self), (self.model_name, self.message)
-
-
-def has_own_retries(model: Any) -> bool:
-    """Return whether a model takes the setting `max_retries`. Others warn about it."""
-    if isinstance(model, WrapperModel):
-        return has_own_retries(model.wrapped)
-    if candidates := getattr(model, "models", None):
-        return any(map(has_own_retries, candidates))
-    return isinstance(model, Model) and "max_retries" not in model.unsupported_settings
-
-
-def has_fallback(model: Any) -> bool:
-    """Return whether a model is a `FallbackModel`, which cannot leave a stream that has begun."""
-    if isinstance(model, WrapperModel):
-        return has_fallback(model.wrapped)
-    return isinstance(model, FallbackModel)
 
 
 def _is_transient(error: BaseException) -> bool:

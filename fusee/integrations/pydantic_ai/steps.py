@@ -23,7 +23,7 @@ from pydantic_ai.toolsets import FunctionToolset
 import fusee
 from fusee.integrations.fingerprints import deep_fingerprints, first_change
 from fusee.integrations.frameworks import own_error
-from fusee.integrations.pydantic_ai import model_errors
+from fusee.integrations.pydantic_ai import mcp_sessions, model_errors, models
 from fusee.integrations.pydantic_ai.aliases import note_aliases
 from fusee.integrations.pydantic_ai.changes import Watch, function_tools, has_workflow_tool
 from fusee.integrations.pydantic_ai.deps import Unrecordable, describe
@@ -140,6 +140,7 @@ class Call:
         is_first = is_request and live.run_step <= 1
         self._input = Input(params, sent, is_unstamped=is_first and not self._is_legacy)
         self._model: Any = backend.models.get(getattr(params, "model_id", ""), live.model)
+        self._session = mcp_sessions.session_of(operation.operation_id, params)
         tool = _function_tool(params)
         self._function = None if tool is None else tool.function
         self._is_call = is_call = isinstance(operation.operation_id, durable_exec.ToolsetCallToolId)
@@ -196,6 +197,8 @@ class Call:
             raise own from own.__cause__
         finally:
             self._usage.close()
+        if self._session is not None:
+            self._session.is_used = True
         if self._is_call and live.tool_call_id is not None:
             note_aliases(live.tool_call_id, result["value"])
         if "arguments" in result:
@@ -301,10 +304,17 @@ class Call:
             usage=usage,
         )
         self._report_missed(copied.missed)
+        if copied.mixed:
+            rules.report_difference(
+                self._name,
+                f"has the recorded value for {', '.join(copied.mixed)}, which has changed since, "
+                "beside a current secret, private attribute or shared object. The two may not "
+                "belong together. Make that value the same on every replay",
+            )
         changes: dict[str, Any] = {self._context_field: copied.context}
         if isinstance(params, durable_exec.ModelRequestParams):
             copied.context.messages = params.messages
-            if model_errors.has_own_retries(self._model):
+            if models.leaves_retries_to_step(self._model):
                 changes["model_settings"] = {**(params.model_settings or {}), "max_retries": 0}
         in_context = [] if self._messages is None else copied.shared_objects
         watch = Watch(rules, self._watched_function, in_context)
@@ -336,16 +346,27 @@ class Call:
                 await stack.enter_async_context(self._call_slot.held(may_refuse=True))
             if self._is_model:  # As a plain run does: an earlier one may have closed the client.
                 self._model._refresh_http_client()
+            if self._session is not None:
+                stack.enter_context(self._session.checked(self._name, self._rules))
             stack.enter_context(durable_exec.durable_unit_scope())
             match self._operation.operation_id, self._backend.tokens:
                 case durable_exec.ModelRequestId(streaming=False), fusee.Stream() as tokens:
                     return await self._request_with_tokens(params, tokens)
+                case durable_exec.ModelRequestId(), fusee.Stream() if self._is_legacy:
+                    if skipped := models.skipped_by_stream(self._model):
+                        self._rules.report_difference(
+                            self._name,
+                            f"skips {skipped}, because a run that an earlier release began "
+                            "streams every request for `tokens`. Start a new run",
+                        )
+                    return await self._operation.handler(params)
                 case _:
                     return await self._operation.handler(params)
 
     async def _request_with_tokens(self, params: Any, tokens: fusee.Stream[str]) -> Any:
         """Stream an answer within the step. For the agent, the request is an ordinary one."""
-        if fusee.current_step().attempt > 1 and model_errors.has_fallback(self._model):
+        may_need_fallback = fusee.current_step().attempt > 1 and models.has_fallback(self._model)
+        if may_need_fallback or models.skipped_by_stream(self._model):
             response = await self._operation.handler(params)
             if response.text:
                 await tokens.write(response.text)
