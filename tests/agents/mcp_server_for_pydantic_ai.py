@@ -15,4 +15,19 @@ def count(item: str) -> int:
     return len(item)
 
 
+@server.resource("stock://logo", mime_type="image/png")
+def logo() -> bytes:
+    return b"\xff\x00"
+
+
+@server.resource("stock://items/{item}")
+def label(item: str) -> str:
+    return item.upper()
+
+
+@server.prompt()
+def order(item: str) -> str:
+    return f"Order {item}."
+
+
 server.run()

@@ -17,7 +17,7 @@ from pydantic_ai.exceptions import (
     ModelRateLimitError,
     ModelRequestRejectedError,
 )
-from pydantic_ai.mcp import MCPToolset
+from pydantic_ai.mcp import MCPError, MCPToolset
 from pydantic_ai.models.fallback import FallbackModel
 from pydantic_ai.models.function import FunctionModel
 from pydantic_ai.models.openai import OpenAIChatModel, OpenAIResponsesModel
@@ -364,6 +364,35 @@ async def test_a_call_in_a_new_mcp_session_is_refused_if_strict(keep_alive, tmp_
 
     assert ("got [3, 4]" if keep_alive else "gets a new MCP session") in str(outcome)
     assert calls.read_text().split() == (["tea", "milk"] if keep_alive else ["tea"])
+
+
+@pytest.mark.real
+@pytest.mark.slow
+@in_loop
+async def test_workflow_code_reads_the_resources_and_prompts_that_plain_code_does(tmp_path):
+    program = Path(__file__).with_name("mcp_server_for_pydantic_ai.py")
+    transport = StdioTransport(sys.executable, [str(program)], log_file=tmp_path / "log")
+    stock = MCPToolset(transport, id="stock", init_timeout=240)
+    durable(scripted(), toolsets=[stock])
+
+    async def converse(ctx):
+        with pytest.raises(MCPError) as raised:
+            await stock.read_resource("stock://missing")
+        resources = await stock.list_resources()
+        logo = await stock.read_resource(resources[0])
+        values = [
+            (raised.value.code, resources, type(logo), logo.data, logo.media_type),
+            await stock.list_resource_templates(),
+            await stock.read_resource(uri="stock://items/tea"),
+            await stock.list_prompts(),
+            await stock.get_prompt("order", {"item": "tea"}),
+        ]
+        return [repr(value) for value in values]
+
+    try:
+        assert await result_after_every_crash(converse) == await converse(None)
+    finally:
+        await transport.close()
 
 
 @pytest.mark.parametrize("key", [None, bytes(range(32))], ids=["plain", "encrypted"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import sys
 from abc import ABCMeta
 from contextvars import ContextVar
 from functools import cache, wraps
@@ -13,6 +14,7 @@ from pydantic_ai.providers import Provider
 
 import fusee
 from fusee.integrations.pydantic_ai.limiters import OF_RUNS, OF_TOOLS, limiter_property
+from fusee.integrations.pydantic_ai.mcp_reads import recorded_reads
 from fusee.integrations.pydantic_ai.models import layers_of
 from fusee.integrations.pydantic_ai.workflow import ENTER_PATCH, is_legacy
 
@@ -37,6 +39,19 @@ def adapt_providers(model: Any) -> None:
             cls: Any = layer.provider.__class__
             if cls.__aenter__.__module__ != __name__:
                 layer.provider.__class__ = _provider_class(cls)
+
+
+def adapt_mcp_toolset(toolset: Any) -> None:
+    """Let workflow code read the resources and prompts of a toolset, if it is an MCP server."""
+    mcp: Any = getattr(sys.modules.get("pydantic_ai.mcp"), "MCPToolset", None)  # It needs an extra.
+    if mcp in toolset.__class__.__mro__:
+        toolset.__class__ = _mcp_class(toolset.__class__, mcp)
+
+
+@cache
+def _mcp_class(base: Any, mcp: Any) -> Any:
+    reads = recorded_reads(base, mcp)
+    return _subclass(base, {"__module__": base.__module__, **reads}) if reads else base
 
 
 class _WithoutSubclassHook:

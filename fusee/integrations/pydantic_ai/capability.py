@@ -18,7 +18,7 @@ from pydantic_ai.toolsets import DynamicToolset, ExternalToolset, FunctionToolse
 
 import fusee
 from fusee.integrations.frameworks import MODEL_RETRY
-from fusee.integrations.pydantic_ai.agent import adapt_agent, adapt_providers
+from fusee.integrations.pydantic_ai.agent import adapt_agent, adapt_mcp_toolset, adapt_providers
 from fusee.integrations.pydantic_ai.approvals import Waiter
 from fusee.integrations.pydantic_ai.backend import Backend
 from fusee.integrations.pydantic_ai.changes import ContextRules
@@ -138,6 +138,8 @@ class FuseeDurability(durable_exec.BaseDurabilityCapability[Deps]):
             options["retry"] = MODEL_RETRY
         bound._backend = bound._new_backend(options)
         adapt_agent(agent)
+        for toolset in agent.toolsets:
+            toolset.apply(adapt_mcp_toolset)
         for one in (agent.model, *self._named_models.values()):
             adapt_providers(one)
         is_resolved = any(c.has_resolve_model_id and not isinstance(c, type(self)) for c in others)
