@@ -7,6 +7,7 @@ Like the fixture, the workflows never change.
 from __future__ import annotations
 
 from contextlib import suppress
+from dataclasses import dataclass, field
 
 import pytest
 
@@ -89,7 +90,19 @@ async def catcher(ctx: Context) -> str | None:
         return str(error)
 
 
-WORKFLOWS = [payment, payroll, growing, speaker, announcer, catcher]
+@dataclass
+class Note:
+    written: str = field(default_factory=lambda: "then" if app.is_recording else "now")
+
+
+@workflow(retention=app.KEPT)
+async def reader(ctx: Context) -> str:
+    note = await ctx.wait_for(fusee.Signal[Note]("note"))
+    await ctx.wait_for(app.go)
+    return note.written
+
+
+WORKFLOWS = [payment, payroll, growing, speaker, announcer, catcher, reader]
 
 
 async def at_rest(run):
@@ -123,6 +136,10 @@ async def record_runs(engine):
     await engine.start(announcer, "continued-stream", 1)
     await at_rest(engine.get(announcer, "continued-stream"))
 
+    run = await engine.start(reader, "plain-json")
+    await run.signal("note", {})
+    await until(run.describe, lambda info: [op.position for op in info.pending] == [2])
+
     superseded = await engine.start(payment, "superseded")
     await superseded.signal(app.go, "decline")
     with suppress(fusee.WorkflowFailed):
@@ -154,6 +171,7 @@ async def check_runs_finish(engine):
     for name in ("accepted", "accepted-and-reset"):
         assert await finish(engine.get(payroll, name)) == ["north then", "south then"]
 
+    assert await finish(engine.get(reader, "plain-json")) == "then"
     assert await finish(engine.get(catcher, "mixed-bases")) == "late then"
     await finish(run := first_run(engine, announcer, "continued-stream"))
     assert [item.value async for item in run.read(words)] == ["1", "0"]
