@@ -42,12 +42,16 @@ def restart(group: OrderGroup, name: str, environment: dict[str, str] | None = N
     put_under_load(group, name)
 
 
+def is_primary(group: OrderGroup, name: str) -> bool:
+    return (group.document("status").get("primary") or {}).get("name") == name
+
+
 def lead(group: OrderGroup, name: str) -> None:
     """Make a replica the primary, and wait until it has committed some orders."""
 
     def leads() -> bool:
         group.command("failover", "--to", name, "--yes")
-        return (group.document("status").get("primary") or {}).get("name") == name
+        return is_primary(group, name)
 
     group.until(leads)
     done = len(group.results())
@@ -136,9 +140,14 @@ def check_pages_say_what_is_missing(group: OrderGroup, old: int) -> None:
     """The primary runs the release. The first release serves no pages at all."""
     for address in group.addresses.values():
         with command_ui(seeds=[address]) as browser:
-            assert "The overview is not available yet" in browser.text("overview")
-            if old > 1:
-                assert "States and errors are not available yet" in browser.text()
+            while True:
+                overview, runs = browser.text("overview"), browser.text() if old > 1 else ""
+                if is_primary(group, "c"):
+                    break
+                lead(group, "c")  # On a busy machine, the group may have elected another primary.
+        assert "The overview is not available yet" in overview
+        if old > 1:
+            assert "States and errors are not available yet" in runs
 
 
 def check_overview_has_the_old_runs(group: OrderGroup) -> None:
