@@ -2,6 +2,7 @@
 
 import { types } from "node:util";
 import * as errors from "./errors.js";
+import { explainPrivateFields, inherited, privateGetters } from "./private-fields.js";
 import { decode, encode, type Json, parseJson } from "./values.js";
 
 /** An error as the host protocol carries it. */
@@ -24,7 +25,12 @@ export interface FailureInfo {
 export type ErrorClass = abstract new (...parameters: never[]) => Error;
 
 const CAUSES_MAX = 8;
-const MEMBERS_MAX = 20;
+/** For all the `AggregateError`s of one failure together, which may contain each other. */
+const MEMBERS_MAX = 1000;
+/** The engine keeps 64 KiB of an error's fields, and cuts longer ones so that none can be read. */
+const DATA_BYTES_MAX = 63 * 1024;
+/** Of a step worker's error, it keeps 32 KiB for the stack and the fields together. */
+export const TRACEBACK_BYTES_MAX = 31 * 1024;
 const TEXT_MAX = 16_384;
 const FIELDS_MAX = 65_536;
 /** Precedes the fields of an error in the traceback of the step protocol, which has no other place. */
@@ -76,34 +82,74 @@ export function registerError(errorClass: ErrorClass, name: string = errorClass.
 
 const shortened = (text: unknown): string => String(text).slice(0, TEXT_MAX).toWellFormed();
 
+/** What a failure may hold: the members that are left, and the bytes for each error's fields. */
+interface Room {
+  members: number;
+  readonly bytes: number;
+}
+
 /** Returns the recorded form of anything that code has thrown. */
-export function failureOf(thrown: unknown, depth = 0): Failure {
+export function failureOf(thrown: unknown, bytes = DATA_BYTES_MAX): Failure {
+  return partOf(thrown, 0, { members: MEMBERS_MAX, bytes });
+}
+
+function partOf(thrown: unknown, depth: number, room: Room): Failure {
   try {
     // Under a test runner such as Jest, Node's own errors have the `Error` of another realm.
-    if (thrown instanceof Error || types.isNativeError(thrown)) return recorded(thrown, depth);
-    return { type: "Error", message: shortened(describe(thrown)) };
+    if (thrown instanceof Error || types.isNativeError(thrown))
+      return recorded(thrown, depth, room);
+    const isRecord = typeof thrown === "object" && thrown !== null && !(Symbol.iterator in thrown);
+    const data = isRecord ? fieldsOf(thrown, false) : undefined;
+    return { type: "Error", message: shortened(describe(thrown)), data };
   } catch {
     return { type: "Error", message: "an error whose name, message or cause cannot be read" };
   }
 }
 
-function recorded(thrown: Error, depth: number): Failure {
+function recorded(thrown: Error, depth: number, room: Room): Failure {
   const known = [...registered].find(([, one]) => one === thrown.constructor)?.[0];
   const type = known ?? (shortened(thrown.name) || "Error");
   const data = fieldsOf(thrown, known !== undefined);
   if (thrown.name !== type) data.name = shortened(thrown.name);
-  if (thrown instanceof AggregateError && depth === 0) {
-    const members = thrown.errors.slice(0, MEMBERS_MAX).map((one) => failureOf(one, CAUSES_MAX));
-    data.errors = members as unknown as Json;
+  const stack = thrown.stack === undefined ? undefined : shortened(thrown.stack);
+  if (thrown instanceof AggregateError && Array.isArray(thrown.errors)) {
+    const kept = thrown.errors.slice(0, depth < CAUSES_MAX ? room.members : 0);
+    room.members -= kept.length;
+    const members = Array.from(kept, (one) => partOf(one, depth + 1, room));
+    const bytes = room.bytes - sizeOf([stack, data]);
+    data.errors = fitted(members, thrown.errors.length, bytes) as unknown as Json;
   }
   const hasCause = thrown.cause !== undefined && depth < CAUSES_MAX;
   return {
     type,
     message: shortened(thrown.message),
-    stack: thrown.stack === undefined ? undefined : shortened(thrown.stack),
+    stack,
     data: Object.keys(data).length > 0 ? data : undefined,
-    cause: hasCause ? failureOf(thrown.cause, depth + 1) : undefined,
+    cause: hasCause ? partOf(thrown.cause, depth + 1, room) : undefined,
   };
+}
+
+const sizeOf = (value: unknown): number => Buffer.byteLength(JSON.stringify(value)) + 1;
+
+/** Drops stacks and then members, from the end, until the rest fits. A last member counts the loss. */
+function fitted(members: Failure[], total: number, bytes: number): Failure[] {
+  const bare = (one: Failure): Failure => ({
+    ...one,
+    stack: undefined,
+    cause: one.cause && bare(one.cause),
+  });
+  let excess = sizeOf(members) - bytes;
+  const kept = members
+    .toReversed()
+    .map((one) => {
+      if (excess <= 0) return one;
+      excess -= sizeOf(one) - sizeOf(bare(one));
+      return bare(one);
+    })
+    .reverse();
+  while (excess > 0 && kept.length > 0) excess -= sizeOf(kept.pop());
+  if (kept.length === total) return kept;
+  return [...kept, { type: "Error", message: `${total - kept.length} more errors were left out` }];
 }
 
 function describe(thrown: unknown): string {
@@ -115,10 +161,13 @@ function describe(thrown: unknown): string {
 }
 
 /** The errors of libraries often hold a request with its credentials, so they keep only scalars. */
-function fieldsOf(error: Error, isRegistered: boolean): Record<string, Json> {
+function fieldsOf(error: object, isRegistered: boolean): Record<string, Json> {
   const fields: Record<string, Json> = {};
   let room = FIELDS_MAX;
-  for (const name of Object.keys(error)) {
+  const getters = isRegistered
+    ? privateGetters(error).filter((name) => !CREDENTIAL.test(name))
+    : [];
+  for (const name of [...Object.keys(error), ...getters]) {
     if (["name", "message", "stack", "cause", "__proto__"].includes(name)) continue;
     try {
       const value: unknown = Reflect.get(error, name);
@@ -155,6 +204,12 @@ function dataOf(text: string | undefined): Json | undefined {
   }
 }
 
+/** Removes the frames from an error that the SDK gives workflow code, because a replay has others. */
+export function withoutFrames<T extends Error>(error: T): T {
+  error.stack = `${error.name}: ${error.message}`;
+  return error;
+}
+
 /** Returns a copy of a recorded error. It does not call the constructor of the error's class. */
 export function errorOf(failure: Failure): Error {
   const { type, message, stack, data, cause } = withoutTraceback(failure);
@@ -166,20 +221,23 @@ export function errorOf(failure: Failure): Error {
   define("name", type, false);
   // A traceback from Python has only its frames.
   const whole = stack?.startsWith(" ") ? `${type}: ${message}\n${stack}` : stack;
-  define("stack", whole ?? error.stack?.replace(/^Error/, () => type), false);
+  define("stack", whole ?? `${type}: ${message}`, false);
+  const members = inherited(error);
   for (const [name, value] of Object.entries(data ?? {})) {
     if (name === "errors" && error instanceof AggregateError) {
       define(name, (value as unknown as Failure[]).map(errorOf), false);
     } else {
-      define(name, decode(value), name !== "name");
+      define(name, decode(value), name !== "name" && !members.get(name)?.get);
     }
   }
+  if (registered.has(type)) explainPrivateFields(error);
   return error;
 }
 
 /** Returns the error of an engine's answer. */
 export function errorOfApi({ type, message }: Failure, cause?: FailureInfo | null): Error {
   const error = errorOf({ type, message, cause: cause ? failureOfInfo(cause) : undefined });
+  Error.captureStackTrace(error);
   if (standard.has(type)) return error;
   const base = ENGINE_ERRORS.has(type) ? errors.EngineError : errors.FuseeError;
   return Object.setPrototypeOf(error, base.prototype);

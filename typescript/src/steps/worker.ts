@@ -7,7 +7,7 @@ import { type HttpOptions, HttpTransport } from "../client/transport.js";
 import { deferred } from "../deferred.js";
 import { type AnyStep, nameOf } from "../definitions.js";
 import { ConfigError, StepCancelled } from "../errors.js";
-import { type Failure, failureOf, tracebackOf } from "../failures.js";
+import { type Failure, failureOf, TRACEBACK_BYTES_MAX, tracebackOf } from "../failures.js";
 import { checkOptions, durationOf } from "../options.js";
 import { check } from "../schema.js";
 import { drainOnSignal } from "../shutdown.js";
@@ -227,7 +227,7 @@ function forCaller(outcome: Outcome, { hosted }: Call): Outcome {
 function fieldsOf(outcome: Outcome): object {
   if ("value" in outcome) return { value: encode(outcome.value, "result") };
   const { thrown, nonRetryable, retryAfter } = outcome;
-  const failure = remoteFailure(failureOf(thrown));
+  const failure = remoteFailure(failureOf(thrown, TRACEBACK_BYTES_MAX));
   return {
     failure: { ...failure, non_retryable: nonRetryable, retry_after: delayOf(retryAfter) },
   };
